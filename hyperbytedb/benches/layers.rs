@@ -19,7 +19,7 @@ use bytes::Bytes;
 use config::Config;
 use daemon::worker::Workers;
 use http_body_util::{BodyExt, Full};
-use http_server::layers::InFlight;
+use http_server::layers::InFlightRequests;
 use http_server::server::{Listeners, Server, listen};
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
@@ -33,15 +33,15 @@ use tower::{BoxError, Service, ServiceExt};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const T0: i64 = 1_704_067_200_000_000_000;
+const START_TIME: i64 = 1_704_067_200_000_000_000;
 /// The number of lines in a large batch, as collectors send them.
-const BATCH: i64 = 5_000;
+const BATCH_LINES: i64 = 5_000;
 
 /// Creates the nth request of a kind.
-type Make = Box<dyn Fn(i64) -> Request<Bytes>>;
+type RequestFactory = Box<dyn Fn(i64) -> Request<Bytes>>;
 
 /// Sends a request and returns the time until its response is complete.
-async fn time<S, In, Out>(service: &S, request: Request<In>) -> Duration
+async fn time_request<S, In, Out>(service: &S, request: Request<In>) -> Duration
 where
     S: Service<Request<In>, Response = Response<Out>, Error = Infallible> + Clone,
     Out: Body<Data = Bytes, Error: Into<BoxError>>,
@@ -50,34 +50,34 @@ where
     let Ok(response) = service.clone().oneshot(request).await;
     let status = response.status();
     let body = response.into_body().collect().await.map_err(Into::into);
-    let took = started.elapsed();
+    let elapsed = started.elapsed();
     let body = body.unwrap().to_bytes();
     assert!(status.is_success(), "{status}: {body:?}");
-    took
+    elapsed
 }
 
 /// Adds the extensions that the layers would set, for the bare routes.
-fn admitted<B>(request: Request<B>) -> Request<B> {
+fn with_admission<B>(request: Request<B>) -> Request<B> {
     let (mut head, body) = request.into_parts();
-    let admitted = Admission {
+    let admission = Admission {
         identity: Identity::Server,
         parameters: RequestParameters::from_request(&head),
     };
-    head.extensions.insert(admitted);
+    head.extensions.insert(admission);
     Request::from_parts(head, body)
 }
 
 fn get(path: &str) -> Request<Bytes> {
-    admitted(Request::get(path).body(Bytes::new()).unwrap())
+    with_admission(Request::get(path).body(Bytes::new()).unwrap())
 }
 
 fn post(path: &str, body: String) -> Request<Bytes> {
-    admitted(Request::post(path).body(Bytes::from(body)).unwrap())
+    with_admission(Request::post(path).body(Bytes::from(body)).unwrap())
 }
 
 fn lines(first: i64, count: i64) -> String {
     let line = |n: i64| {
-        let time = T0 + (first + n) * 1_000_000_000;
+        let time = START_TIME + (first + n) * 1_000_000_000;
         format!(
             "cpu,host=h{} usage={}i,idle={}i {time}\n",
             n % 10,
@@ -88,7 +88,7 @@ fn lines(first: i64, count: i64) -> String {
     (0..count).map(line).collect()
 }
 
-fn median(mut times: Vec<Duration>) -> f64 {
+fn median_micros(mut times: Vec<Duration>) -> f64 {
     times.sort_unstable();
     times[times.len() / 2].as_secs_f64() * 1e6
 }
@@ -104,11 +104,11 @@ async fn serve(service: HttpService) -> SocketAddr {
 }
 
 /// Calls the routes directly, without any layer except for reading the body.
-async fn routes_alone(
+async fn call_bare_routes(
     routes: Dispatcher,
     request: Request<Incoming>,
 ) -> Result<Response<ResponseBody>, Infallible> {
-    let (head, body) = admitted(request).into_parts();
+    let (head, body) = with_admission(request).into_parts();
     let body = body.collect().await.unwrap().to_bytes();
     routes.oneshot(Request::from_parts(head, body)).await
 }
@@ -116,18 +116,18 @@ async fn routes_alone(
 /// A persistent connection.
 struct Client {
     stream: TcpStream,
-    answer: Vec<u8>,
+    response: Vec<u8>,
 }
 
 impl Client {
     fn connect(address: SocketAddr) -> Self {
         let stream = TcpStream::connect(address).unwrap();
         stream.set_nodelay(true).unwrap();
-        let answer = Vec::new();
-        Self { stream, answer }
+        let response = Vec::new();
+        Self { stream, response }
     }
 
-    fn time(&mut self, request: &Request<Bytes>) -> Duration {
+    fn time_request(&mut self, request: &Request<Bytes>) -> Duration {
         let (method, uri, body) = (request.method(), request.uri(), request.body());
         let length = body.len();
         let mut bytes =
@@ -136,27 +136,28 @@ impl Client {
         bytes.extend_from_slice(body);
         let started = Instant::now();
         self.stream.write_all(&bytes).unwrap();
-        self.answer.clear();
-        while !self.is_whole() {
-            let mut piece = [0; 16 << 10];
-            let read = self.stream.read(&mut piece).unwrap();
-            assert!(read > 0, "{}", String::from_utf8_lossy(&self.answer));
-            self.answer.extend_from_slice(&piece[..read]);
+        self.response.clear();
+        while !self.is_response_complete() {
+            let mut chunk = [0; 16 << 10];
+            let read_len = self.stream.read(&mut chunk).unwrap();
+            assert!(read_len > 0, "{}", String::from_utf8_lossy(&self.response));
+            self.response.extend_from_slice(&chunk[..read_len]);
         }
-        let took = started.elapsed();
-        assert!(self.answer.starts_with(b"HTTP/1.1 20"));
-        took
+        let elapsed = started.elapsed();
+        assert!(self.response.starts_with(b"HTTP/1.1 20"));
+        elapsed
     }
 
     /// Every response here is empty, or ends like JSON or a chunked body.
-    fn is_whole(&self) -> bool {
-        let empty = self.answer.starts_with(b"HTTP/1.1 204") && self.answer.ends_with(b"\r\n\r\n");
-        empty || self.answer.ends_with(b"}\n") || self.answer.ends_with(b"0\r\n\r\n")
+    fn is_response_complete(&self) -> bool {
+        let is_empty =
+            self.response.starts_with(b"HTTP/1.1 204") && self.response.ends_with(b"\r\n\r\n");
+        is_empty || self.response.ends_with(b"}\n") || self.response.ends_with(b"0\r\n\r\n")
     }
 }
 
-fn print(name: &str, bare: Vec<Duration>, layered: Vec<Duration>) {
-    let (bare, layered) = (median(bare), median(layered));
+fn print_row(name: &str, bare: Vec<Duration>, layered: Vec<Duration>) {
+    let (bare, layered) = (median_micros(bare), median_micros(layered));
     println!(
         "{name:<42} {bare:>10.1} {layered:>10.1} {:>7.3}",
         layered / bare
@@ -164,13 +165,15 @@ fn print(name: &str, bare: Vec<Duration>, layered: Vec<Duration>) {
 }
 
 /// The benchmark cases: a name, the number of request pairs to time, and a factory for the requests.
-fn kinds() -> [(&'static str, usize, Make); 6] {
+fn bench_cases() -> [(&'static str, usize, RequestFactory); 6] {
     let query = |select: &str, tags: &str, hours: i64| {
-        let end = T0 + hours * 3_600_000_000_000;
-        format!("/query?db=d&q=SELECT+{select}+FROM+cpu+WHERE+time%3E={T0}+AND+time%3C{end}+{tags}")
+        let end = START_TIME + hours * 3_600_000_000_000;
+        format!(
+            "/query?db=d&q=SELECT+{select}+FROM+cpu+WHERE+time%3E={START_TIME}+AND+time%3C{end}+{tags}"
+        )
     };
-    let hour = query("max(usage)", "AND+host='h1'+GROUP+BY+time(1m)", 1);
-    let day = query("mean(usage),mean(idle)", "GROUP+BY+time(10m),host", 24);
+    let hour_query = query("max(usage)", "AND+host='h1'+GROUP+BY+time(1m)", 1);
+    let day_query = query("mean(usage),mean(idle)", "GROUP+BY+time(10m),host", 24);
     [
         ("ping", 20_000, Box::new(|_| get("/ping"))),
         (
@@ -181,12 +184,12 @@ fn kinds() -> [(&'static str, usize, Make); 6] {
         (
             "query of one series and an hour",
             10_000,
-            Box::new(move |_| get(&hour)),
+            Box::new(move |_| get(&hour_query)),
         ),
         (
             "query of ten series and a day",
             1_000,
-            Box::new(move |_| get(&day)),
+            Box::new(move |_| get(&day_query)),
         ),
         (
             "write of one line",
@@ -196,7 +199,7 @@ fn kinds() -> [(&'static str, usize, Make); 6] {
         (
             "write of 5,000 lines",
             300,
-            Box::new(|n| post("/write?db=d", lines(n, BATCH))),
+            Box::new(|n| post("/write?db=d", lines(n, BATCH_LINES))),
         ),
     ]
 }
@@ -204,12 +207,12 @@ fn kinds() -> [(&'static str, usize, Make); 6] {
 /// A configuration with all directories below the given one.
 fn config(directory: &std::path::Path) -> Config {
     let mut config = Config::default();
-    for (key, name) in [
+    for (setting, name) in [
         (&mut config.storage.data_dir, "data"),
         (&mut config.storage.meta_dir, "meta"),
         (&mut config.storage.wal_dir, "wal"),
     ] {
-        *key = directory.join(name).to_string_lossy().into_owned();
+        *setting = directory.join(name).to_string_lossy().into_owned();
     }
     config
 }
@@ -229,63 +232,74 @@ async fn main() {
         .routes(&config, &mut workers, MirrorStatus::default())
         .unwrap();
     let gate = services.gate(&config);
-    let whole = stack(&config, InFlight::default(), gate.clone(), routes.clone());
-    let created = post("/query?q=CREATE+DATABASE+d", String::new());
-    time(&routes, created).await;
-    time(&routes, post("/write?db=d", lines(0, 100_000))).await;
+    let full_stack = stack(
+        &config,
+        InFlightRequests::default(),
+        gate.clone(),
+        routes.clone(),
+    );
+    let create_request = post("/query?q=CREATE+DATABASE+d", String::new());
+    time_request(&routes, create_request).await;
+    time_request(&routes, post("/write?db=d", lines(0, 100_000))).await;
     gate.engine.flush().unwrap();
 
-    if let Ok(only) = std::env::var("COST_ONLY") {
-        let mut only = only.split(',');
-        let kind = only.next().unwrap();
-        let layered = only.next() == Some("layers");
-        let count: i64 = only.next().unwrap().parse().unwrap();
-        let kinds = kinds();
-        let (_, _, request) = kinds.iter().find(|(name, ..)| *name == kind).unwrap();
+    if let Ok(spec) = std::env::var("COST_ONLY") {
+        let mut spec = spec.split(',');
+        let kind = spec.next().unwrap();
+        let is_layered = spec.next() == Some("layers");
+        let count: i64 = spec.next().unwrap().parse().unwrap();
+        let cases = bench_cases();
+        let (_, _, make_request) = cases.iter().find(|(name, ..)| *name == kind).unwrap();
         for n in 0..count {
-            if layered {
-                time(&whole, request(n).map(Full::new)).await
+            if is_layered {
+                time_request(&full_stack, make_request(n).map(Full::new)).await
             } else {
-                time(&routes, request(n)).await
+                time_request(&routes, make_request(n)).await
             };
         }
         return;
     }
-    let own = routes.clone();
-    let bare = tower::service_fn(move |request| routes_alone(own.clone(), request));
-    let served = stack(&config, InFlight::default(), gate, routes.clone());
+    let bare_routes = routes.clone();
+    let bare = tower::service_fn(move |request| call_bare_routes(bare_routes.clone(), request));
+    let served_stack = stack(&config, InFlightRequests::default(), gate, routes.clone());
     let addresses = [
         serve(HttpService::new(bare)).await,
-        serve(HttpService::new(served)).await,
+        serve(HttpService::new(served_stack)).await,
     ];
     println!(
         "{:<42} {:>10} {:>10} {:>7}",
         "median, us", "routes", "layers", "ratio"
     );
-    for (name, pairs, request) in kinds() {
-        let [bare, layered] = tokio::task::block_in_place(|| over_http(addresses, pairs, &request));
-        print(&format!("HTTP, {name}"), bare, layered);
+    for (name, pair_count, make_request) in bench_cases() {
+        let [bare, layered] =
+            tokio::task::block_in_place(|| time_over_http(addresses, pair_count, &make_request));
+        print_row(&format!("HTTP, {name}"), bare, layered);
 
         let (mut bare, mut layered) = (Vec::new(), Vec::new());
-        for n in 0..pairs as i64 {
-            for turn in [n % 2, (n + 1) % 2] {
-                match turn {
-                    0 => bare.push(time(&routes, request(n)).await),
-                    _ => layered.push(time(&whole, request(n).map(Full::new)).await),
+        for n in 0..pair_count as i64 {
+            for variant in [n % 2, (n + 1) % 2] {
+                match variant {
+                    0 => bare.push(time_request(&routes, make_request(n)).await),
+                    _ => layered
+                        .push(time_request(&full_stack, make_request(n).map(Full::new)).await),
                 }
             }
         }
-        print(&format!("called, {name}"), bare, layered);
+        print_row(&format!("called, {name}"), bare, layered);
     }
 }
 
 /// Alternates between two servers; each goes first in every other pair.
-fn over_http(addresses: [SocketAddr; 2], pairs: usize, request: &Make) -> [Vec<Duration>; 2] {
+fn time_over_http(
+    addresses: [SocketAddr; 2],
+    pair_count: usize,
+    make_request: &RequestFactory,
+) -> [Vec<Duration>; 2] {
     let mut clients = addresses.map(Client::connect);
     let mut times = [Vec::new(), Vec::new()];
-    for n in 0..2 * pairs as i64 {
-        let which = ((n + n / 2) % 2) as usize;
-        times[which].push(clients[which].time(&request(n / 2)));
+    for n in 0..2 * pair_count as i64 {
+        let server_index = ((n + n / 2) % 2) as usize;
+        times[server_index].push(clients[server_index].time_request(&make_request(n / 2)));
     }
     times
 }

@@ -24,17 +24,19 @@ use config::Config;
 use continuous_queries::{BackfillWorker, ContinuousQueryList, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::{
-    AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlight,
-    InFlightLayer, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
+    AuthenticateLayer, AuthorizeLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlightLayer,
+    InFlightRequests, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
     ShedLayer, TimeoutLayer, TraceLayer,
 };
-use http_server::server::{Listeners, Server, ServerError, UnixSocket, listen, raise_open_files};
+use http_server::server::{
+    Listeners, Server, ServerError, UnixSocket, listen, raise_open_file_limit,
+};
 use hyper::body::Body;
 use hyper::http::Extensions;
 use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use parking_lot::Mutex;
-use query::read::{ChoosingReader, ClickHouseReader, DirectReader, ExecutorChoice};
+use query::read::{ClickHouseReader, DirectReader, DispatchingReader, ExecutorChoice};
 use query::schema::EngineSchema;
 use replication::{Cluster, ReplicationServer, ReplicationServerError, SchemaChanger};
 use services::bootstrap::{FirstStart, FirstStartError};
@@ -69,7 +71,7 @@ pub struct App {
     server: Server,
     engine: Arc<Engine>,
     http: HttpService,
-    in_flight: InFlight,
+    in_flight: InFlightRequests,
     /// The time that requests get to finish after a shutdown signal.
     shutdown_grace: Duration,
     flush_on_shutdown: bool,
@@ -128,14 +130,14 @@ impl App {
         let services = NodeServices::open(&config, remote)?;
         let NodeServices {
             components,
-            users,
+            authenticator,
             write,
             query,
         } = &services;
         let (engine, statistics) = (&components.engine, &components.statistics);
-        let changes = components.changes();
-        let udp = start_udp(&config, engine, changes, write, statistics).await?;
-        let in_flight = InFlight::default();
+        let schema_changer = components.schema_changer();
+        let udp = start_udp(&config, engine, schema_changer, write, statistics).await?;
+        let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
         let mirror = start_mirror(&config, engine, &mut workers).await?;
         let routes = services.routes(&config, &mut workers, mirror)?;
@@ -144,24 +146,24 @@ impl App {
         if engine.is_new()? {
             let cluster = components.cluster.clone();
             let first_start = FirstStart::from_environment(config.auth.enabled, cluster.is_some())?;
-            let services = (query.clone(), users.clone());
+            let services = (query.clone(), authenticator.clone());
             first_start.run(engine, services, cluster).await?;
         }
-        if let Some(settings) = settings::continuous(&config) {
+        if let Some(settings) = settings::continuous_queries(&config) {
             workers.start(BackfillWorker::new(
                 engine.clone(),
-                (components.changes(), components.cluster.clone()),
-                (query.clone(), users.clone()),
+                (components.schema_changer(), components.cluster.clone()),
+                (query.clone(), authenticator.clone()),
                 settings,
-                components.continuous.clone(),
+                components.continuous_queries.clone(),
             ));
             workers.start(ContinuousQueryWorker::new(
                 engine.clone(),
                 components.cluster.clone(),
-                (query.clone(), users.clone()),
+                (query.clone(), authenticator.clone()),
                 statistics.clone(),
                 settings,
-                components.continuous.clone(),
+                components.continuous_queries.clone(),
             ));
         }
         if let Some(settings) = settings::subscriptions(&config) {
@@ -229,7 +231,7 @@ impl App {
 }
 
 /// Logs the requests that did not finish within the grace period.
-fn log_unfinished_requests(in_flight: &InFlight, grace: Duration) {
+fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
     let unfinished = in_flight.list();
     tracing::warn!(
         requests = unfinished.len(),
@@ -249,7 +251,7 @@ fn log_unfinished_requests(in_flight: &InFlight, grace: Duration) {
 /// Binds the listeners and loads the certificates.
 fn bind_server(config: &Config) -> Result<Server, AppError> {
     let server_config = &config.server;
-    let settings = settings::connections(server_config, raise_open_files());
+    let settings = settings::connections(server_config, raise_open_file_limit());
     if settings.connections_max < server_config.max_connections {
         tracing::warn!(
             connections = settings.connections_max,
@@ -297,8 +299,8 @@ async fn start_mirror(
 async fn start_udp(
     config: &Config,
     engine: &Arc<Engine>,
-    changes: SchemaChanger,
-    write: &WriteService,
+    schema_changer: SchemaChanger,
+    write_service: &WriteService,
     statistics: &Arc<Statistics>,
 ) -> Result<Option<(JoinHandle<()>, oneshot::Sender<()>)>, AppError> {
     let Some(settings) = settings::udp(config) else {
@@ -309,7 +311,12 @@ async fn start_udp(
         .await
         .map_err(|error| AppError::Listen { address, error })?;
     let (stop, stop_signal) = oneshot::channel();
-    let task = tokio::spawn(listener.run(engine.clone(), changes, write.clone(), stop_signal));
+    let task = tokio::spawn(listener.run(
+        engine.clone(),
+        schema_changer,
+        write_service.clone(),
+        stop_signal,
+    ));
     Ok(Some((task, stop)))
 }
 
@@ -334,27 +341,27 @@ struct SharedComponents {
     diagnostics: Arc<Diagnostics>,
     statements: Arc<StatementRecorder>,
     /// The state of the continuous queries.
-    continuous: Arc<Mutex<continuous_queries::QueryRegistry>>,
+    continuous_queries: Arc<Mutex<continuous_queries::QueryRegistry>>,
 }
 
 impl SharedComponents {
     /// A handle for applying schema changes.
-    fn changes(&self) -> SchemaChanger {
+    fn schema_changer(&self) -> SchemaChanger {
         SchemaChanger::new(self.engine.clone(), self.cluster.clone())
     }
 }
 
 /// Builds the authenticator, which upgrades outdated password hashes in the background.
-fn build_users(config: &Config, components: &SharedComponents) -> Authenticator {
-    let changes = components.changes();
+fn build_authenticator(config: &Config, components: &SharedComponents) -> Authenticator {
+    let schema_changer = components.schema_changer();
     Authenticator::new(
         components.engine.clone(),
         settings::auth(config),
         move |rehashed| {
-            let result = changes.apply(&SchemaChange::SetPassword {
+            let result = schema_changer.apply(&SchemaChange::SetPassword {
                 name: rehashed.name,
-                hash: rehashed.new,
-                expected_hash: Some(rehashed.old),
+                hash: rehashed.new_hash,
+                expected_hash: Some(rehashed.old_hash),
             });
             if let Err(error) = result {
                 // The old hash stays valid, and the next login after a restart tries again.
@@ -367,7 +374,7 @@ fn build_users(config: &Config, components: &SharedComponents) -> Authenticator 
 /// The services that handle requests below all middleware layers.
 pub struct NodeServices {
     components: SharedComponents,
-    users: Arc<Authenticator>,
+    authenticator: Arc<Authenticator>,
     write: WriteService,
     query: QueryService,
 }
@@ -402,8 +409,8 @@ impl NodeServices {
             pool,
             statistics,
             diagnostics: Arc::default(),
-            statements: Arc::new(settings::statements(config)),
-            continuous: Arc::default(),
+            statements: Arc::new(settings::statement_recorder(config)),
+            continuous_queries: Arc::default(),
         };
         let write = WriteService::new(
             components.engine.clone(),
@@ -413,8 +420,8 @@ impl NodeServices {
             (components.subscriber.clone(), components.statistics.clone()),
         );
         Ok(Self {
-            users: Arc::new(build_users(config, &components)),
-            query: query_service(config, &components, write.clone()),
+            authenticator: Arc::new(build_authenticator(config, &components)),
+            query: build_query_service(config, &components, write.clone()),
             write,
             components,
         })
@@ -422,11 +429,11 @@ impl NodeServices {
 
     pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
-            users: self.users.clone(),
+            authenticator: self.authenticator.clone(),
             engine: self.components.engine.clone(),
             cluster: self.components.cluster.clone(),
-            peers: settings::peers(config),
-            exposed: settings::exposed(config),
+            peer_auth: settings::peer_auth(config),
+            public_routes: settings::public_routes(config),
             statistics: self.components.statistics.clone(),
         }
     }
@@ -465,15 +472,18 @@ impl NodeServices {
             statistics: components.statistics.clone(),
             diagnostics: components.diagnostics.clone(),
             statements: components.statements.clone(),
-            continuous: ContinuousQueryList {
+            continuous_queries: ContinuousQueryList {
                 engine: components.engine.clone(),
                 cluster: components.cluster.clone(),
-                queries: components.continuous.clone(),
+                queries: components.continuous_queries.clone(),
             },
             compactions: CompactionQueue::default(),
             backups: ActiveBackups::default(),
-            migration: MigrationService::new(components.engine.clone(), components.changes()),
-            panicked: workers.panicked(),
+            migration: MigrationService::new(
+                components.engine.clone(),
+                components.schema_changer(),
+            ),
+            panicked_workers: workers.panicked(),
             mirror,
             scrape,
             // Absolute, for programs with another working directory.
@@ -485,14 +495,14 @@ impl NodeServices {
 }
 
 /// Builds the query service with its reader and limits.
-fn query_service(
+fn build_query_service(
     config: &Config,
     components: &SharedComponents,
     write: WriteService,
 ) -> QueryService {
     let engine = &components.engine;
     let max_threads = config.chdb.max_threads;
-    let reader = ChoosingReader::new(
+    let reader = DispatchingReader::new(
         DirectReader::new(engine.clone(), max_threads),
         ClickHouseReader::new(engine.clone(), components.pool.clone(), max_threads),
         settings::executor(config),
@@ -505,14 +515,14 @@ fn query_service(
         memory_bytes_max: config.query.memory_max_mb << 20,
         buckets_max: config.query.max_select_buckets,
         rename_forwarding: Duration::from_secs(config.write.rename_forwarding_secs),
-        concurrent_max: match config.server.max_concurrent_queries {
+        max_concurrent: match config.server.max_concurrent_queries {
             0 => config.chdb.pool_size * 2,
             limit => limit,
         },
     };
     let parts = QueryServiceParts {
         engine: engine.clone(),
-        changes: components.changes(),
+        changes: components.schema_changer(),
         schema: Arc::new(EngineSchema::new(engine.clone())),
         reader: Arc::new(reader),
         write,
@@ -526,7 +536,7 @@ fn query_service(
 /// Builds the middleware stack, outermost layer first.
 pub fn stack<In>(
     config: &Config,
-    in_flight: InFlight,
+    in_flight: InFlightRequests,
     gate: HttpGate,
     routes: Dispatcher,
 ) -> impl Service<
@@ -541,7 +551,7 @@ pub fn stack<In>(
 where
     In: Body<Data = Bytes, Error: std::fmt::Display> + Unpin + Send + 'static,
 {
-    let body_limits = settings::bodies(&config.server, config.cluster.body_limit_bytes());
+    let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
     ServiceBuilder::new()
         // Outermost, so that every response, including errors of the layers below, carries the version that clients
         // look for and a request id.
@@ -574,7 +584,7 @@ where
         .layer(AuthenticateLayer::new(gate))
         // Inside authentication, because the identity decides whether the replication header is trusted.
         .layer(LoopGuardLayer::<_, PeerCertificate>::new(
-            settings::peers(config),
+            settings::peer_auth(config),
             |error| HttpError::from(error).to_response(ResponseFormat::default()),
         ))
         // Above the concurrency limits: a slow sender must not occupy a slot that a complete request could use.

@@ -205,7 +205,7 @@ pub fn run() -> ExitCode {
         Some(Command::Export(export)) => return export::run(export, config),
         Some(Command::Files(files)) => return files::run(files),
         Some(Command::Import(import)) => return import::run(import),
-        Some(Command::Write(lines)) => return import::run(&lines.clone().into()),
+        Some(Command::Write(command)) => return import::run(&command.clone().into()),
         Some(Command::Migrate(migrate)) => return migrate::run(migrate),
         Some(Command::Shadow(shadow)) => return migrate::run_shadow(shadow),
         Some(Command::Doctor(doctor)) => return doctor::run(doctor),
@@ -250,7 +250,7 @@ pub fn run() -> ExitCode {
         Some(Command::Health(health)) => health::run(&health, &config),
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, &config),
         Some(Command::Restore(restore)) => restore::run(&restore, &config),
-        Some(Command::Recover(recover)) => restore::command(&recover, &config),
+        Some(Command::Recover(recover)) => restore::run_recover(&recover, &config),
         _ => serve(config, &warnings),
     }
 }

@@ -121,20 +121,20 @@ fn dependencies(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn crates_use_what_stands_below_them() {
+fn crates_use_only_allowed_dependencies() {
     let libraries: Vec<&str> = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name).collect();
     for entry in fs::read_dir(crates_directory()).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        let listed = ALLOWED_DEPENDENCIES
+        let rule = ALLOWED_DEPENDENCIES
             .iter()
-            .find(|(listed, _)| *listed == name);
+            .find(|(library, _)| *library == name);
         let (_, allowed) =
-            listed.unwrap_or_else(|| panic!("{name} is missing from ALLOWED_DEPENDENCIES"));
-        for used in dependencies(&name) {
-            let used = used.as_str();
+            rule.unwrap_or_else(|| panic!("{name} is missing from ALLOWED_DEPENDENCIES"));
+        for dependency in dependencies(&name) {
+            let dependency = dependency.as_str();
             assert!(
-                !libraries.contains(&used) || allowed.contains(&used),
-                "{name} uses {used}"
+                !libraries.contains(&dependency) || allowed.contains(&dependency),
+                "{name} uses {dependency}"
             );
         }
     }
@@ -154,10 +154,10 @@ fn core_libraries_use_no_process_crates() {
         "storage",
     ];
     for name in core {
-        for used in dependencies(name) {
+        for dependency in dependencies(name) {
             assert!(
-                !PROCESS_CRATES.contains(&used.as_str()),
-                "{name} uses {used}"
+                !PROCESS_CRATES.contains(&dependency.as_str()),
+                "{name} uses {dependency}"
             );
         }
     }

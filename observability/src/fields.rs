@@ -15,13 +15,13 @@ pub(crate) struct PlainFields;
 
 impl<'writer> FormatFields<'writer> for PlainFields {
     fn format_fields<R: RecordFields>(&self, writer: Writer<'writer>, fields: R) -> fmt::Result {
-        let mut line = LineVisitor {
+        let mut visitor = LineVisitor {
             writer,
             is_empty: true,
             result: Ok(()),
         };
-        fields.record(&mut line);
-        line.result
+        fields.record(&mut visitor);
+        visitor.result
     }
 }
 
@@ -32,13 +32,13 @@ struct LineVisitor<'writer> {
 }
 
 impl LineVisitor<'_> {
-    fn write(&mut self, field: &Field, value: impl FnOnce(&mut Writer<'_>) -> fmt::Result) {
+    fn write(&mut self, field: &Field, write_value: impl FnOnce(&mut Writer<'_>) -> fmt::Result) {
         if self.result.is_err() {
             return;
         }
         self.result = self
             .write_name(field.name())
-            .and_then(|()| value(&mut self.writer));
+            .and_then(|()| write_value(&mut self.writer));
     }
 
     fn write_name(&mut self, name: &str) -> fmt::Result {
@@ -116,7 +116,7 @@ mod tests {
     }
 
     /// Logs some spans and events, with [`PlainFields`] if `plain` is set, and returns the output.
-    fn lines(plain: bool) -> String {
+    fn log_output(plain: bool) -> String {
         let log = LogBuffer::default();
         let layer = tracing_subscriber::fmt::layer()
             .with_ansi(false)
@@ -151,8 +151,8 @@ mod tests {
 
     #[test]
     fn output_matches_tracing_subscriber() {
-        let plain = lines(true);
-        assert_eq!(plain, lines(false));
+        let plain = log_output(true);
+        assert_eq!(plain, log_output(false));
         assert!(plain.contains(r#"id="a\" path=\"/b""#), "{plain}");
         assert_eq!(plain.lines().count(), 2);
     }

@@ -110,26 +110,26 @@ mod tests {
     }
 
     fn collect_spans(ratio: f64, run: impl FnOnce()) -> Vec<SpanData> {
-        let (queue, finished) = channel();
+        let (sender, receiver) = channel();
         let layer = layer(
-            SimpleSpanProcessor::new(ChannelExporter(queue)),
+            SimpleSpanProcessor::new(ChannelExporter(sender)),
             "test",
             ratio,
         );
         let subscriber = tracing_subscriber::registry().with(layer);
         ::tracing::subscriber::with_default(subscriber, run);
-        finished.try_iter().flatten().collect()
+        receiver.try_iter().flatten().collect()
     }
 
     #[test]
     fn child_span_joins_parent_trace() {
-        let finished = collect_spans(1.0, || {
+        let spans = collect_spans(1.0, || {
             let outer = ::tracing::info_span!("outer", id = "x", count = 3_i64);
             outer.in_scope(|| {
                 ::tracing::info_span!("inner").in_scope(|| ::tracing::error!("no"));
             });
         });
-        let (inner, outer) = (&finished[0], &finished[1]);
+        let (inner, outer) = (&spans[0], &spans[1]);
         assert_eq!((&*inner.name, &*outer.name), ("inner", "outer"));
         assert_eq!(inner.span_context.trace_id(), outer.span_context.trace_id());
         assert_eq!(inner.parent_span_id, outer.span_context.span_id());
@@ -159,16 +159,16 @@ mod tests {
 
     #[test]
     fn spans_truncate_long_texts_and_omit_log_events() {
-        let ended = collect_spans(1.0, || {
+        let spans = collect_spans(1.0, || {
             ::tracing::info_span!("request", path = "€".repeat(1000)).in_scope(|| {
                 ::tracing::error!(error = "secret", "secret");
                 ::tracing::error!(error = "secret");
             });
         });
         assert_eq!(
-            ended[0].attributes,
+            spans[0].attributes,
             [KeyValue::new("path", "€".repeat(341))]
         );
-        assert!(!format!("{ended:?}").contains("secret"));
+        assert!(!format!("{spans:?}").contains("secret"));
     }
 }

@@ -62,7 +62,7 @@ impl CollectorEndpoint {
 
 /// The library's exporter with the runtime that its HTTP client needs.
 #[derive(Debug)]
-pub(crate) struct Exporter {
+pub(crate) struct OtlpExporter {
     otlp: opentelemetry_otlp::SpanExporter,
     runtime: Runtime,
     /// The number of spans that the collector has not accepted.
@@ -71,9 +71,9 @@ pub(crate) struct Exporter {
     failing: AtomicBool,
 }
 
-impl Exporter {
+impl OtlpExporter {
     /// Starts the thread and returns the queue for spans.
-    pub(crate) fn start(target: &CollectorEndpoint) -> std::io::Result<BatchSpanProcessor> {
+    pub(crate) fn start(endpoint: &CollectorEndpoint) -> std::io::Result<BatchSpanProcessor> {
         let retries = RetryPolicy::recommended()
             .with_max_retries(MAX_ATTEMPTS - 1)
             .with_initial_delay(INITIAL_BACKOFF)
@@ -81,7 +81,7 @@ impl Exporter {
         let otlp = opentelemetry_otlp::SpanExporter::builder()
             .with_http()
             .with_protocol(Protocol::HttpJson)
-            .with_endpoint(format!("http://{}{}", target.authority, target.path))
+            .with_endpoint(format!("http://{}{}", endpoint.authority, endpoint.path))
             .with_http_client(HyperClient::with_default_connector(RESPONSE_TIMEOUT, None))
             .with_retry_policy(retries)
             .with_timeout(EXPORT_DEADLINE)
@@ -93,30 +93,30 @@ impl Exporter {
             .thread_name("otlp")
             .enable_all()
             .build()?;
-        let exporter = Exporter {
+        let exporter = OtlpExporter {
             otlp,
             runtime,
             dropped: AtomicU64::new(0),
             failing: AtomicBool::new(false),
         };
-        let batches = BatchConfigBuilder::default()
+        let batch_config = BatchConfigBuilder::default()
             .with_max_queue_size(QUEUE_CAPACITY)
             .with_max_export_batch_size(MAX_BATCH_SPANS)
             .with_scheduled_delay(BATCH_DELAY)
             .build();
         Ok(BatchSpanProcessor::builder(exporter)
-            .with_batch_config(batches)
+            .with_batch_config(batch_config)
             .build())
     }
 }
 
-impl SpanExporter for Exporter {
+impl SpanExporter for OtlpExporter {
     /// Blocks, which is harmless: the batch processor calls it on a thread that does nothing else.
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
         let count = batch.len() as u64;
-        let sent = self.runtime.block_on(self.otlp.export(batch));
-        let was_failing = self.failing.swap(sent.is_err(), Ordering::Relaxed);
-        if let Err(error) = &sent {
+        let result = self.runtime.block_on(self.otlp.export(batch));
+        let was_failing = self.failing.swap(result.is_err(), Ordering::Relaxed);
+        if let Err(error) = &result {
             let dropped = self.dropped.fetch_add(count, Ordering::Relaxed) + count;
             if !was_failing {
                 ::tracing::warn!(
@@ -126,7 +126,7 @@ impl SpanExporter for Exporter {
                 );
             }
         }
-        sent
+        result
     }
 
     fn set_resource(&mut self, resource: &Resource) {

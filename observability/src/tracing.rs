@@ -10,7 +10,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use crate::fields::PlainFields;
-use crate::otlp_export::{CollectorEndpoint, Exporter};
+use crate::otlp_export::{CollectorEndpoint, OtlpExporter};
 
 /// The settings for logs and traces.
 #[derive(Debug, Clone, Copy)]
@@ -85,14 +85,14 @@ where
     if settings.otlp_endpoint.is_empty() {
         return Ok(None);
     }
-    let target = CollectorEndpoint::parse(settings.otlp_endpoint)
+    let endpoint = CollectorEndpoint::parse(settings.otlp_endpoint)
         .map_err(|error| format!("logging.otlp_endpoint: {error}"))?;
-    let spans = Exporter::start(&target).map_err(|error| {
+    let processor = OtlpExporter::start(&endpoint).map_err(|error| {
         format!("logging.otlp_endpoint: cannot start the exporter thread: {error}")
     })?;
     let crates = settings.crates.iter();
     let targets = Targets::new().with_targets(crates.map(|name| (*name, ::tracing::Level::DEBUG)));
-    let layer = crate::otlp::layer(spans, settings.service, settings.otlp_sample_ratio);
+    let layer = crate::otlp::layer(processor, settings.service, settings.otlp_sample_ratio);
     Ok(Some(layer.with_filter(targets)))
 }
 
@@ -183,11 +183,11 @@ mod tests {
 
     #[test]
     fn check_level_accepts_only_levels_and_filters() {
-        for good in ["info", "WARN", "off", "info,storage=debug", "storage=trace"] {
-            assert_eq!(check_level(good), Ok(()), "{good}");
+        for valid in ["info", "WARN", "off", "info,storage=debug", "storage=trace"] {
+            assert_eq!(check_level(valid), Ok(()), "{valid}");
         }
-        for bad in ["", "  ", "verbose", "storage=loud", "5x"] {
-            assert!(check_level(bad).is_err(), "{bad}");
+        for invalid in ["", "  ", "verbose", "storage=loud", "5x"] {
+            assert!(check_level(invalid).is_err(), "{invalid}");
         }
     }
 

@@ -8,7 +8,7 @@ mod section;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use address::{
-    AddressError, PeerAddress, Scheme, SeedSet, fingerprint, host_part, parse_peers, seed_set,
+    AddressError, PeerAddress, SeedSet, UrlScheme, fingerprint, host_part, parse_peers, seed_set,
 };
 pub use file::{Toml, describe_toml_error};
 pub use section::{ConfigKey, ConfigSection};
@@ -301,12 +301,12 @@ impl Cluster {
                     peers.len() < MAX_MEMBERS,
                     "cluster.peers: a cluster has at most 64 nodes",
                 );
-                let count = seed_set(&self.cluster_addr, others.clone()).addresses.len();
+                let distinct_count = seed_set(&self.cluster_addr, others.clone()).addresses.len();
                 let expected = peers.len() + 1;
                 let self_count =
                     usize::from(others.clone().any(|other| other == self.cluster_addr));
                 require(
-                    count + self_count == expected,
+                    distinct_count + self_count == expected,
                     "cluster.peers: contains an address twice",
                 );
             }

@@ -6,12 +6,12 @@
 //! length of 4 bytes and the name), payload. The origin fields of local entries are zero, because their position in the
 //! WAL identifies them.
 
-use crate::ids::{LogId, NodeId};
+use crate::ids::{NodeId, WalId};
 
 /// The supported format.
 pub const FORMAT: u8 = 2;
 /// The flag for an entry that another node accepted. Such entries are not replicated further.
-pub const REPLICATED: u8 = 1;
+pub const FLAG_REPLICATED: u8 = 1;
 /// The size of the fixed part of the header, which precedes the names.
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
 /// The maximum length of a name in bytes.
@@ -60,7 +60,7 @@ pub struct EntryHeader<'a> {
     pub flags: u8,
     pub kind: EntryKind,
     pub origin_node: NodeId,
-    pub origin_wal: LogId,
+    pub origin_wal: WalId,
     pub origin_position: u64,
     /// The position of the previous local entry in its WAL.
     pub previous_position: u64,
@@ -91,7 +91,7 @@ impl<'a> EntryHeader<'a> {
     ///
     /// # Errors
     /// When the bytes are not an entry of format 2.
-    pub fn read(bytes: &'a [u8]) -> Result<Self, EntryError> {
+    pub fn decode(bytes: &'a [u8]) -> Result<Self, EntryError> {
         match bytes.first() {
             Some(&FORMAT) => {}
             Some(&other) => return Err(EntryError::UnsupportedFormat(other)),
@@ -119,7 +119,7 @@ impl<'a> EntryHeader<'a> {
             flags: fixed[9],
             kind,
             origin_node: NodeId(origin_node),
-            origin_wal: LogId(read_u64(19)),
+            origin_wal: WalId(read_u64(19)),
             origin_position: read_u64(27),
             previous_position: read_u64(35),
             schema_index: read_u64(43),
@@ -132,7 +132,7 @@ impl<'a> EntryHeader<'a> {
     /// Returns true if another node accepted the entry.
     #[must_use]
     pub fn is_replicated(&self) -> bool {
-        self.flags & REPLICATED != 0
+        self.flags & FLAG_REPLICATED != 0
     }
 
     /// The timestamp of the entry's version, in milliseconds since 1970.
@@ -213,7 +213,7 @@ mod tests {
                 flags,
                 kind: EntryKind::from_code(kind).unwrap(),
                 origin_node: NodeId(node),
-                origin_wal: LogId(numbers[0]),
+                origin_wal: WalId(numbers[0]),
                 origin_position: numbers[1],
                 previous_position: numbers[2],
                 schema_index: numbers[3],
@@ -222,44 +222,44 @@ mod tests {
                 payload: &payload,
             };
             let bytes = header.encode();
-            prop_assert_eq!(EntryHeader::read(&bytes), Ok(header));
+            prop_assert_eq!(EntryHeader::decode(&bytes), Ok(header));
             let header_length = bytes.len() - payload.len();
             let truncate_at = truncate_at.index(header_length);
-            prop_assert_eq!(EntryHeader::read(&bytes[..truncate_at]), Err(EntryError::TooShort(truncate_at)));
+            prop_assert_eq!(EntryHeader::decode(&bytes[..truncate_at]), Err(EntryError::TooShort(truncate_at)));
         }
 
         #[test]
         fn arbitrary_bytes_do_not_panic(mut bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
-            let _result = EntryHeader::read(&bytes);
+            let _result = EntryHeader::decode(&bytes);
             if let Some(first) = bytes.first_mut() {
                 *first = FORMAT;
             }
-            let _result = EntryHeader::read(&bytes);
+            let _result = EntryHeader::decode(&bytes);
         }
     }
 
     #[test]
     fn invalid_header_fields_have_specific_errors() {
         let mut bytes = vec![0; 80];
-        assert_eq!(EntryHeader::read(&[]), Err(EntryError::TooShort(0)));
+        assert_eq!(EntryHeader::decode(&[]), Err(EntryError::TooShort(0)));
         bytes[0] = 1;
         assert_eq!(
-            EntryHeader::read(&bytes),
+            EntryHeader::decode(&bytes),
             Err(EntryError::UnsupportedFormat(1))
         );
         bytes[0] = 2;
         bytes[10] = 9;
-        assert_eq!(EntryHeader::read(&bytes), Err(EntryError::UnknownKind(9)));
+        assert_eq!(EntryHeader::decode(&bytes), Err(EntryError::UnknownKind(9)));
         bytes[10] = 1;
         bytes[12] = 4;
         assert_eq!(
-            EntryHeader::read(&bytes),
+            EntryHeader::decode(&bytes),
             Err(EntryError::InvalidNode(1024))
         );
         bytes[12] = 0;
         bytes[FIXED_BYTES..FIXED_BYTES + 4].copy_from_slice(&u32::MAX.to_le_bytes());
         assert_eq!(
-            EntryHeader::read(&bytes),
+            EntryHeader::decode(&bytes),
             Err(EntryError::InvalidName("database"))
         );
     }
@@ -272,7 +272,7 @@ mod tests {
             flags: 1,
             kind: EntryKind::Marker,
             origin_node: NodeId(5),
-            origin_wal: LogId(6),
+            origin_wal: WalId(6),
             origin_position: 7,
             previous_position: 8,
             schema_index: 9,

@@ -30,7 +30,7 @@ pub mod header {
     /// The id of the node that the entries come from, in decimal.
     pub const ORIGIN_NODE: &str = "x-hyperbytedb-origin-node";
     /// The id of the WAL that the entries come from, 16 hexadecimal digits.
-    pub const ORIGIN_LOG: &str = "x-hyperbytedb-origin-log";
+    pub const ORIGIN_WAL: &str = "x-hyperbytedb-origin-log";
     /// The position that the receiver must already have reached, in decimal.
     pub const AFTER: &str = "x-hyperbytedb-after";
     /// The position that the receiver reaches by storing the request, in decimal.
@@ -93,10 +93,10 @@ pub fn max_frame_bytes(entry_bytes: usize) -> usize {
 /// # Errors
 /// When zstd fails.
 pub fn encode(frames: &[Frame]) -> Result<EncodedBody, FrameError> {
-    let bytes = frames
+    let frame_sizes = frames
         .iter()
         .map(|frame| max_frame_bytes(frame.entry.len()));
-    let mut plain = Vec::with_capacity(bytes.sum());
+    let mut plain = Vec::with_capacity(frame_sizes.sum());
     for frame in frames {
         encode_varint(frame.position, &mut plain);
         encode_varint(frame.entry.len() as u64, &mut plain);

@@ -67,7 +67,7 @@ random_id! {
 }
 random_id! {
     /// The id of a WAL. Positions are only meaningful together with it. 0: unknown.
-    LogId
+    WalId
 }
 random_id! {
     /// The id of a Raft disk. It changes when the disk is lost. 0: none.
@@ -115,7 +115,7 @@ impl FromStr for ClusterId {
 /// A position in a WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct WalPosition {
-    pub wal_id: LogId,
+    pub wal_id: WalId,
     pub number: u64,
 }
 
@@ -131,11 +131,11 @@ mod tests {
 
     #[test]
     fn ids_round_trip_through_text() {
-        let wal_id = LogId(0xab);
+        let wal_id = WalId(0xab);
         assert_eq!(wal_id.to_string(), "00000000000000ab");
         assert_eq!(wal_id.to_string().parse(), Ok(wal_id));
-        assert!("ab".parse::<LogId>().is_err());
-        assert!("+0000000000000ab".parse::<LogId>().is_err());
+        assert!("ab".parse::<WalId>().is_err());
+        assert!("+0000000000000ab".parse::<WalId>().is_err());
         let mut bytes = [0; 16];
         bytes[0] = 0xf0;
         let cluster = ClusterId(bytes);

@@ -10,7 +10,7 @@ pub mod ids;
 pub mod limits;
 
 pub use error::{ClusterError, ErrorCode};
-pub use ids::{ClusterId, DbId, LogId, NodeId, RaftId, WalPosition};
+pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
 pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 1);

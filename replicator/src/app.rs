@@ -7,19 +7,19 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use proto::config::{REPLICATOR_SOCKET, Scheme, parse_peers};
+use proto::config::{REPLICATOR_SOCKET, UrlScheme, parse_peers};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::boxed::BoxFuture;
 use crate::clock::NodeClock;
-use crate::cluster::{form, members};
+use crate::cluster::{formation, members};
 use crate::config::Config;
 use crate::database::LocalDatabase;
 use crate::hints::HintStore;
 use crate::node::replicated_version::ReplicatedVersion;
 use crate::node::sessions::SessionStats;
-use crate::node::{Alarms, DatabaseStatus, Node, RaftState, ReplicationState};
+use crate::node::{DatabaseStatus, Node, ProcessAlarms, RaftState, ReplicationState};
 use crate::peer::directory::PeerDirectory;
 use crate::peer::tls::{self, SharedTls};
 use crate::raft::disk::RaftDisk;
@@ -214,7 +214,7 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     let random_and_clock = (environment.random, environment.clock);
     let node = build_node(config, (environment.sockets, tls), random_and_clock);
     let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
-    let result = form::standalone::bootstrap(&node, &directory, &raft_log).await;
+    let result = formation::standalone::bootstrap(&node, &directory, &raft_log).await;
     result.map_err(|error| AppError::Disk(error.to_string()))?;
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator, and the other nodes with empty \
@@ -256,9 +256,9 @@ fn build_node(
     (random, clock): (Arc<dyn Random>, Arc<dyn NodeClock>),
 ) -> Arc<Node> {
     let scheme = if config.server.tls_enabled {
-        Scheme::Https
+        UrlScheme::Https
     } else {
-        Scheme::Http
+        UrlScheme::Http
     };
     let peers = parse_peers(&config.cluster.peers, config.server.tls_enabled);
     let directory = PeerDirectory::new(
@@ -278,7 +278,7 @@ fn build_node(
         database_status: DatabaseStatus::default(),
         raft: RaftState::default(),
         replication: ReplicationState::default(),
-        alarms: Alarms::default(),
+        alarms: ProcessAlarms::default(),
         sessions: SessionStats::default(),
         replicated_version: ReplicatedVersion::default(),
         last_runs: watch::Sender::default(),
@@ -291,7 +291,7 @@ fn build_node(
 async fn run_raft(node: Arc<Node>, disk: Arc<dyn RaftDisk>) {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
     let raft_log = LogStore::new(disk, node.alarms.fatal.clone());
-    if let Err(error) = form::task::run(node.clone(), directory, raft_log).await {
+    if let Err(error) = formation::task::run(node.clone(), directory, raft_log).await {
         node.alarms.fatal.send_replace(Some(error.to_string()));
     }
 }

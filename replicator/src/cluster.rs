@@ -1,6 +1,6 @@
 //! This node's cluster membership: runs Raft, bootstraps or joins a cluster, and changes the members.
 
-pub mod form;
+pub mod formation;
 pub mod members;
 pub mod network;
 
@@ -13,7 +13,7 @@ use proto::ClusterError;
 
 use self::network::RaftConnector;
 use crate::heartbeat::caught_up;
-use crate::heartbeat::introduction::introduction;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::error::RaftStoreError;
@@ -35,7 +35,7 @@ pub enum RaftStartError {
     #[error(transparent)]
     Database(ClusterError),
     #[error(transparent)]
-    Config(#[from] ConfigError),
+    Config(#[from] Box<ConfigError>),
     #[error(transparent)]
     Raft(#[from] Box<Fatal<u64>>),
 }
@@ -51,7 +51,7 @@ pub async fn start(
 ) -> Result<(), RaftStartError> {
     if !identity.seeds.is_empty() {
         node.raft
-            .founded_here
+            .is_founder
             .store(true, std::sync::atomic::Ordering::Relaxed);
     }
     restart(node, identity, raft_log).await
@@ -99,7 +99,7 @@ pub async fn stop(node: &Node) {
         .send_modify(|view| *view = RaftView::default());
 }
 
-fn raft_config(node: &Node) -> Result<Config, ConfigError> {
+fn raft_config(node: &Node) -> Result<Config, Box<ConfigError>> {
     let cluster = &node.config.cluster;
     // Raft picks its random election timeout only once. Two nodes with similar timeouts would split the vote
     // repeatedly, so each node gets its own range.
@@ -124,6 +124,7 @@ fn raft_config(node: &Node) -> Result<Config, ConfigError> {
         ..Config::default()
     }
     .validate()
+    .map_err(Box::new)
 }
 
 /// Publishes the state of Raft while it runs.
@@ -141,7 +142,7 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
             && caught_up::may_run_continuous_queries(
-                &introduction(&node),
+                &local_introduction(&node),
                 &node.live_cluster_peers(),
             );
         let members = to_members(&current.membership_config);

@@ -84,7 +84,7 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     let config: Config = figment.extract().map_err(|errors| {
         ConfigError(errors.into_iter().map(|error| error.to_string()).collect())
     })?;
-    let mut errors = config.cluster.validate(config.cluster_context());
+    let mut errors = config.cluster.validate(config.security_settings());
     errors.extend(config.hinted_handoff.validate());
     if !config.cluster.enabled {
         errors.push(
@@ -101,7 +101,7 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
 impl Config {
     /// Settings of other sections that the checks of `[cluster]` depend on.
     #[must_use]
-    pub fn cluster_context(&self) -> SecuritySettings {
+    pub fn security_settings(&self) -> SecuritySettings {
         SecuritySettings {
             auth_enabled: self.auth.enabled,
             tls_enabled: self.server.tls_enabled,
@@ -134,7 +134,7 @@ mod tests {
         std::fs::write(&path, text).unwrap();
         let config = load(Some(&path)).unwrap();
         assert_eq!(config.cluster.node_id, 2);
-        assert!(config.cluster_context().tls_enabled);
+        assert!(config.security_settings().tls_enabled);
         std::fs::write(&path, "[cluster]\nnode_id = 0\n").unwrap();
         assert!(
             load(Some(&path))

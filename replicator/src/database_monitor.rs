@@ -8,8 +8,8 @@ use tokio::time::Instant;
 
 use crate::node::{DataIdentity, Node};
 use crate::raft::identity::RaftIdentity;
-use crate::reminder::WarningThrottle;
 use crate::status;
+use crate::throttle::WarningThrottle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time that a database may take to start.
@@ -23,7 +23,7 @@ const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3600);
 /// Refreshes the state of the database twice a second, and logs problems of this node. Never returns.
 pub async fn watch(node: Arc<Node>) {
     let mut last_response_at = Instant::now();
-    let (mut outage_reminder, mut clock_reminder) =
+    let (mut outage_throttle, mut clock_throttle) =
         (WarningThrottle::default(), WarningThrottle::default());
     loop {
         refresh_state(&node).await;
@@ -31,18 +31,18 @@ pub async fn watch(node: Arc<Node>) {
         match last_error {
             None => {
                 last_response_at = Instant::now();
-                outage_reminder = WarningThrottle::default();
+                outage_throttle = WarningThrottle::default();
             }
             Some(message)
                 if last_response_at.elapsed() >= STARTUP_GRACE_PERIOD
-                    && outage_reminder.is_due() =>
+                    && outage_throttle.is_due() =>
             {
                 tracing::error!("{message}");
             }
             Some(_) => {}
         }
         if let Some(warning) = status::clock_skew_warning(&node)
-            && clock_reminder.is_due()
+            && clock_throttle.is_due()
         {
             tracing::error!("{warning}: correct the system clock");
         }
@@ -139,8 +139,8 @@ async fn renew_identity(node: &Node) -> Result<(), String> {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
     // Done first, because the renewal removes all traces of the rollback.
     RaftIdentity::discard(&directory).map_err(|error| error.to_string())?;
-    let renewed = node.database.renew_identity().await;
-    renewed.map_err(|error| error.to_string())?;
+    let result = node.database.renew_identity().await;
+    result.map_err(|error| error.to_string())?;
     node.alarms.is_rolled_back.send_replace(false);
     refresh_state(node).await;
     Ok(())

@@ -15,7 +15,7 @@ use proto::v1::{HelloRequest, HelloResponse};
 use proto::{ClusterError, ErrorCode};
 
 use self::admission::check_peer;
-use self::introduction::introduction;
+use self::introduction::local_introduction;
 use crate::node::Node;
 use crate::peer::client::PeerClient;
 use crate::peer::cluster_time::ClockExchange;
@@ -69,7 +69,7 @@ async fn send_heartbeat(node: &Arc<Node>, peer: &PeerAddress) -> Result<(), Stri
     };
     let sent_ns = node.clock.monotonic_ns();
     let request = HelloRequest {
-        me: Some(introduction(node)),
+        me: Some(local_introduction(node)),
         sent_at_ns: node.clock.now_ns(),
     };
     let result = client

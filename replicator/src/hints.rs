@@ -5,7 +5,7 @@ mod memory;
 mod rocks;
 mod task;
 
-use proto::LogId;
+use proto::WalId;
 use proto::frame::Frame;
 
 use crate::replication::state::HintRange;
@@ -29,7 +29,7 @@ pub enum HintError {
 /// The range of one WAL that the hint log covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HintedWal {
-    pub wal_id: LogId,
+    pub wal_id: WalId,
     /// Increases with each new WAL of this node.
     pub epoch: u32,
     pub range: HintRange,
@@ -47,19 +47,19 @@ pub trait HintStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// When nothing was stored.
-    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError>;
+    fn append(&self, wal_id: WalId, range: HintRange, frames: &[Frame]) -> Result<(), HintError>;
 
     /// Reads frames above a position, up to `max_bytes` but at least one.
     ///
     /// # Errors
     /// When the hint log cannot be read.
-    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError>;
+    fn read(&self, wal_id: WalId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError>;
 
     /// Removes the hints up to a position, or all hints of the WAL if `remove_all` is set.
     ///
     /// # Errors
     /// When the hint log cannot be written.
-    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError>;
+    fn truncate(&self, wal_id: WalId, through: u64, remove_all: bool) -> Result<(), HintError>;
 
     /// Approximate size on disk, in bytes.
     fn size_bytes(&self) -> u64;

@@ -21,7 +21,6 @@ pub mod outbound;
 pub mod peer;
 pub mod raft;
 pub mod random;
-pub mod reminder;
 pub mod replication;
 #[cfg(feature = "rocks")]
 mod rocks;
@@ -29,4 +28,5 @@ pub mod schema;
 pub mod server;
 pub mod sockets;
 pub mod status;
+pub mod throttle;
 pub mod wal_reader;

@@ -64,11 +64,11 @@ fn main() -> ExitCode {
 }
 
 async fn run(config: Config) -> ExitCode {
-    let started = match Environment::open(&config) {
+    let result = match Environment::open(&config) {
         Ok(environment) => App::start(config, environment).await,
         Err(error) => Err(error),
     };
-    let app = match started {
+    let app = match result {
         Ok(app) => app,
         Err(error) => return report_failure(1, &error),
     };

@@ -39,7 +39,7 @@ pub struct Node {
     pub database_status: DatabaseStatus,
     pub raft: RaftState,
     pub replication: ReplicationState,
-    pub alarms: Alarms,
+    pub alarms: ProcessAlarms,
     pub sessions: SessionStats,
     pub replicated_version: ReplicatedVersion,
     pub last_runs: watch::Sender<LastRuns>,
@@ -77,7 +77,7 @@ pub struct RaftState {
     /// The index that the database has applied, counted from 1.
     pub applied: watch::Sender<u64>,
     /// Whether this process took part in bootstrapping the cluster.
-    pub founded_here: AtomicBool,
+    pub is_founder: AtomicBool,
 }
 
 /// Replication of this node's entries to its peers.
@@ -91,7 +91,7 @@ pub struct ReplicationState {
 
 /// Conditions that make the process exit or restart.
 #[derive(Default)]
-pub struct Alarms {
+pub struct ProcessAlarms {
     /// The reason why the process must exit.
     pub fatal: watch::Sender<Option<String>>,
     /// The database was replaced by another one, so the process must restart.
@@ -183,8 +183,8 @@ impl Node {
 
     /// Whether this process took part in bootstrapping the cluster.
     #[must_use]
-    pub fn founded_here(&self) -> bool {
-        self.raft.founded_here.load(Ordering::Relaxed)
+    pub fn is_founder(&self) -> bool {
+        self.raft.is_founder.load(Ordering::Relaxed)
     }
 
     /// The cluster's id, once it is known.

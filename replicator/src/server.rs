@@ -107,10 +107,10 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
             };
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
                 Ok(Ok(stream)) => {
-                    serve_peer_connection(node, access, Box::new(stream), remote_addr).await
+                    serve_peer_connection(node, access, Box::new(stream), remote_addr).await;
                 }
                 Ok(Err(error)) => {
-                    tracing::debug!(from = %remote_addr, %error, "TLS handshake failed")
+                    tracing::debug!(from = %remote_addr, %error, "TLS handshake failed");
                 }
                 Err(_) => tracing::debug!(from = %remote_addr, "TLS handshake timed out after 5 s"),
             }

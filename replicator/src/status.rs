@@ -4,18 +4,18 @@ use std::sync::atomic::Ordering;
 
 use proto::v1::{NodeState, PeerStatus, RaftRole, StatusResponse};
 
-use crate::heartbeat::introduction::introduction;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 
 /// The status of this node and its peers.
 #[must_use]
 pub fn status(node: &Node) -> StatusResponse {
-    let raft = node.raft.view.borrow().clone();
+    let view = node.raft.view.borrow().clone();
     let queue = node.replication.queue.read().clone();
-    let leader = raft
+    let leader = view
         .members
         .iter()
-        .find(|member| member.raft_id == raft.leader);
+        .find(|member| member.raft_id == view.leader);
     let leader_addr = leader
         .map(|member| member.cluster_addr.clone())
         .unwrap_or_default();
@@ -24,19 +24,19 @@ pub fn status(node: &Node) -> StatusResponse {
         address if address == node.address() => node.config.cluster.node_id,
         address => last_sender(node, address).map_or(0, |sender| sender.node_id),
     };
-    let introduction = introduction(node);
+    let introduction = local_introduction(node);
     StatusResponse {
         node_id: node.config.cluster.node_id,
         cluster_addr: node.address().to_string(),
         replicator_addr: introduction.replicator_addr.clone(),
         state: node.node_state().into(),
         cluster_id: node.cluster_id(),
-        raft_id: raft.raft_id,
-        term: raft.term,
-        leader_raft_id: raft.leader,
+        raft_id: view.raft_id,
+        term: view.term,
+        leader_raft_id: view.leader,
         leader_node_id,
         leader_addr,
-        membership_index: raft.membership_index,
+        membership_index: view.membership_index,
         applied_index: introduction.applied_index,
         peers: peer_statuses(node),
         clock_offset_ms: node.directory.cluster_offset_ms(),
@@ -54,19 +54,19 @@ fn last_sender(node: &Node, address: &str) -> Option<proto::v1::Sender> {
 /// The entry of this node in the list of nodes.
 #[must_use]
 pub fn local_status(node: &Node) -> PeerStatus {
-    let introduction = introduction(node);
+    let introduction = local_introduction(node);
     // A copy, because `node_state` borrows the view again, which deadlocks if a writer waits in between.
-    let raft = node.raft.view.borrow().clone();
+    let view = node.raft.view.borrow().clone();
     PeerStatus {
         node_id: node.config.cluster.node_id,
         cluster_addr: node.address().to_string(),
         replicator_addr: introduction.replicator_addr,
         state: node.node_state().into(),
         clock_offset_ms: node.directory.cluster_offset_ms(),
-        raft: raft_role(&raft.members, node.address()).into(),
+        raft: raft_role(&view.members, node.address()).into(),
         db_id: introduction.sender.map_or(0, |sender| sender.db_id),
         last_heartbeat_ms: node.clock.now_ms(),
-        raft_id: raft.raft_id,
+        raft_id: view.raft_id,
         schema_index: introduction.schema_index,
         ..PeerStatus::default()
     }
@@ -83,7 +83,7 @@ fn raft_role(members: &[proto::v1::Member], address: &str) -> RaftRole {
 /// The status of each peer.
 #[must_use]
 pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
-    let raft = node.raft.view.borrow().clone();
+    let view = node.raft.view.borrow().clone();
     let queue = node.replication.queue.read().clone();
     let peer_timeout = node.peer_timeout();
     let peer_status = |peer: proto::config::PeerAddress| {
@@ -143,7 +143,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             hint_bytes,
             hint_age_seconds: if hinted_count == 0 { 0.0 } else { lag_seconds },
             clock_offset_ms: node.directory.offset_ms(&address).unwrap_or(0),
-            raft: raft_role(&raft.members, &address).into(),
+            raft: raft_role(&view.members, &address).into(),
             db_id: sender.db_id,
             last_heartbeat_ms: heartbeat.map_or(0, |heartbeat| heartbeat.wall_ms),
             answered: cursor.confirmed,
@@ -167,13 +167,13 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
 /// A warning when this node's clock is wrong.
 #[must_use]
 pub fn clock_skew_warning(node: &Node) -> Option<String> {
-    let offset = node.directory.cluster_offset_ms();
+    let offset_ms = node.directory.cluster_offset_ms();
     let max_skew_ms = node.config.cluster.max_clock_skew_ms;
-    (offset.unsigned_abs() > max_skew_ms).then(|| {
+    (offset_ms.unsigned_abs() > max_skew_ms).then(|| {
         format!(
             "clock: this node's clock is {} ms from cluster time, more than {max_skew_ms} ms \
              (cluster.max_clock_skew_ms)",
-            -offset
+            -offset_ms
         )
     })
 }

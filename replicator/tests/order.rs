@@ -19,7 +19,7 @@ use proto::v1::{
     change::Kind, change_members_request,
 };
 use proto::{ClusterError, ErrorCode};
-use replicator::heartbeat::introduction::introduction;
+use replicator::heartbeat::introduction::local_introduction;
 use replicator::node::Node;
 use replicator::schema::{propose, read_index};
 use replicator::server::database::ReplicatorService;
@@ -62,8 +62,8 @@ fn node(cluster: &TestCluster, index: usize) -> Arc<Node> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_form_cluster_and_agree_on_change_order() {
-    let cluster = TestCluster::started(3).await;
-    cluster.leader().await;
+    let cluster = TestCluster::start(3).await;
+    cluster.wait_for_leader().await;
     let mut tasks = tokio::task::JoinSet::new();
     for index in 0..3 {
         let node = node(&cluster, index);
@@ -107,7 +107,7 @@ async fn late_third_node_joins_with_new_raft_id() {
         cluster.nodes[index].start_database().await;
         cluster.nodes[index].start_replicator().await;
     }
-    cluster.leader().await;
+    cluster.wait_for_leader().await;
     create_database(&node(&cluster, 0), "early").await.unwrap();
     cluster.nodes[1].start_database().await;
     cluster.nodes[1].start_replicator().await;
@@ -125,14 +125,16 @@ async fn late_third_node_joins_with_new_raft_id() {
     .await;
     assert_ne!(
         node(&cluster, 1).raft.view.borrow().raft_id,
-        replicator::cluster::form::task::founding_id(&cluster.nodes[1].config.cluster.cluster_addr)
+        replicator::cluster::formation::task::founding_id(
+            &cluster.nodes[1].config.cluster.cluster_addr
+        )
     );
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_leader_is_replaced_and_rejoins() {
-    let mut cluster = TestCluster::started(3).await;
-    let leader = cluster.leader().await;
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     create_database(&node(&cluster, others[0]), "a")
         .await
@@ -157,8 +159,8 @@ async fn killed_leader_is_replaced_and_rejoins() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_without_majority_fails_with_reason() {
-    let mut cluster = TestCluster::started(3).await;
-    let leader = cluster.leader().await;
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
     let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     create_database(&node(&cluster, leader), "a").await.unwrap();
     wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
@@ -185,21 +187,21 @@ async fn proposal_without_majority_fails_with_reason() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_lost_raft_disk_rejoins_as_new_member() {
-    let mut cluster = TestCluster::started(3).await;
-    let leader = cluster.leader().await;
-    let lost = (leader + 1) % 3;
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
+    let victim = (leader + 1) % 3;
     create_database(&node(&cluster, leader), "a").await.unwrap();
     wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
-    let old_raft_id = node(&cluster, lost).raft.view.borrow().raft_id;
-    cluster.nodes[lost].kill_replicator().await;
-    cluster.lose_replicator_disk(lost).await;
+    let old_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
+    cluster.nodes[victim].kill_replicator().await;
+    cluster.lose_replicator_disk(victim).await;
     create_database(&node(&cluster, leader), "b").await.unwrap();
-    cluster.nodes[lost].start_replicator().await;
+    cluster.nodes[victim].start_replicator().await;
     let expected = ["a", "b"].map(str::to_string);
     wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     wait_until("the new id has replaced the old one", || {
         let view = node(&cluster, leader).raft.view.borrow().clone();
-        let new_raft_id = node(&cluster, lost).raft.view.borrow().raft_id;
+        let new_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
         let is_voter = view
             .members
             .iter()
@@ -216,8 +218,8 @@ async fn node_with_lost_raft_disk_rejoins_as_new_member() {
 /// The corrupt part of the log may have contained votes.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
-    let mut cluster = TestCluster::started(3).await;
-    let leader = cluster.leader().await;
+    let mut cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
     let victim = (leader + 1) % 3;
     let names: Vec<String> = (0..9).map(|number| format!("d{number}")).collect();
     for name in &names {
@@ -261,8 +263,8 @@ async fn wiped_database_is_restored_from_snapshot() {
         node.start_database().await;
         node.start_replicator().await;
     }
-    let leader = cluster.leader().await;
-    let lost = (leader + 1) % 3;
+    let leader = cluster.wait_for_leader().await;
+    let victim = (leader + 1) % 3;
     for number in 0..30 {
         create_database(&node(&cluster, leader), &format!("d{number:02}"))
             .await
@@ -270,13 +272,13 @@ async fn wiped_database_is_restored_from_snapshot() {
     }
     let expected: Vec<String> = (0..30).map(|number| format!("d{number:02}")).collect();
     wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
-    cluster.nodes[lost].kill_replicator().await;
-    cluster.lose_replicator_disk(lost).await;
-    cluster.nodes[lost].model.wipe();
-    cluster.nodes[lost].start_replicator().await;
+    cluster.nodes[victim].kill_replicator().await;
+    cluster.lose_replicator_disk(victim).await;
+    cluster.nodes[victim].model.wipe();
+    cluster.nodes[victim].start_replicator().await;
     wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
     wait_until("it belongs to the cluster", || {
-        !node(&cluster, lost).cluster_id().is_empty()
+        !node(&cluster, victim).cluster_id().is_empty()
     })
     .await;
 }
@@ -299,7 +301,7 @@ async fn nodes_with_duplicate_id_reject_each_other() {
             reason.contains("node_id 1") && reason.contains(other.as_str())
         })
         .await;
-        assert_ne!(introduction(&node).phase(), RaftPhase::Formed);
+        assert_ne!(local_introduction(&node).phase(), RaftPhase::Formed);
     }
 }
 
@@ -339,12 +341,12 @@ async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
 #[tokio::test(flavor = "multi_thread")]
 async fn readding_moved_node_keeps_its_membership() {
     for count in [2, 3] {
-        let mut cluster = TestCluster::started(count).await;
-        let leader = cluster.leader().await;
+        let mut cluster = TestCluster::start(count).await;
+        let leader = cluster.wait_for_leader().await;
         let moved = (leader + 1) % count;
         create_database(&node(&cluster, leader), "a").await.unwrap();
-        let all: Vec<usize> = (0..count).collect();
-        wait_for_schema(&cluster, &all, &["a".into()]).await;
+        let all_nodes: Vec<usize> = (0..count).collect();
+        wait_for_schema(&cluster, &all_nodes, &["a".into()]).await;
         let old_raft_id = node(&cluster, moved).raft.view.borrow().raft_id;
         cluster.nodes[moved].kill_replicator().await;
         cluster.nodes[moved].stop_database().await;
@@ -357,13 +359,13 @@ async fn readding_moved_node_keeps_its_membership() {
             node_id: moved as u32 + 1,
             cluster_addr: address.clone(),
         };
-        let add = ChangeMembersRequest {
+        let request = ChangeMembersRequest {
             change: Some(change_members_request::Change::Add(added)),
             ..ChangeMembersRequest::default()
         };
         // In a cluster of two, the other node has no peer to ask.
         let coordinator = if count == 2 { moved } else { leader };
-        change_members(&node(&cluster, coordinator), add).await;
+        change_members(&node(&cluster, coordinator), request).await;
         wait_until("the node is a voter at its new address only", || {
             let members = node(&cluster, leader).raft.view.borrow().members.clone();
             let is_moved = |member: &Member| {
@@ -377,7 +379,7 @@ async fn readding_moved_node_keeps_its_membership() {
         .await;
         create_database(&node(&cluster, moved), "b").await.unwrap();
         let expected = ["a", "b"].map(str::to_string);
-        wait_for_schema(&cluster, &all, &expected).await;
+        wait_for_schema(&cluster, &all_nodes, &expected).await;
     }
 }
 
@@ -395,7 +397,7 @@ async fn changes_commit_over_high_latency_links() {
         node.start_database().await;
         node.start_replicator().await;
     }
-    cluster.leader().await;
+    cluster.wait_for_leader().await;
     for name in ["a", "b", "c"] {
         let started_at = std::time::Instant::now();
         create_database(&node(&cluster, 1), name).await.unwrap();
@@ -410,8 +412,8 @@ async fn changes_commit_over_high_latency_links() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lagging_leader_loses_continuous_query_lease() {
-    let cluster = TestCluster::started(3).await;
-    let leader = cluster.leader().await;
+    let cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
     let has_lease = |index: usize| {
         let progress = cluster.nodes[index].model.progress.lock();
         progress.role.unwrap_or_default().leads

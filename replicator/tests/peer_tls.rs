@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use proto::config::Scheme;
+use proto::config::UrlScheme;
 use replicator::config::Config;
 use replicator::peer::connect::connect;
 use replicator::peer::tls::load;
@@ -15,7 +15,7 @@ use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
 /// Creates a self-signed certificate. `openssl req -x509` also makes it a CA certificate.
-fn certificate(directory: &Path, name: &str, subject: &str) -> (String, String) {
+fn create_certificate(directory: &Path, name: &str, subject: &str) -> (String, String) {
     let path = |extension: &str| {
         directory
             .join(format!("{name}.{extension}"))
@@ -69,7 +69,7 @@ async fn handshake(client_config: &Config, server_config: &Config) -> Result<(),
     let connected = connect(
         &TcpSockets,
         &address,
-        Scheme::Https,
+        UrlScheme::Https,
         &load(client_config).unwrap().get().http2,
     )
     .await;
@@ -82,10 +82,10 @@ async fn handshake(client_config: &Config, server_config: &Config) -> Result<(),
 async fn nodes_sharing_self_signed_certificate_trust_each_other() {
     let directory = tempfile::tempdir().unwrap();
     // The certificate names another host. It is trusted because both nodes have the same one.
-    let shared = certificate(directory.path(), "shared", "DNS:elsewhere");
+    let shared = create_certificate(directory.path(), "shared", "DNS:elsewhere");
     let shared_config = config(&shared, "");
     handshake(&shared_config, &shared_config).await.unwrap();
-    let other = certificate(directory.path(), "other", "IP:127.0.0.1");
+    let other = create_certificate(directory.path(), "other", "IP:127.0.0.1");
     let error = handshake(&shared_config, &config(&other, ""))
         .await
         .unwrap_err();
@@ -95,8 +95,8 @@ async fn nodes_sharing_self_signed_certificate_trust_each_other() {
 #[tokio::test]
 async fn ca_file_may_bundle_all_node_certificates() {
     let directory = tempfile::tempdir().unwrap();
-    let a = certificate(directory.path(), "a", "IP:127.0.0.1");
-    let b = certificate(directory.path(), "b", "IP:127.0.0.1");
+    let a = create_certificate(directory.path(), "a", "IP:127.0.0.1");
+    let b = create_certificate(directory.path(), "b", "IP:127.0.0.1");
     let bundle = directory.path().join("all.crt");
     let texts = [&a, &b].map(|(certificate, _)| std::fs::read_to_string(certificate).unwrap());
     std::fs::write(&bundle, texts.concat()).unwrap();
@@ -113,7 +113,7 @@ async fn ca_file_may_bundle_all_node_certificates() {
 #[tokio::test]
 async fn load_error_names_unreadable_file() {
     let directory = tempfile::tempdir().unwrap();
-    let key_pair = certificate(directory.path(), "own", "IP:127.0.0.1");
+    let key_pair = create_certificate(directory.path(), "own", "IP:127.0.0.1");
     let message = load(&config(&key_pair, "/nowhere/ca.crt"))
         .err()
         .unwrap()

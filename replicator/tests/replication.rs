@@ -12,7 +12,7 @@ use common::{TestCluster, wait_until};
 async fn wait_until_replicated(cluster: &TestCluster, from: usize, to: usize) {
     let expected = cluster.nodes[from].model.local_positions();
     wait_until("all entries arrive, in order and once", || {
-        cluster.stored(from, to) == expected
+        cluster.stored_positions(from, to) == expected
     })
     .await;
 }
@@ -28,7 +28,7 @@ async fn wait_until_acknowledged(cluster: &TestCluster, node: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn entries_reach_all_peers_once_in_order() {
-    let cluster = TestCluster::started(3).await;
+    let cluster = TestCluster::start(3).await;
     for node in &cluster.nodes {
         node.model.write(500, 300);
     }
@@ -66,12 +66,12 @@ async fn hints_for_dead_peer_survive_restart() {
     model.write(5, 10);
     let expected: Vec<u64> = positions.into_iter().chain(301..=305).collect();
     wait_until("node 2 receives new entries", || {
-        cluster.stored(0, 1) == expected
+        cluster.stored_positions(0, 1) == expected
     })
     .await;
     cluster.nodes[2].start_database().await;
     wait_until("node 3 has all entries", || {
-        cluster.stored(0, 2) == expected
+        cluster.stored_positions(0, 2) == expected
     })
     .await;
     assert_eq!(cluster.nodes[2].model.gaps(model.wal_id()), []);
@@ -103,7 +103,10 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
         let model = cluster.nodes[0].model.clone();
         let last = model.write(200, 2000);
         if round % 2 == 0 {
-            wait_until("some entries arrive", || !cluster.stored(0, 1).is_empty()).await;
+            wait_until("some entries arrive", || {
+                !cluster.stored_positions(0, 1).is_empty()
+            })
+            .await;
         }
         if round == 3 {
             cluster.nodes[1].stop_database().await;
@@ -122,7 +125,7 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (1..=1200).collect();
     wait_until("the peer has all entries", || {
-        cluster.stored(0, 1) == expected
+        cluster.stored_positions(0, 1) == expected
     })
     .await;
     let wal_id = cluster.nodes[0].model.wal_id();
@@ -131,7 +134,7 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wiped_peer_receives_remaining_wal_entries() {
-    let cluster = TestCluster::started(2).await;
+    let cluster = TestCluster::start(2).await;
     let model = cluster.nodes[0].model.clone();
     model.write(100, 100);
     wait_until_replicated(&cluster, 0, 1).await;
@@ -140,7 +143,10 @@ async fn wiped_peer_receives_remaining_wal_entries() {
     cluster.nodes[1].model.wipe();
     // Nothing new is written: the heartbeat of the peer is enough.
     let expected: Vec<u64> = (41..=100).collect();
-    wait_until("the tail is resent", || cluster.stored(0, 1) == expected).await;
+    wait_until("the tail is resent", || {
+        cluster.stored_positions(0, 1) == expected
+    })
+    .await;
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 40)]);
     let gap_end = || cluster.nodes[0].model.progress.lock().peers[0].gap_end;
     wait_until("the gap is reported to the database", || gap_end() == 40).await;
@@ -157,7 +163,10 @@ async fn truncated_wal_entries_become_gap() {
     model.truncate(30);
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (31..=50).collect();
-    wait_until("the tail arrives", || cluster.stored(0, 1) == expected).await;
+    wait_until("the tail arrives", || {
+        cluster.stored_positions(0, 1) == expected
+    })
+    .await;
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 30)]);
     wait_until_acknowledged(&cluster, 0).await;
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use process_tests::random::{seed_or, seeds};
 use simulated::determinism::run_seeded;
-use simulated::{DiskLoss, Fault, InjectedBug, NODES, SeededRng, SimulatedCluster};
+use simulated::{ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster};
 
 /// The duration of the faults in simulated time. Some runs are long enough for tombstones to be purged.
 const FAULT_DURATIONS: [Duration; 4] = [
@@ -33,7 +33,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const SUMMARY_PREFIX: &str = "summary: ";
 
 /// The next fault, and the delay before it.
-fn next_fault(rng: &SeededRng) -> (Duration, Fault) {
+fn next_fault(rng: &SeededRng) -> (Duration, ClusterFault) {
     let delay = Duration::from_millis(rng.below(4000));
     let (a, b) = (
         rng.below(NODES as u64) as usize,
@@ -42,15 +42,15 @@ fn next_fault(rng: &SeededRng) -> (Duration, Fault) {
     let b = (a + 1 + b) % NODES;
     let loss = [DiskLoss::Database, DiskLoss::Replicator, DiskLoss::Both][rng.below(3) as usize];
     let fault = match rng.below(28) {
-        0..=3 => Fault::Partition(a, b),
-        4..=5 => Fault::PartitionOneWay(a, b),
-        6..=8 => Fault::Isolate(a),
-        9..=11 => Fault::SlowLink(a, b, Duration::from_millis(rng.below(800))),
-        12..=16 => Fault::Heal,
-        17 => Fault::LoseDisks(a, loss),
-        18 => Fault::Replace(a),
-        19..=21 => Fault::SkewClock(a, rng.below(600_000) as i64 - 300_000),
-        _ => Fault::Restart(a),
+        0..=3 => ClusterFault::Partition(a, b),
+        4..=5 => ClusterFault::PartitionOneWay(a, b),
+        6..=8 => ClusterFault::Isolate(a),
+        9..=11 => ClusterFault::SlowLink(a, b, Duration::from_millis(rng.below(800))),
+        12..=16 => ClusterFault::Heal,
+        17 => ClusterFault::LoseDisks(a, loss),
+        18 => ClusterFault::Replace(a),
+        19..=21 => ClusterFault::SkewClock(a, rng.below(600_000) as i64 - 300_000),
+        _ => ClusterFault::Restart(a),
     };
     (delay, fault)
 }
@@ -59,25 +59,25 @@ fn next_fault(rng: &SeededRng) -> (Duration, Fault) {
 fn simulate(seed: u64, bug: InjectedBug) -> String {
     let rng = SeededRng::new(seed);
     let mut cluster = SimulatedCluster::new(seed, bug);
-    let mut next = next_fault(&rng);
-    let (mut next_fault_at, mut last_check_at) = (next.0, Duration::ZERO);
+    let mut scheduled = next_fault(&rng);
+    let (mut next_fault_at, mut last_check_at) = (scheduled.0, Duration::ZERO);
     while cluster.elapsed() < FAULT_DURATIONS[seed as usize % FAULT_DURATIONS.len()] {
         cluster.step();
         if cluster.elapsed() >= next_fault_at {
-            tracing::info!(at = ?cluster.elapsed(), fault = ?next.1);
-            cluster.inject(&next.1);
-            next = next_fault(&rng);
-            next_fault_at = cluster.elapsed() + next.0;
+            tracing::info!(at = ?cluster.elapsed(), fault = ?scheduled.1);
+            cluster.inject(&scheduled.1);
+            scheduled = next_fault(&rng);
+            next_fault_at = cluster.elapsed() + scheduled.0;
         }
         if cluster.elapsed() >= last_check_at + CHECK_INTERVAL {
             last_check_at = cluster.elapsed();
             cluster.check();
         }
     }
-    cluster.inject(&Fault::Heal);
+    cluster.inject(&ClusterFault::Heal);
     cluster.stop_clients();
     let healed_at = cluster.elapsed();
-    while let Some(difference) = cluster.difference() {
+    while let Some(difference) = cluster.find_difference() {
         assert!(
             cluster.elapsed() < healed_at + CONVERGENCE_TIMEOUT,
             "{difference}"

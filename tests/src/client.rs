@@ -95,7 +95,7 @@ impl Client {
     /// # Errors
     /// When there is no response. The points may or may not be stored.
     pub fn try_write(&self, database: &str, lines: &str) -> Result<Reply, ureq::Error> {
-        let target = format!("/write?db={}", encode(database));
+        let target = format!("/write?db={}", url_encode(database));
         self.send("POST", &target, &[], lines)
     }
 
@@ -114,8 +114,8 @@ impl Client {
     pub fn try_query(&self, database: &str, statements: &str) -> Result<Reply, ureq::Error> {
         let target = format!(
             "/query?db={}&epoch=ns&q={}",
-            encode(database),
-            encode(statements)
+            url_encode(database),
+            url_encode(statements)
         );
         self.send("POST", &target, &[], ())
     }
@@ -127,11 +127,11 @@ impl Client {
             .try_query(database, statements)
             .unwrap_or_else(|error| panic!("{statements}: {error}"));
         let document = reply.json();
-        let failed = document["results"]
+        let has_error = document["results"]
             .as_array()
             .is_none_or(|results| results.iter().any(|result| result.get("error").is_some()));
         assert!(
-            reply.status == 200 && !failed,
+            reply.status == 200 && !has_error,
             "{statements}: {} {document}",
             reply.status
         );
@@ -193,7 +193,7 @@ impl Reply {
 
 /// Percent-encodes a value of a query string.
 #[must_use]
-pub fn encode(value: &str) -> String {
+pub fn url_encode(value: &str) -> String {
     let mut out = String::with_capacity(value.len());
     for byte in value.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {

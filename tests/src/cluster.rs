@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::https::SelfSigned;
+use crate::https::SelfSignedCert;
 use crate::network::Network;
-use crate::node::{kill_and_reap, quoted, signal};
+use crate::node::{kill_and_reap, quote_path, signal};
 use crate::tools::free_address;
 use crate::{Client, Node, Sandbox, binary, wait};
 
@@ -21,9 +21,9 @@ pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 pub const STATE_DIRS: [&str; 4] = ["data", "wal", "meta", "replicator"];
 
 /// Deletes directories of a stopped node.
-pub fn wipe(sandbox: &Path, directories: &[&str]) {
+pub fn wipe(sandbox_dir: &Path, directories: &[&str]) {
     for directory in directories {
-        fs::remove_dir_all(sandbox.join(directory)).expect("a directory that can be removed");
+        fs::remove_dir_all(sandbox_dir.join(directory)).expect("a directory that can be removed");
     }
 }
 
@@ -57,7 +57,7 @@ impl Cluster {
     /// Configures nodes without starting them, each on its own host.
     #[must_use]
     pub fn on_hosts(network: &Network) -> Self {
-        let addresses = (0..network.hosts()).map(|host| {
+        let addresses = (0..network.host_count()).map(|host| {
             let ip = network.address(host);
             (format!("{ip}:8086"), format!("{ip}:8087"))
         });
@@ -84,8 +84,8 @@ impl Cluster {
                 ("cluster_addr", quote(address)),
                 ("replicator_addr", quote(replicator_address)),
                 ("peers", quote(&peers.join(", "))),
-                ("socket_dir", quoted(&path.join("run"))),
-                ("replicator_dir", quoted(&path.join("replicator"))),
+                ("socket_dir", quote_path(&path.join("run"))),
+                ("replicator_dir", quote_path(&path.join("replicator"))),
             ] {
                 sandbox.set("cluster", key, &value);
             }
@@ -130,12 +130,20 @@ impl Cluster {
     }
 
     /// Enables TLS and a shared secret on all nodes.
-    pub fn enable_tls(&mut self, certificate: &SelfSigned) {
+    pub fn enable_tls(&mut self, certificate: &SelfSignedCert) {
         for (section, key, value) in [
             ("server", "tls_enabled", "true".to_string()),
-            ("server", "tls_cert_path", quoted(&certificate.certificate)),
-            ("server", "tls_key_path", quoted(&certificate.key)),
-            ("cluster", "tls_ca_path", quoted(&certificate.certificate)),
+            (
+                "server",
+                "tls_cert_path",
+                quote_path(&certificate.certificate),
+            ),
+            ("server", "tls_key_path", quote_path(&certificate.key)),
+            (
+                "cluster",
+                "tls_ca_path",
+                quote_path(&certificate.certificate),
+            ),
             ("cluster", "secret", "\"what-all-nodes-share\"".to_string()),
         ] {
             self.set(section, key, &value);
@@ -172,7 +180,7 @@ impl Cluster {
     pub fn leader(&self) -> usize {
         wait::until("all nodes know one leader", RECOVERY_TIMEOUT, || {
             let running = self.nodes.iter().filter(|node| node.is_running());
-            let leader_ids: Option<Vec<u64>> = running.map(ClusterNode::leader).collect();
+            let leader_ids: Option<Vec<u64>> = running.map(ClusterNode::leader_id).collect();
             let leader_ids = leader_ids
                 .filter(|leader_ids| leader_ids.windows(2).all(|pair| pair[0] == pair[1]))?;
             usize::try_from(leader_ids.first()?.checked_sub(1)?).ok()
@@ -180,7 +188,7 @@ impl Cluster {
     }
 
     /// Creates a database through a node.
-    pub fn create_database_at(&self, index: usize, name: &str) {
+    pub fn create_database_via(&self, index: usize, name: &str) {
         self.change_schema(index, "", &format!("CREATE DATABASE {name}"));
     }
 
@@ -207,7 +215,7 @@ impl Cluster {
     pub fn wait_for_leader(&self) {
         wait::until("a leader is known everywhere", RECOVERY_TIMEOUT, || {
             let mut running = self.nodes.iter().filter(|node| node.is_running());
-            let is_ready = |node: &ClusterNode| node.leader().is_some() && !node.is_syncing();
+            let is_ready = |node: &ClusterNode| node.leader_id().is_some() && !node.is_syncing();
             running.all(is_ready).then_some(())
         });
     }
@@ -322,7 +330,7 @@ impl ClusterNode {
 
     /// The id of the leader, as this node sees it.
     #[must_use]
-    pub fn leader(&self) -> Option<u64> {
+    pub fn leader_id(&self) -> Option<u64> {
         let reply = self.client().send("GET", "/cluster/leader", &[], ()).ok()?;
         let body: Value = serde_json::from_slice(&reply.body).ok()?;
         body["leader_id"].as_u64()

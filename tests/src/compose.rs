@@ -12,7 +12,7 @@ pub mod processes;
 const SECRET: (&str, &str) = ("CLUSTER_SECRET", "what-all-share");
 
 /// A backend that runs the Compose services.
-pub trait Services {
+pub trait ServiceRunner {
     /// Starts over without any state, with the variables of a profile in `deploy/`; `""` selects none.
     fn reset(&mut self, profile: &str);
     /// Starts stopped services.

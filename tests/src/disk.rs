@@ -21,33 +21,33 @@ impl SmallDisk {
     /// When it cannot be mounted, which needs root and is forbidden in some containers.
     pub fn mount(mount_point: &Path, mib: u32) -> Result<Self, String> {
         std::fs::create_dir_all(mount_point).map_err(|error| error.to_string())?;
-        let mounted = Command::new("mount")
+        let output = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
             .arg(mount_point)
             .output()
             .map_err(|error| format!("mount: {error}"))?;
-        if mounted.status.success() {
+        if output.status.success() {
             Ok(Self {
                 mount_point: mount_point.to_path_buf(),
             })
         } else {
-            Err(String::from_utf8_lossy(&mounted.stderr).trim().to_string())
+            Err(String::from_utf8_lossy(&output.stderr).trim().to_string())
         }
     }
 
     /// Fills the remaining space with a single file.
     pub fn fill(&self) {
-        let mut file = File::create(self.filler()).expect("a file on the small disk");
+        let mut file = File::create(self.filler_path()).expect("a file on the small disk");
         let block = vec![0; 4096];
         while file.write_all(&block).is_ok() {}
     }
 
     /// Frees the space used by [`SmallDisk::fill`].
     pub fn free_space(&self) {
-        std::fs::remove_file(self.filler()).expect("the filler removed");
+        std::fs::remove_file(self.filler_path()).expect("the filler removed");
     }
 
-    fn filler(&self) -> PathBuf {
+    fn filler_path(&self) -> PathBuf {
         self.mount_point.join("filler")
     }
 }
@@ -55,11 +55,11 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A lazy unmount, because a failed test may leave a process that still uses the disk.
-        let unmounted = Command::new("umount")
+        let result = Command::new("umount")
             .arg("-l")
             .arg(&self.mount_point)
             .status();
-        if !unmounted.is_ok_and(|status| status.success()) {
+        if !result.is_ok_and(|status| status.success()) {
             eprintln!("{} is still mounted", self.mount_point.display());
         }
     }

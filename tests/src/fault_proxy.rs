@@ -55,7 +55,7 @@ struct ProxyState {
 #[derive(Debug)]
 pub struct FaultProxy {
     address: String,
-    faults: Arc<ProxyState>,
+    state: Arc<ProxyState>,
 }
 
 impl FaultProxy {
@@ -64,8 +64,8 @@ impl FaultProxy {
     pub fn start(ip: &str, target: &str) -> Self {
         let listener = TcpListener::bind((ip, 0)).expect("an address for the proxy");
         let address = listener.local_addr().expect("its address").to_string();
-        let (faults, target) = (Arc::new(ProxyState::default()), target.to_string());
-        let shared = faults.clone();
+        let (state, target) = (Arc::new(ProxyState::default()), target.to_string());
+        let shared = state.clone();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
                 if shared.stopping.load(Ordering::SeqCst) {
@@ -77,7 +77,7 @@ impl FaultProxy {
                 }
             }
         });
-        Self { address, faults }
+        Self { address, state }
     }
 
     #[must_use]
@@ -87,8 +87,8 @@ impl FaultProxy {
 
     /// Sets the faults in both directions.
     pub fn set(&self, upstream: LinkFaults, downstream: LinkFaults) {
-        *lock(&self.faults.directions) = [upstream, downstream];
-        self.faults.changed.notify_all();
+        *lock(&self.state.directions) = [upstream, downstream];
+        self.state.changed.notify_all();
     }
 
     /// Removes all faults.
@@ -98,20 +98,20 @@ impl FaultProxy {
 
     /// Resets all open connections.
     pub fn reset(&self) {
-        self.faults.generation.fetch_add(1, Ordering::SeqCst);
-        self.faults.changed.notify_all();
+        self.state.generation.fetch_add(1, Ordering::SeqCst);
+        self.state.changed.notify_all();
     }
 
     /// The number of bytes forwarded to the target.
     #[must_use]
-    pub fn bytes(&self) -> u64 {
-        self.faults.bytes[0].load(Ordering::Relaxed)
+    pub fn upstream_bytes(&self) -> u64 {
+        self.state.bytes[0].load(Ordering::Relaxed)
     }
 }
 
 impl Drop for FaultProxy {
     fn drop(&mut self) {
-        self.faults.stopping.store(true, Ordering::SeqCst);
+        self.state.stopping.store(true, Ordering::SeqCst);
         self.reset();
         // Unblocks the accept loop.
         let _ignored = TcpStream::connect(&self.address);
@@ -122,17 +122,17 @@ fn lock<T>(mutex: &Mutex<T>) -> std::sync::MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn forward(faults: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
-    let generation = faults.generation.load(Ordering::SeqCst);
+fn forward(state: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
+    let generation = state.generation.load(Ordering::SeqCst);
     for (direction, from, to) in [(0, client, server), (1, server, client)] {
         let (Ok(from), Ok(to)) = (from.try_clone(), to.try_clone()) else {
             return;
         };
         // Disables Nagle's algorithm, so that the endpoints control the segment size.
         let _ignored = to.set_nodelay(true);
-        let faults = faults.clone();
+        let state = state.clone();
         thread::spawn(move || {
-            copy_with_faults(&faults, generation, direction, &from, &to);
+            copy_with_faults(&state, generation, direction, &from, &to);
             // When either direction ends, both connections are closed.
             let _ignored = (from.shutdown(Shutdown::Both), to.shutdown(Shutdown::Both));
         });
@@ -141,17 +141,17 @@ fn forward(faults: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
 
 /// Forwards bytes in one direction until an end closes or the connection is reset.
 fn copy_with_faults(
-    faults: &ProxyState,
+    state: &ProxyState,
     generation: u64,
     direction: usize,
     from: &TcpStream,
     to: &TcpStream,
 ) {
     let (mut from, mut to) = (from, to);
-    let is_reset = || faults.generation.load(Ordering::SeqCst) != generation;
+    let is_reset = || state.generation.load(Ordering::SeqCst) != generation;
     let mut buffer = vec![0; CHUNK_SIZE];
     loop {
-        let limit = match lock(&faults.directions)[direction].bytes_per_second {
+        let limit = match lock(&state.directions)[direction].bytes_per_second {
             0 => CHUNK_SIZE,
             // Ten chunks per second.
             rate => (rate / 10).clamp(1, CHUNK_SIZE as u64) as usize,
@@ -160,7 +160,7 @@ fn copy_with_faults(
             return;
         };
         let read_at = Instant::now();
-        let mut directions = lock(&faults.directions);
+        let mut directions = lock(&state.directions);
         loop {
             let current = directions[direction];
             let throttle_delay = match current.bytes_per_second {
@@ -175,16 +175,16 @@ fn copy_with_faults(
                 break;
             }
             let wait = if current.blocked { Duration::MAX } else { wait };
-            let waited = faults
+            let result = state
                 .changed
                 .wait_timeout(directions, wait.min(Duration::from_secs(1)));
-            directions = waited.unwrap_or_else(PoisonError::into_inner).0;
+            directions = result.unwrap_or_else(PoisonError::into_inner).0;
         }
         drop(directions);
         if to.write_all(&buffer[..count]).is_err() {
             return;
         }
-        faults.bytes[direction].fetch_add(count as u64, Ordering::Relaxed);
+        state.bytes[direction].fetch_add(count as u64, Ordering::Relaxed);
     }
 }
 

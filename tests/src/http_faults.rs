@@ -15,7 +15,7 @@ const MAX_HEAD_BYTES: usize = 64 << 10;
 
 /// The fault to inject into a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Fault {
+enum HttpFault {
     None,
     /// Responds with this status and does not forward the request.
     Reject(&'static str),
@@ -31,9 +31,9 @@ enum Fault {
 #[derive(Debug)]
 struct ProxyState {
     target: String,
-    random: Mutex<SeededRng>,
+    rng: Mutex<SeededRng>,
     faults_enabled: AtomicBool,
-    outage: AtomicBool,
+    is_down: AtomicBool,
     lists_blocked: AtomicBool,
     stopping: AtomicBool,
     requests: AtomicU64,
@@ -56,9 +56,9 @@ impl HttpFaultProxy {
         let address = listener.local_addr().expect("its address").to_string();
         let shared = Arc::new(ProxyState {
             target: target.to_string(),
-            random: Mutex::new(SeededRng::new(seed)),
+            rng: Mutex::new(SeededRng::new(seed)),
             faults_enabled: AtomicBool::new(false),
-            outage: AtomicBool::new(false),
+            is_down: AtomicBool::new(false),
             lists_blocked: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             requests: AtomicU64::new(0),
@@ -90,7 +90,7 @@ impl HttpFaultProxy {
 
     /// Rejects all requests with 503 while set.
     pub fn set_outage(&self, outage: bool) {
-        self.shared.outage.store(outage, Ordering::SeqCst);
+        self.shared.is_down.store(outage, Ordering::SeqCst);
     }
 
     /// Holds back all object listings until this is reset.
@@ -116,33 +116,33 @@ impl Drop for HttpFaultProxy {
 }
 
 impl ProxyState {
-    fn next_fault(&self) -> Fault {
+    fn next_fault(&self) -> HttpFault {
         self.requests.fetch_add(1, Ordering::Relaxed);
-        if self.outage.load(Ordering::SeqCst) {
-            return Fault::Reject("503 Service Unavailable");
+        if self.is_down.load(Ordering::SeqCst) {
+            return HttpFault::Reject("503 Service Unavailable");
         }
         if !self.faults_enabled.load(Ordering::SeqCst) {
-            return Fault::None;
+            return HttpFault::None;
         }
-        let mut random = self.random.lock().unwrap_or_else(PoisonError::into_inner);
-        let fault = match random.below(40) {
-            0..=2 => Fault::Reject("503 Slow Down"),
-            3..=4 => Fault::Reject("500 Internal Server Error"),
-            5 => Fault::Reject("429 Too Many Requests"),
-            6..=7 => Fault::DropResponse,
-            8..=10 => Fault::Truncate(random.below(2000)),
-            11..=14 => Fault::Delay(Duration::from_millis(random.between(30, 1500))),
-            15 => Fault::Stall,
-            _ => Fault::None,
+        let mut rng = self.rng.lock().unwrap_or_else(PoisonError::into_inner);
+        let fault = match rng.below(40) {
+            0..=2 => HttpFault::Reject("503 Slow Down"),
+            3..=4 => HttpFault::Reject("500 Internal Server Error"),
+            5 => HttpFault::Reject("429 Too Many Requests"),
+            6..=7 => HttpFault::DropResponse,
+            8..=10 => HttpFault::Truncate(rng.below(2000)),
+            11..=14 => HttpFault::Delay(Duration::from_millis(rng.between(30, 1500))),
+            15 => HttpFault::Stall,
+            _ => HttpFault::None,
         };
-        let is_fault = u64::from(fault != Fault::None);
+        let is_fault = u64::from(fault != HttpFault::None);
         self.failed.fetch_add(is_fault, Ordering::Relaxed);
         fault
     }
 }
 
 /// The head and body of a request.
-struct Request {
+struct RawRequest {
     head: String,
     body: Vec<u8>,
 }
@@ -155,7 +155,7 @@ fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Returns `None` if the client has closed its connection.
-fn read_request(mut client: &TcpStream) -> std::io::Result<Option<Request>> {
+fn read_request(mut client: &TcpStream) -> std::io::Result<Option<RawRequest>> {
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
@@ -171,11 +171,11 @@ fn read_request(mut client: &TcpStream) -> std::io::Result<Option<Request>> {
     let length = header(&head, "content-length").and_then(|length| length.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
     client.read_exact(&mut body)?;
-    Ok(Some(Request { head, body }))
+    Ok(Some(RawRequest { head, body }))
 }
 
 /// Returns the whole response of the service.
-fn forward(target: &str, request: &Request) -> std::io::Result<Vec<u8>> {
+fn forward(target: &str, request: &RawRequest) -> std::io::Result<Vec<u8>> {
     let mut service = TcpStream::connect(target)?;
     let is_dropped_header = |line: &&str| {
         let name = line.split(':').next().unwrap_or_default();
@@ -203,8 +203,8 @@ fn serve(shared: &ProxyState, mut client: &TcpStream) -> std::io::Result<()> {
         thread::sleep(Duration::from_millis(5));
     }
     match shared.next_fault() {
-        Fault::None => client.write_all(&forward(&shared.target, &request)?)?,
-        Fault::Reject(status) => {
+        HttpFault::None => client.write_all(&forward(&shared.target, &request)?)?,
+        HttpFault::Reject(status) => {
             let code = status.split_once(' ').map_or("", |(_, text)| text);
             let code = code.replace(' ', "");
             let body = format!("<Error><Code>{code}</Code><Message>no</Message></Error>");
@@ -215,16 +215,16 @@ fn serve(shared: &ProxyState, mut client: &TcpStream) -> std::io::Result<()> {
                 body.len()
             )?;
         }
-        Fault::DropResponse => drop(forward(&shared.target, &request)?),
-        Fault::Truncate(bytes) => {
+        HttpFault::DropResponse => drop(forward(&shared.target, &request)?),
+        HttpFault::Truncate(bytes) => {
             let response = forward(&shared.target, &request)?;
             client.write_all(&response[..bytes.min(response.len())])?;
         }
-        Fault::Delay(delay) => {
+        HttpFault::Delay(delay) => {
             thread::sleep(delay);
             client.write_all(&forward(&shared.target, &request)?)?;
         }
-        Fault::Stall => thread::sleep(STALL_DURATION),
+        HttpFault::Stall => thread::sleep(STALL_DURATION),
     }
     client.shutdown(Shutdown::Both)
 }

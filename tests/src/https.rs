@@ -175,12 +175,12 @@ impl CertifiedKey {
 
 /// A self-signed certificate without an address, shared by all nodes of a cluster.
 #[derive(Debug)]
-pub struct SelfSigned {
+pub struct SelfSignedCert {
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
 
-impl SelfSigned {
+impl SelfSignedCert {
     #[must_use]
     pub fn new(directory: &Path) -> Self {
         let certificate = Self {
@@ -295,7 +295,7 @@ impl HttpsClient {
             stream.conn.complete_io(&mut stream.sock)?;
         }
         let chain = stream.conn.peer_certificates().unwrap_or_default();
-        let certificate = chain.first().map(|shown| shown.to_vec());
+        let certificate = chain.first().map(|certificate| certificate.to_vec());
         Ok((RawConnection::new(stream), certificate.unwrap_or_default()))
     }
 }

@@ -38,13 +38,13 @@ impl InfluxDb {
     /// # Errors
     /// When it is not installed.
     pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
-        let program = tools::program("influxd", "influxdb")?;
+        let program = tools::find_program("influxd", "influxdb")?;
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
-        let (http, rpc_address) = (tools::free_address(), tools::free_address());
+        let (http_address, rpc_address) = (tools::free_address(), tools::free_address());
         let config = directory.path().join("influxdb.conf");
         fs::write(
             &config,
-            configuration(directory.path(), &http, &rpc_address),
+            config_text(directory.path(), &http_address, &rpc_address),
         )
         .expect("its configuration");
         // Limits its memory, because a faulty statement once used up all memory of a machine.
@@ -53,7 +53,7 @@ impl InfluxDb {
         command.arg("run").arg("-config").arg(&config);
         command.envs(variables.iter().copied());
         let process = tools::start(&mut command, &directory.path().join("influxdb.log"));
-        let client = Client::new(&format!("http://{http}"));
+        let client = Client::new(&format!("http://{http_address}"));
         wait::until("InfluxDB responds", START_TIMEOUT, || {
             let reply = client.send("GET", "/ping", &[], ());
             reply.ok().filter(|reply| reply.status == 204)
@@ -72,14 +72,14 @@ impl InfluxDb {
     }
 
     /// Writes a backup to a directory: a portable one of everything, or one of `database` in the legacy format.
-    pub fn back_up(&self, to: &Path, database: Option<&str>) {
+    pub fn back_up(&self, directory: &Path, database: Option<&str>) {
         let mut command = Command::new("influxd");
         command.args(["backup", "-host", &self.rpc_address]);
         match database {
             None => command.arg("-portable"),
             Some(name) => command.args(["-database", name]),
         };
-        command.arg(to);
+        command.arg(directory);
         let output = command.output().expect("influxd backup");
         assert!(output.status.success(), "{output:?}");
     }
@@ -91,7 +91,7 @@ impl InfluxDb {
     }
 }
 
-fn configuration(directory: &Path, http: &str, rpc: &str) -> String {
+fn config_text(directory: &Path, http: &str, rpc: &str) -> String {
     let directory = directory.display();
     format!(
         "reporting-disabled = true

@@ -28,11 +28,11 @@ pub mod writers;
 pub use client::{Client, Reply};
 pub use cluster::Cluster;
 pub use influxdb::InfluxDb;
-pub use machines::Machines;
+pub use machines::MachineGroup;
 pub use node::{Node, Sandbox};
 pub use s3_service::S3Service;
 pub use test_support::{random, setting};
-pub use writers::Writers;
+pub use writers::WriterPool;
 
 /// The path of a file in the directory of these tests. Determined at run time, because several checkouts can share one
 /// target directory, and a test built by another checkout would read that checkout's files.

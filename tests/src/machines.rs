@@ -14,19 +14,19 @@ const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Several machines, named db1, db2 and so on, as in the manual. They are stopped on drop.
 #[derive(Debug)]
-pub struct Machines {
+pub struct MachineGroup {
     directory: TempDir,
     count: usize,
     process: Child,
 }
 
-fn script(action: &str, directory: &Path) -> Command {
+fn machines_script(action: &str, directory: &Path) -> Command {
     let mut command = Command::new(crate::tests_path("../scripts/machines"));
     command.arg(action).arg(directory);
     command
 }
 
-impl Machines {
+impl MachineGroup {
     /// Boots machines from the Debian installation in `root`, which is not modified.
     ///
     /// # Panics
@@ -35,7 +35,7 @@ impl Machines {
     pub fn boot(root: &Path, count: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path();
-        let mut process = script("boot", path)
+        let mut process = machines_script("boot", path)
             .arg(root)
             .arg(count.to_string())
             .stdin(Stdio::null())
@@ -60,14 +60,14 @@ impl Machines {
     #[must_use]
     pub fn run(&self, machine: usize, commands: &str) -> String {
         let commands = format!("exec 2>&1; cd; {commands}");
-        let mut command = script("on", self.directory.path());
+        let mut command = machines_script("on", self.directory.path());
         tools::run(command.arg(machine.to_string()).arg(commands))
     }
 
     /// Runs shell commands in the machines' network, using the host's programs.
     #[must_use]
     pub fn run_on_host(&self, commands: &str) -> String {
-        let mut command = script("beside", self.directory.path());
+        let mut command = machines_script("beside", self.directory.path());
         tools::run(command.arg(format!("exec 2>&1; {commands}")))
     }
 
@@ -81,7 +81,7 @@ impl Machines {
                 &format!("cluster_addr = \"10.0.0.{machine}:"),
             );
         let file = self.run(machine, &format!("cat {path}"));
-        let text = with_settings(&file, &adapted);
+        let text = merge_settings(&file, &adapted);
         let command = format!("cat >{path} <<'END OF THE FILE'\n{text}END OF THE FILE");
         let _output = self.run(machine, &command);
     }
@@ -94,11 +94,11 @@ impl Machines {
             if block.is_tagged("text output") {
                 assert_output_matches(&output, &block.text);
             }
-            if block.words.get(1).is_none_or(|word| word != "on") {
+            if block.tags.get(1).is_none_or(|word| word != "on") {
                 continue;
             }
-            let is_named = |machine: &usize| block.words.contains(&format!("db{machine}"));
-            let path = block.words.last().filter(|word| word.starts_with('/'));
+            let is_named = |machine: &usize| block.tags.contains(&format!("db{machine}"));
+            let path = block.tags.last().filter(|word| word.starts_with('/'));
             for machine in (1..=self.count).filter(is_named) {
                 match path {
                     Some(path) => self.configure(machine, path, &block.text),
@@ -111,7 +111,7 @@ impl Machines {
 }
 
 /// Merges settings into a TOML file. An existing key is replaced, and a new one is inserted after its section header.
-fn with_settings(file: &str, settings: &str) -> String {
+fn merge_settings(file: &str, settings: &str) -> String {
     let mut lines: Vec<String> = file.lines().map(str::to_string).collect();
     let mut section = String::new();
     for line in settings.lines().filter(|line| !line.is_empty()) {
@@ -137,11 +137,11 @@ fn with_settings(file: &str, settings: &str) -> String {
     lines.iter().flat_map(|line| [line, "\n"]).collect()
 }
 
-impl Drop for Machines {
+impl Drop for MachineGroup {
     fn drop(&mut self) {
         kill_and_reap(&mut self.process);
-        let cleaned = script("clean", self.directory.path()).status();
-        if !cleaned.is_ok_and(|status| status.success()) {
+        let result = machines_script("clean", self.directory.path()).status();
+        if !result.is_ok_and(|status| status.success()) {
             eprintln!("could not clean up {}", self.directory.path().display());
         }
     }
@@ -152,10 +152,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn with_settings_replaces_and_adds_keys() {
+    fn merge_settings_replaces_and_adds_keys() {
         let file = "[a]\nx = 1\n\n[b]\nx = 1\n";
         let settings = "[b]\nx = 2\ny = 3\n\n[c]\nz = 4\n";
         let expected = "[a]\nx = 1\n\n[b]\ny = 3\nx = 2\n[c]\nz = 4\n";
-        assert_eq!(with_settings(file, settings), expected);
+        assert_eq!(merge_settings(file, settings), expected);
     }
 }

@@ -6,7 +6,7 @@
 //! | block | use |
 //! |---|---|
 //! | `sh run` | commands to run in order in an empty directory, next to a new node on 127.0.0.1:8086 |
-//! | `sh on db1 db2` | commands to run on these machines ([`crate::Machines`]) |
+//! | `sh on db1 db2` | commands to run on these machines ([`crate::MachineGroup`]) |
 //! | `toml on db1 /a/file` | settings for this file on these machines |
 //! | `text output` | lines that the preceding commands must print, in this order; `…` matches anything |
 
@@ -28,7 +28,7 @@ pub const WAIT_UNTIL_READY: &str =
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CodeBlock {
     /// The words after the opening fence.
-    pub words: Vec<String>,
+    pub tags: Vec<String>,
     pub text: String,
 }
 
@@ -37,7 +37,7 @@ impl CodeBlock {
     #[must_use]
     pub fn is_tagged(&self, words: &str) -> bool {
         let words: Vec<&str> = words.split(' ').collect();
-        self.words.len() >= words.len() && words.iter().zip(&self.words).all(|(a, b)| a == b)
+        self.tags.len() >= words.len() && words.iter().zip(&self.tags).all(|(a, b)| a == b)
     }
 }
 
@@ -52,7 +52,7 @@ pub fn parse_blocks(text: &str) -> Vec<CodeBlock> {
         };
         let body = lines.by_ref().take_while(|line| !line.starts_with("```"));
         blocks.push(CodeBlock {
-            words: words.split_whitespace().map(str::to_string).collect(),
+            tags: words.split_whitespace().map(str::to_string).collect(),
             text: body.flat_map(|line| [line, "\n"]).collect(),
         });
     }
@@ -121,7 +121,7 @@ impl IsolatedShell {
             directory: tempfile::tempdir().expect("a directory"),
             programs: tempfile::tempdir().expect("a directory"),
         };
-        if let Err(reason) = tools::program("ip", "iproute2") {
+        if let Err(reason) = tools::find_program("ip", "iproute2") {
             tools::cannot_run(test, &reason);
             return None;
         }
@@ -193,11 +193,14 @@ impl IsolatedShell {
 
     /// Executes the blocks marked `sh run` and checks the output that the page promises.
     pub fn run_blocks(&self, blocks: &[CodeBlock], run: impl Fn(&Self, &str) -> String) {
-        let texts = |words| {
+        let tagged_text = |words| {
             let blocks = blocks.iter().filter(move |block| block.is_tagged(words));
             blocks.map(|block| block.text.as_str()).collect::<String>()
         };
-        assert_output_matches(&run(self, &texts("sh run")), &texts("text output"));
+        assert_output_matches(
+            &run(self, &tagged_text("sh run")),
+            &tagged_text("text output"),
+        );
     }
 }
 
@@ -230,7 +233,7 @@ mod tests {
                 && blocks[0].is_tagged("sh run")
                 && !blocks[0].is_tagged("sh on")
         );
-        assert_eq!((blocks.len(), blocks[1].words.len()), (2, 0));
+        assert_eq!((blocks.len(), blocks[1].tags.len()), (2, 0));
     }
 
     #[test]

@@ -7,14 +7,14 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use crate::tools;
 
 /// The number of subnets, which differ in the third octet of their addresses.
-const SUBNETS: u32 = 250;
+const SUBNET_COUNT: u32 = 250;
 
 /// A bridge network that connects several hosts and the test process. Removed on drop.
 #[derive(Debug)]
 pub struct Network {
     name: String,
     subnet: String,
-    hosts: usize,
+    host_count: usize,
 }
 
 fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
@@ -22,11 +22,11 @@ fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
         .args(arguments)
         .stdin(Stdio::null())
         .output();
-    let failed = |reason: &str| Err(format!("{program} {}: {reason}", arguments.join(" ")));
+    let to_error = |reason: &str| Err(format!("{program} {}: {reason}", arguments.join(" ")));
     match result {
         Ok(output) if output.status.success() => Ok(()),
-        Ok(output) => failed(String::from_utf8_lossy(&output.stderr).trim()),
-        Err(error) => failed(&error.to_string()),
+        Ok(output) => to_error(String::from_utf8_lossy(&output.stderr).trim()),
+        Err(error) => to_error(&error.to_string()),
     }
 }
 
@@ -40,7 +40,7 @@ impl Network {
     /// Creates hosts that can reach each other. Returns `None`, and reports that `test` is skipped, if this machine
     /// does not support it.
     #[must_use]
-    pub fn new(test: &str, hosts: usize) -> Option<Self> {
+    pub fn new(test: &str, host_count: usize) -> Option<Self> {
         let user = Command::new("id").arg("-u").output();
         if user.is_ok_and(|output| output.stdout != b"0\n") {
             tools::skip(test, "creating network namespaces needs root");
@@ -51,20 +51,20 @@ impl Network {
             return None;
         }
         static NEXT: AtomicU32 = AtomicU32::new(0);
-        let (process, next) = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        let (pid, sequence) = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
         let network = Self {
-            name: format!("hb{process}n{next}"),
+            name: format!("hb{pid}n{sequence}"),
             subnet: format!(
                 "10.213.{}",
-                process.wrapping_mul(7).wrapping_add(next) % SUBNETS
+                pid.wrapping_mul(7).wrapping_add(sequence) % SUBNET_COUNT
             ),
-            hosts,
+            host_count,
         };
         let (name, subnet) = (&network.name, &network.subnet);
         ip(&format!("link add {name} type bridge"));
         ip(&format!("addr add {subnet}.254/24 dev {name}"));
         ip(&format!("link set {name} up"));
-        for host in 0..hosts {
+        for host in 0..host_count {
             let (namespace, link) = (network.namespace(host), format!("{name}v{host}"));
             ip(&format!("netns add {namespace}"));
             ip(&format!(
@@ -91,8 +91,8 @@ impl Network {
     }
 
     #[must_use]
-    pub fn hosts(&self) -> usize {
-        self.hosts
+    pub fn host_count(&self) -> usize {
+        self.host_count
     }
 
     /// The IP address of a host.
@@ -138,7 +138,7 @@ impl Network {
 
     /// Cuts a host off from all others. This process can still reach it.
     pub fn isolate(&self, host: usize) {
-        for other in (0..self.hosts).filter(|other| *other != host) {
+        for other in (0..self.host_count).filter(|other| *other != host) {
             self.drop_packets(host, other);
             self.drop_packets(other, host);
         }
@@ -153,7 +153,7 @@ impl Network {
 
     /// Restores all connections.
     pub fn heal(&self) {
-        for host in 0..self.hosts {
+        for host in 0..self.host_count {
             self.nft(host, "flush chain ip faults input");
         }
     }
@@ -162,8 +162,9 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         // Delete the links first, because closing connections keep their namespaces alive for a while.
-        let links = (0..self.hosts).map(|host| format!("link del {}v{host}", self.name));
-        let namespaces = (0..self.hosts).map(|host| format!("netns del {}", self.namespace(host)));
+        let links = (0..self.host_count).map(|host| format!("link del {}v{host}", self.name));
+        let namespaces =
+            (0..self.host_count).map(|host| format!("netns del {}", self.namespace(host)));
         let mut commands: Vec<String> = links.chain(namespaces).collect();
         commands.push(format!("link del {}", self.name));
         for words in commands {

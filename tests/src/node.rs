@@ -17,7 +17,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a clean shutdown.
 const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The log message in which the server reports its address.
-const LISTENING: &str = "listening on http";
+const HTTP_LISTEN_MESSAGE: &str = "listening on http";
 
 /// A directory with the data, configuration and log of a node. It is removed on drop, unless the test failed.
 #[derive(Debug)]
@@ -63,7 +63,7 @@ impl Sandbox {
         };
         for name in ["data", "wal", "meta"] {
             let path = sandbox.path().join(name);
-            sandbox.set("storage", &format!("{name}_dir"), &quoted(&path));
+            sandbox.set("storage", &format!("{name}_dir"), &quote_path(&path));
         }
         sandbox.set("server", "bind_address", "\"127.0.0.1\"");
         sandbox.set("server", "port", "0");
@@ -88,10 +88,10 @@ impl Sandbox {
     /// The URL scheme for clients: `http` or `https`.
     #[must_use]
     pub fn scheme(&self) -> &'static str {
-        let is_secured = |(section, key, value): &(String, String, String)| {
+        let enables_tls = |(section, key, value): &(String, String, String)| {
             (section.as_str(), key.as_str(), value.as_str()) == ("server", "tls_enabled", "true")
         };
-        if self.settings.iter().any(is_secured) {
+        if self.settings.iter().any(enables_tls) {
             "https"
         } else {
             "http"
@@ -130,9 +130,9 @@ impl Sandbox {
     /// The address of the UDP listener; panics if there is none.
     #[must_use]
     pub fn udp_address(&self) -> String {
-        const LISTENING: &str = "listening on udp://";
+        const UDP_LISTEN_MESSAGE: &str = "listening on udp://";
         let log = self.log();
-        let (_, address) = log.rsplit_once(LISTENING).expect("a UDP listener");
+        let (_, address) = log.rsplit_once(UDP_LISTEN_MESSAGE).expect("a UDP listener");
         let address = address.split_whitespace().next().unwrap_or_default();
         address.to_string()
     }
@@ -363,12 +363,12 @@ impl Drop for Node {
 
 /// Sends a signal to a process through the shell, because the standard library supports only SIGKILL.
 pub fn signal(child: &Child, name: &str) {
-    let sent = Command::new("sh")
+    let status = Command::new("sh")
         .arg("-c")
         .arg(format!("kill -{name} {}", child.id()))
         .status()
         .expect("a shell");
-    assert!(sent.success(), "no signal could be sent");
+    assert!(status.success(), "no signal could be sent");
 }
 
 /// Kills a process with SIGKILL and waits for it to exit.
@@ -385,13 +385,15 @@ fn listening_url(log: &Path, offset: u64) -> Option<String> {
     let mut text = String::new();
     file.read_to_string(&mut text).ok()?;
     let complete = &text[..=text.rfind('\n')?];
-    let line = complete.lines().find(|line| line.contains(LISTENING))?;
-    let (_, rest) = line.split_once(LISTENING)?;
-    let (secure, address) = rest.split_once("://")?;
+    let line = complete
+        .lines()
+        .find(|line| line.contains(HTTP_LISTEN_MESSAGE))?;
+    let (_, rest) = line.split_once(HTTP_LISTEN_MESSAGE)?;
+    let (scheme_suffix, address) = rest.split_once("://")?;
     let end = address
         .find(|c: char| !(c.is_ascii_digit() || c == '.' || c == ':'))
         .unwrap_or(address.len());
-    Some(format!("http{secure}://{}", &address[..end]))
+    Some(format!("http{scheme_suffix}://{}", &address[..end]))
 }
 
 /// All files in a directory with the given suffix, sorted.
@@ -416,6 +418,6 @@ pub fn find_files(directory: &Path, suffix: &str) -> Vec<PathBuf> {
 
 /// A path as a TOML string.
 #[must_use]
-pub fn quoted(path: &Path) -> String {
+pub fn quote_path(path: &Path) -> String {
     format!("'{}'", path.display())
 }

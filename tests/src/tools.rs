@@ -64,14 +64,14 @@ fn combined_output(output: &Output) -> String {
 /// # Errors
 /// When it is not installed.
 pub fn influx() -> Result<PathBuf, String> {
-    program("influx", "influxdb-client")
+    find_program("influx", "influxdb-client")
 }
 
 /// A program from a Debian package.
 ///
 /// # Errors
 /// When it is not installed.
-pub fn program(name: &str, package: &str) -> Result<PathBuf, String> {
+pub fn find_program(name: &str, package: &str) -> Result<PathBuf, String> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     // Daemons may be in directories that are not on a user's PATH.
     let directories = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
@@ -92,7 +92,7 @@ pub fn faketime() -> PathBuf {
 
 /// The newest ClickHouse library that `scripts/setup` has fetched for this machine.
 #[must_use]
-pub fn engine_library() -> PathBuf {
+pub fn clickhouse_library() -> PathBuf {
     let cache = std::env::var_os("HYPERBYTEDB_CACHE");
     let cache = cache.map_or_else(|| cache_directory().with_file_name(""), PathBuf::from);
     let versions = fs::read_dir(cache.join("libchdb"))
@@ -145,11 +145,12 @@ pub fn free_address() -> String {
     /// Below the ephemeral ports of common systems.
     const PORTS: std::ops::Range<u32> = 20_000..32_000;
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    let ports = PORTS.end - PORTS.start;
+    let port_count = PORTS.end - PORTS.start;
     for _ in PORTS {
         let next = NEXT.fetch_add(1, Ordering::Relaxed);
         // Concurrent test programs start at different ports.
-        let port = PORTS.start + std::process::id().wrapping_mul(1_009).wrapping_add(next) % ports;
+        let port =
+            PORTS.start + std::process::id().wrapping_mul(1_009).wrapping_add(next) % port_count;
         let address = format!("127.0.0.1:{port}");
         if TcpListener::bind(&address).is_ok() {
             return address;
@@ -162,11 +163,11 @@ pub fn free_address() -> String {
 ///
 /// # Errors
 /// When it cannot be built.
-pub fn go(source: &str) -> Result<PathBuf, String> {
+pub fn build_go(source: &str) -> Result<PathBuf, String> {
     const GOPATH: &str = "/usr/share/gocode";
-    let go = program("go", "golang-go")?;
+    let go = find_program("go", "golang-go")?;
     let text = fs::read_to_string(source).map_err(|error| format!("{source}: {error}"))?;
-    let home = cached_install("go", &[&text], |directory| {
+    let install_dir = cached_install("go", &[&text], |directory| {
         fs::create_dir_all(directory).map_err(|error| error.to_string())?;
         try_run(
             Command::new(go)
@@ -181,16 +182,16 @@ pub fn go(source: &str) -> Result<PathBuf, String> {
                 .arg(source),
         )
     })?;
-    Ok(home.join("program"))
+    Ok(install_dir.join("program"))
 }
 
 /// Builds a program from a crate (`name@version`) with the given features.
 ///
 /// # Errors
 /// When it cannot be built.
-pub fn cargo(package: &str, features: &str) -> Result<PathBuf, String> {
+pub fn cargo_install(package: &str, features: &str) -> Result<PathBuf, String> {
     let (name, _) = package.split_once('@').unwrap_or((package, ""));
-    let home = cached_install("cargo", &[package, features], |directory| {
+    let install_dir = cached_install("cargo", &[package, features], |directory| {
         let target_dir = directory.join("built");
         try_run(
             Command::new("cargo")
@@ -204,7 +205,7 @@ pub fn cargo(package: &str, features: &str) -> Result<PathBuf, String> {
         )?;
         fs::remove_dir_all(target_dir).map_err(|error| error.to_string())
     })?;
-    Ok(home.join("bin").join(name))
+    Ok(install_dir.join("bin").join(name))
 }
 
 /// A Python interpreter with these packages (`name==version`), in a virtual environment that later runs reuse.
@@ -212,7 +213,7 @@ pub fn cargo(package: &str, features: &str) -> Result<PathBuf, String> {
 /// # Errors
 /// When the environment cannot be created.
 pub fn python(packages: &[&str]) -> Result<PathBuf, String> {
-    let home = cached_install("python", packages, |directory| {
+    let install_dir = cached_install("python", packages, |directory| {
         try_run(Command::new("python3").args(["-m", "venv"]).arg(directory))?;
         try_run(
             Command::new(directory.join("bin/python"))
@@ -226,14 +227,14 @@ pub fn python(packages: &[&str]) -> Result<PathBuf, String> {
                 .args(packages),
         )
     })?;
-    Ok(home.join("bin/python"))
+    Ok(install_dir.join("bin/python"))
 }
 
 /// A directory whose `node_modules` contains these packages (`name@version`).
 ///
 /// # Errors
 /// When they cannot be installed.
-pub fn npm(packages: &[&str]) -> Result<PathBuf, String> {
+pub fn npm_install(packages: &[&str]) -> Result<PathBuf, String> {
     cached_install("npm", packages, |directory| {
         fs::create_dir_all(directory).map_err(|error| error.to_string())?;
         try_run(
@@ -267,17 +268,17 @@ fn cached_install(
     packages.hash(&mut hasher);
     let cache = cache_directory();
     let directory = cache.join(format!("{kind}-{:016x}", hasher.finish()));
-    let describe = |error: std::io::Error| format!("{}: {error}", cache.display());
-    fs::create_dir_all(&cache).map_err(describe)?;
-    let lock = File::create(directory.with_extension("lock")).map_err(describe)?;
-    lock.lock().map_err(describe)?;
+    let describe_error = |error: std::io::Error| format!("{}: {error}", cache.display());
+    fs::create_dir_all(&cache).map_err(describe_error)?;
+    let lock = File::create(directory.with_extension("lock")).map_err(describe_error)?;
+    lock.lock().map_err(describe_error)?;
     let stamp = directory.join("complete");
     if !stamp.is_file() {
         if directory.exists() {
-            fs::remove_dir_all(&directory).map_err(describe)?;
+            fs::remove_dir_all(&directory).map_err(describe_error)?;
         }
         install(&directory)?;
-        fs::write(stamp, packages.join("\n")).map_err(describe)?;
+        fs::write(stamp, packages.join("\n")).map_err(describe_error)?;
     }
     Ok(directory)
 }

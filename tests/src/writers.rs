@@ -10,7 +10,7 @@ use crate::Client;
 
 /// Threads that write numbered batches until they are stopped.
 #[derive(Debug)]
-pub struct Writers {
+pub struct WriterPool {
     shared: Arc<WriterState>,
     threads: Vec<JoinHandle<()>>,
 }
@@ -44,7 +44,7 @@ impl WriteResults {
     }
 }
 
-impl Writers {
+impl WriterPool {
     /// Starts `count` writers. Each starts with a different server and switches to the next one when a write fails.
     /// `lines` creates a batch from the writer's index and the batch number, which starts at 1.
     #[must_use]
@@ -62,15 +62,15 @@ impl Writers {
                 let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
                 let mut server = writer;
                 while !shared.stopping.load(Ordering::SeqCst) {
-                    let number = shared.next_batch.fetch_add(1, Ordering::SeqCst) + 1;
+                    let batch_number = shared.next_batch.fetch_add(1, Ordering::SeqCst) + 1;
                     let start = Instant::now();
                     let result = clients[server % clients.len()]
-                        .try_write(&database, &lines(writer, number));
+                        .try_write(&database, &lines(writer, batch_number));
                     let latency = start.elapsed();
                     let mut results = shared.results();
                     match result {
                         Ok(reply) if reply.status == 204 => {
-                            results.acknowledged.insert(number);
+                            results.acknowledged.insert(batch_number);
                             results.latencies.push(latency);
                             continue;
                         }
@@ -121,7 +121,7 @@ impl WriterState {
     }
 }
 
-impl Drop for Writers {
+impl Drop for WriterPool {
     fn drop(&mut self) {
         // Also stops them when the test fails.
         self.shared.stopping.store(true, Ordering::SeqCst);

@@ -4,10 +4,10 @@ use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::Decode;
 
 /// The expiry time of a certificate in seconds since 1970; `None` if it cannot be read.
-pub fn expires(certificate: &[u8]) -> Option<i64> {
+pub fn expiry_time(certificate: &[u8]) -> Option<i64> {
     let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
-    let end = certificate.tbs_certificate.validity.not_after;
-    i64::try_from(end.to_unix_duration().as_secs()).ok()
+    let not_after = certificate.tbs_certificate.validity.not_after;
+    i64::try_from(not_after.to_unix_duration().as_secs()).ok()
 }
 
 #[cfg(test)]
@@ -40,14 +40,14 @@ UQIgCb+56byvIg6hAWtK1GALuIEbBQ==
 -----END CERTIFICATE-----";
 
     #[test]
-    fn the_end_is_read_in_both_forms() {
+    fn expiry_is_parsed_from_utc_and_generalized_time() {
         // The times are those of `openssl x509 -enddate`.
-        for (pem, end) in [(UTC_TIME, 2_113_626_446), (GENERALIZED_TIME, 4_951_866_446)] {
+        for (pem, expected) in [(UTC_TIME, 2_113_626_446), (GENERALIZED_TIME, 4_951_866_446)] {
             let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).unwrap();
-            assert_eq!(expires(&certificate), Some(end));
+            assert_eq!(expiry_time(&certificate), Some(expected));
             // A truncated certificate must return `None` instead of panicking.
             for length in 0..certificate.len() {
-                assert_eq!(expires(&certificate[..length]), None);
+                assert_eq!(expiry_time(&certificate[..length]), None);
             }
         }
     }

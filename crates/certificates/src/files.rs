@@ -8,7 +8,7 @@ use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use crate::expiry::expires;
+use crate::expiry::expiry_time;
 
 /// The maximum number of bytes read from a file. A chain has a few thousand bytes, a system's list of trusted roots a
 /// few hundred thousand.
@@ -49,7 +49,7 @@ impl PemContents {
     /// # Errors
     /// When a file cannot be read. The error names the file.
     pub fn read(paths: &[PathBuf]) -> Result<Self, TlsError> {
-        let read = |path: &PathBuf| Ok((path.clone(), read(path)?));
+        let read = |path: &PathBuf| Ok((path.clone(), read_file(path)?));
         paths.iter().map(read).collect::<Result<_, _>>().map(Self)
     }
 
@@ -108,16 +108,18 @@ impl PemContents {
 
 /// The earliest expiry time of several certificates, in seconds since 1970; 0 if none can be read.
 pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
-    let expiries = chain.iter().filter_map(|certificate| expires(certificate));
+    let expiries = chain
+        .iter()
+        .filter_map(|certificate| expiry_time(certificate));
     expiries.min().unwrap_or_default()
 }
 
 /// Returns a message if the expiry time `expires_at`, in seconds since 1970, is in the past.
-pub(crate) fn expired_message(path: &Path, expires: i64) -> Option<String> {
+pub(crate) fn expired_message(path: &Path, expires_at: i64) -> Option<String> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = i64::try_from(now.unwrap_or_default().as_secs()).unwrap_or(i64::MAX);
-    let expiry =
-        chrono::DateTime::from_timestamp(expires, 0).filter(|_| expires != 0 && expires <= now)?;
+    let expiry = chrono::DateTime::from_timestamp(expires_at, 0)
+        .filter(|_| expires_at != 0 && expires_at <= now)?;
     Some(format!(
         "TLS: the certificate {} expired on {}: replace it",
         path.display(),
@@ -125,7 +127,7 @@ pub(crate) fn expired_message(path: &Path, expires: i64) -> Option<String> {
     ))
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
+fn read_file(path: &Path) -> Result<Vec<u8>, TlsError> {
     let read_error = |error| TlsError::Read {
         path: path.to_path_buf(),
         error,
@@ -151,7 +153,7 @@ fn contains(bytes: &[u8], needle: &[u8]) -> bool {
 mod tests {
     use super::*;
 
-    fn content(text: &str) -> (PathBuf, PemContents) {
+    fn pem_contents(text: &str) -> (PathBuf, PemContents) {
         let path = PathBuf::from("some.pem");
         (path.clone(), PemContents(vec![(path, text.into())]))
     }
@@ -160,23 +162,23 @@ mod tests {
     fn missing_or_invalid_file_error_names_path() {
         let error = PemContents::read(&["/nowhere/chain.pem".into()]).unwrap_err();
         assert!(error.to_string().contains("/nowhere/chain.pem"), "{error}");
-        let (path, empty) = content("nothing");
+        let (path, empty) = pem_contents("nothing");
         let error = empty.certificates(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: no certificate found"), "{error}");
         let (path, invalid) =
-            content("-----BEGIN CERTIFICATE-----\n!!!\n-----END CERTIFICATE-----\n");
+            pem_contents("-----BEGIN CERTIFICATE-----\n!!!\n-----END CERTIFICATE-----\n");
         let error = invalid.certificates(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem"), "{error}");
     }
 
     #[test]
     fn encrypted_key_and_missing_key_have_distinct_errors() {
-        let (path, encrypted) = content(
+        let (path, encrypted) = pem_contents(
             "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
         );
         let error = encrypted.private_key(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: the key has a passphrase"));
-        let (path, empty) = content("");
+        let (path, empty) = pem_contents("");
         let error = empty.private_key(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: no private key found"));
     }

@@ -7,11 +7,11 @@
 mod client;
 mod expiry;
 mod files;
-mod renewal;
+mod reload;
 mod server;
 mod trust;
 
 pub use client::{ClientIdentity, ClientTlsFiles};
 pub use files::{PemContents, TlsError};
-pub use renewal::{Reloadable, ignore_hangups};
+pub use reload::{Reloadable, ignore_hangups};
 pub use server::ServerTlsFiles;

@@ -83,7 +83,7 @@ impl ServerTlsFiles {
 
     /// Returns a message if one of the server's certificates has expired.
     #[must_use]
-    pub fn expired_message(&self, expires: i64) -> Option<String> {
-        expired_message(&self.certificates, expires)
+    pub fn expired_message(&self, expires_at: i64) -> Option<String> {
+        expired_message(&self.certificates, expires_at)
     }
 }

@@ -37,10 +37,10 @@ pub fn make_private(directory: &Path) {
 fn restrict_permissions(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
-        let kind = entry.file_type()?;
+        let file_type = entry.file_type()?;
         let result = match () {
-            () if kind.is_dir() => restrict_permissions(&entry.path()),
-            () if kind.is_file() => {
+            () if file_type.is_dir() => restrict_permissions(&entry.path()),
+            () if file_type.is_file() => {
                 fs::set_permissions(entry.path(), Permissions::from_mode(0o600))
             }
             () => Ok(()),

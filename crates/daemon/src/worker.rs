@@ -31,12 +31,12 @@ impl PanickedWorkers {
 }
 
 /// Records the panic of its worker.
-struct PanicReport {
+struct PanicGuard {
     name: &'static str,
     panicked: PanickedWorkers,
 }
 
-impl Drop for PanicReport {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.panicked.0.lock().push(self.name);
@@ -57,7 +57,7 @@ impl Workers {
         let panicked = self.panicked.clone();
         self.tasks.spawn(async move {
             let name = W::NAME;
-            let _on_panic = PanicReport { name, panicked };
+            let _on_panic = PanicGuard { name, panicked };
             loop {
                 worker.run_once().await;
                 worker.wait_until_due().await;
@@ -88,7 +88,7 @@ mod tests {
         const NAME: &'static str = "healthy";
 
         async fn run_once(&mut self) {
-            let _closed = self.0.send(());
+            let _ignored = self.0.send(());
         }
 
         async fn wait_until_due(&mut self) {

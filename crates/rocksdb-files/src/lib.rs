@@ -65,7 +65,7 @@ pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
                 corruption.is_mid_file |= suffixes.any(|bytes| {
                     let may_be_record = bytes
                         .get(TYPE_OFFSET)
-                        .is_some_and(|kind| DATA_TYPES.contains(kind));
+                        .is_some_and(|record_type| DATA_TYPES.contains(record_type));
                     may_be_record && record_length(bytes).is_some()
                 });
                 break;
@@ -81,8 +81,8 @@ pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
 fn record_length(bytes: &[u8]) -> Option<usize> {
     let header = bytes.get(..HEADER_BYTES)?;
     let length = HEADER_BYTES + usize::from(u16::from_le_bytes([header[4], header[5]]));
-    let covered = bytes.get(TYPE_OFFSET..length)?;
-    let checksum = crc32c::crc32c(covered)
+    let checksummed = bytes.get(TYPE_OFFSET..length)?;
+    let checksum = crc32c::crc32c(checksummed)
         .rotate_right(15)
         .wrapping_add(CRC_MASK_DELTA);
     header
@@ -161,14 +161,19 @@ mod tests {
     use super::*;
 
     /// A record with a given type and length.
-    fn record(kind: u8, bytes: usize) -> Vec<u8> {
-        let mut covered = vec![7; bytes + 1];
-        covered[0] = kind;
-        let checksum = crc32c::crc32c(&covered)
+    fn record(record_type: u8, payload_len: usize) -> Vec<u8> {
+        let mut checksummed = vec![7; payload_len + 1];
+        checksummed[0] = record_type;
+        let checksum = crc32c::crc32c(&checksummed)
             .rotate_right(15)
             .wrapping_add(CRC_MASK_DELTA);
-        let length = u16::try_from(bytes).unwrap();
-        [&checksum.to_le_bytes()[..], &length.to_le_bytes(), &covered].concat()
+        let length = u16::try_from(payload_len).unwrap();
+        [
+            &checksum.to_le_bytes()[..],
+            &length.to_le_bytes(),
+            &checksummed,
+        ]
+        .concat()
     }
 
     fn check_bytes(bytes: &[u8]) -> LogCorruption {
@@ -181,11 +186,17 @@ mod tests {
     #[test]
     fn corruption_is_distinguished_from_torn_write() {
         // The rest of the block is too short for a header.
-        let rest = BLOCK_BYTES - 2 * HEADER_BYTES - 100 - 3;
-        let intact = [record(1, 100), record(2, rest), vec![0; 3], record(4, 9)].concat();
+        let filler_len = BLOCK_BYTES - 2 * HEADER_BYTES - 100 - 3;
+        let intact = [
+            record(1, 100),
+            record(2, filler_len),
+            vec![0; 3],
+            record(4, 9),
+        ]
+        .concat();
         assert_eq!(check_bytes(&intact), LogCorruption::default());
         assert_eq!(
-            check_bytes(&intact[..107 + HEADER_BYTES + rest]),
+            check_bytes(&intact[..107 + HEADER_BYTES + filler_len]),
             LogCorruption::default()
         );
         for length in [0, 3, 50, 107, 120, 5000] {

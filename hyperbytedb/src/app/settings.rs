@@ -18,9 +18,9 @@ use services::{subscriber, udp};
 /// (`docs/benchmarks.md`, small writes).
 const MIN_CONCURRENT_REQUESTS: usize = 256;
 /// The number of requests that may be queued for each running one.
-const WAITING_FACTOR: usize = 8;
+const QUEUED_PER_RUNNING: usize = 8;
 /// The open-file limit divided by this number is reserved for the storage engine.
-const FILES_SHARE: usize = 4;
+const RESERVED_FILES_DIVISOR: usize = 4;
 
 /// The authentication settings.
 #[must_use]
@@ -33,7 +33,7 @@ pub fn auth(config: &Config) -> AuthSettings {
 
 /// The routes that need no credentials even if authentication is on.
 #[must_use]
-pub fn exposed(config: &Config) -> PublicRoutes {
+pub fn public_routes(config: &Config) -> PublicRoutes {
     PublicRoutes {
         metrics: !config.metrics.require_auth,
         statements: !config.statement_summary.require_auth,
@@ -42,7 +42,7 @@ pub fn exposed(config: &Config) -> PublicRoutes {
 
 /// The criteria by which peers are authenticated.
 #[must_use]
-pub fn peers(config: &Config) -> PeerAuth {
+pub fn peer_auth(config: &Config) -> PeerAuth {
     PeerAuth {
         secret: config.cluster.secret.clone(),
         trusts_certificates: !config.server.tls_client_ca_path.is_empty(),
@@ -53,57 +53,58 @@ pub fn peers(config: &Config) -> PeerAuth {
 /// The settings of the UDP listener, if it is on.
 #[must_use]
 pub fn udp(config: &Config) -> Option<udp::UdpSettings> {
-    let keys = &config.udp;
-    let policy = &keys.retention_policy;
-    keys.enabled.then(|| udp::UdpSettings {
-        address: keys.bind_address.clone(),
-        database: keys.database.clone(),
+    let section = &config.udp;
+    let policy = &section.retention_policy;
+    section.enabled.then(|| udp::UdpSettings {
+        address: section.bind_address.clone(),
+        database: section.database.clone(),
         policy: (!policy.is_empty()).then(|| policy.clone()),
-        precision: Precision::parse(&keys.precision).unwrap_or_default(),
-        batch_points: keys.batch_size,
-        batches_pending: keys.batch_pending,
-        batch_timeout: config::parse_positive_duration(&keys.batch_timeout)
+        precision: Precision::parse(&section.precision).unwrap_or_default(),
+        batch_points: section.batch_size,
+        max_pending_batches: section.batch_pending,
+        batch_timeout: config::parse_positive_duration(&section.batch_timeout)
             .unwrap_or(Duration::from_secs(1)),
-        read_buffer_bytes: keys.read_buffer,
-        unsigned: config.write.unsigned_integers,
+        read_buffer_bytes: section.read_buffer,
+        accepts_unsigned: config.write.unsigned_integers,
     })
 }
 
 /// The settings of deliveries to subscribers, if these are on.
 #[must_use]
 pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
-    let keys = &config.subscriptions;
-    let time = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
-    keys.enabled.then(|| subscriber::DeliverySettings {
-        buffer_bytes_max: keys.buffer_max_mb << 20,
-        buffer_age_max: time(&keys.buffer_max_age),
-        timeout: time(&keys.timeout),
-        authorities: (!keys.ca_path.is_empty()).then(|| keys.ca_path.clone().into()),
+    let section = &config.subscriptions;
+    let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
+    section.enabled.then(|| subscriber::DeliverySettings {
+        max_buffer_bytes: section.buffer_max_mb << 20,
+        max_buffer_age: duration(&section.buffer_max_age),
+        timeout: duration(&section.timeout),
+        ca_file: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
     })
 }
 
 /// The settings of continuous queries, if these are on.
 #[must_use]
-pub fn continuous(config: &Config) -> Option<continuous_queries::ContinuousQuerySettings> {
-    let keys = &config.continuous_queries;
-    let time = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
-    keys.enabled
+pub fn continuous_queries(config: &Config) -> Option<continuous_queries::ContinuousQuerySettings> {
+    let section = &config.continuous_queries;
+    let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
+    section
+        .enabled
         .then(|| continuous_queries::ContinuousQuerySettings {
-            run_interval: time(&keys.run_interval),
-            max_concurrent: keys.max_concurrent,
-            timeout: config::parse_positive_duration(&keys.timeout),
-            catch_up_max: time(&keys.catch_up_max),
+            run_interval: duration(&section.run_interval),
+            max_concurrent: section.max_concurrent,
+            timeout: config::parse_positive_duration(&section.timeout),
+            catch_up_max: duration(&section.catch_up_max),
         })
 }
 
 /// The recorder for the statement summary and the slow query log.
 #[must_use]
-pub fn statements(config: &Config) -> StatementRecorder {
+pub fn statement_recorder(config: &Config) -> StatementRecorder {
     let summary = &config.statement_summary;
-    let slow = config.logging.slow_query_ms;
+    let slow_query_ms = config.logging.slow_query_ms;
     StatementRecorder::new(
         summary.enabled.then_some(summary.max_entries),
-        (slow > 0).then(|| Duration::from_millis(slow)),
+        (slow_query_ms > 0).then(|| Duration::from_millis(slow_query_ms)),
     )
 }
 
@@ -113,10 +114,10 @@ pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
     ServerSettings {
         connections_max: server
             .max_connections
-            .min(open_files - open_files / FILES_SHARE)
+            .min(open_files - open_files / RESERVED_FILES_DIVISOR)
             .max(1),
         head_bytes_max: server.max_header_bytes,
-        limits: ConnectionTimeouts {
+        timeouts: ConnectionTimeouts {
             head: Duration::from_secs(server.header_timeout_secs),
             idle: Duration::from_secs(server.idle_timeout_secs),
             write_stall: Duration::from_secs(server.body_timeout_secs),
@@ -138,7 +139,7 @@ pub fn origin_policy(server: &Server) -> OriginPolicy {
 
 /// The limits for request bodies. Bodies from peers may have up to `peer_body_bytes_max` bytes.
 #[must_use]
-pub fn bodies(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
+pub fn body_limits(server: &Server, peer_body_bytes_max: usize) -> ReceiveLimits {
     ReceiveLimits {
         body_bytes_max: server.max_body_size_bytes,
         peer_body_bytes_max,
@@ -159,8 +160,8 @@ pub fn concurrency(server: &Server) -> ShedLimits {
     };
     ShedLimits {
         running_max,
-        waiting_max: running_max * WAITING_FACTOR,
-        wait: Duration::from_millis(server.request_queue_timeout_ms),
+        waiting_max: running_max * QUEUED_PER_RUNNING,
+        wait_timeout: Duration::from_millis(server.request_queue_timeout_ms),
     }
 }
 

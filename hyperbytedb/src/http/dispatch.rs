@@ -53,12 +53,12 @@ pub struct RouteBackends {
     pub statistics: Arc<Statistics>,
     pub diagnostics: Arc<Diagnostics>,
     pub statements: Arc<StatementRecorder>,
-    pub continuous: ContinuousQueryList,
+    pub continuous_queries: ContinuousQueryList,
     pub compactions: CompactionQueue,
     pub backups: ActiveBackups,
     pub migration: MigrationService,
     /// The background workers that panicked.
-    pub panicked: PanickedWorkers,
+    pub panicked_workers: PanickedWorkers,
     pub mirror: MirrorStatus,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
@@ -166,7 +166,7 @@ impl RouteBackends {
         let (statistics, engine) = (&self.statistics, &self.engine);
         let parameters = &request.parameters;
         if route.returns_points {
-            self.query.unguarded().check_complete()?;
+            self.query.unguarded().check_synced()?;
         }
         match route.action {
             RouteAction::Query => {
@@ -203,10 +203,10 @@ impl RouteBackends {
             }
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
-            RouteAction::Health => Ok(ping::health(engine, &self.panicked, &self.mirror)),
+            RouteAction::Health => Ok(ping::health(engine, &self.panicked_workers, &self.mirror)),
             RouteAction::Ready => Ok(ping::ready(
                 engine,
-                &self.panicked,
+                &self.panicked_workers,
                 &self.mirror,
                 &self.diagnostics,
             )),
@@ -220,7 +220,7 @@ impl RouteBackends {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }
             RouteAction::ContinuousQueries => {
-                let list = tokio::task::block_in_place(|| self.continuous.to_json());
+                let list = tokio::task::block_in_place(|| self.continuous_queries.to_json());
                 Ok(json(StatusCode::OK, &list))
             }
             RouteAction::Storage => Ok(compaction::usage(engine)),

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{CONTENT_ENCODING, HeaderMap, HeaderValue};
 use proto::frame::{self, header};
-use proto::{ClusterError, ErrorCode, LogId};
+use proto::{ClusterError, ErrorCode, WalId};
 use replication::Cluster;
 use services::write::WriteError;
 use storage::{ReplicateRequest, ReplicateResult};
@@ -46,7 +46,7 @@ pub async fn handle(
             header::REPLICATED
         )));
     }
-    if cluster.engine.applied().index == 0 {
+    if cluster.engine.last_applied().index == 0 {
         // Without the schema, writes to databases that this node does not know yet would count as dropped.
         let message = "this node has not received the cluster schema yet";
         return Err(HttpError::Cluster(ClusterError::new(
@@ -54,11 +54,11 @@ pub async fn handle(
             message,
         )));
     }
-    let node = header_number(&request.headers, header::ORIGIN_NODE)?;
-    check_sender(cluster, &request.headers, node)?;
-    let wal_id: LogId = header_text(&request.headers, header::ORIGIN_LOG)
+    let sender_id = header_number(&request.headers, header::ORIGIN_NODE)?;
+    check_sender(cluster, &request.headers, sender_id)?;
+    let wal_id: WalId = header_text(&request.headers, header::ORIGIN_WAL)
         .and_then(|text| text.parse().ok())
-        .ok_or_else(|| malformed(format!("the header {} is missing", header::ORIGIN_LOG)))?;
+        .ok_or_else(|| malformed(format!("the header {} is missing", header::ORIGIN_WAL)))?;
     let (after, through) = (
         header_number(&request.headers, header::AFTER)?,
         header_number(&request.headers, header::THROUGH)?,
@@ -72,7 +72,7 @@ pub async fn handle(
     let outcome = cluster
         .engine
         .replicate(ReplicateRequest {
-            node,
+            node: sender_id,
             wal_id: wal_id.0,
             after,
             through,
@@ -86,28 +86,28 @@ pub async fn handle(
 
 /// Rejects entries from a node with this node's id or from another cluster, because the nodes would overwrite each
 /// other's data. A node that belongs to no cluster yet is rejected, too, since it may never join this one.
-fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(), HttpError> {
+fn check_sender(cluster: &Cluster, headers: &HeaderMap, sender_id: u64) -> Result<(), HttpError> {
     let reject = |code, message: String| {
-        tracing::error!(node, "{message}");
+        tracing::error!(node = sender_id, "{message}");
         Err(HttpError::Cluster(ClusterError::new(code, message)))
     };
-    if node == u64::from(cluster.config.node_id) {
+    if sender_id == u64::from(cluster.config.node_id) {
         return reject(
             ErrorCode::SameNodeId,
             format!(
-                "another node is replicating with this node's id {node}: give each node a unique \
+                "another node is replicating with this node's id {sender_id}: give each node a unique \
                  cluster.node_id, and do not copy data directories between nodes"
             ),
         );
     }
-    if !(1..=u64::from(proto::ids::MAX_NODE_ID)).contains(&node) {
-        return Err(malformed(format!("{node} is not a valid node id")));
+    if !(1..=u64::from(proto::ids::MAX_NODE_ID)).contains(&sender_id) {
+        return Err(malformed(format!("{sender_id} is not a valid node id")));
     }
-    let applied = cluster.engine.applied();
+    let applied = cluster.engine.last_applied();
     let local_cluster = applied.cluster_id.as_deref().unwrap_or_default();
     let sender_cluster = header_text(headers, header::CLUSTER).unwrap_or_default();
     if !local_cluster.is_empty() && sender_cluster.is_empty() {
-        let message = format!("node {node} does not belong to this cluster yet");
+        let message = format!("node {sender_id} does not belong to this cluster yet");
         let error = ClusterError::new(ErrorCode::NotReady, message);
         return Err(HttpError::Cluster(error));
     }
@@ -115,7 +115,7 @@ fn check_sender(cluster: &Cluster, headers: &HeaderMap, node: u64) -> Result<(),
         return reject(
             ErrorCode::OtherCluster,
             format!(
-                "node {node} belongs to cluster {sender_cluster}, but this node belongs to {local_cluster}"
+                "node {sender_id} belongs to cluster {sender_cluster}, but this node belongs to {local_cluster}"
             ),
         );
     }

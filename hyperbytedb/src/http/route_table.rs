@@ -91,11 +91,11 @@ pub enum RouteAccess {
 
 impl RouteAccess {
     /// The effective access for a method under this configuration: one of the first three variants.
-    pub fn effective(self, method: &Method, exposed: PublicRoutes) -> Self {
+    pub fn effective(self, method: &Method, public_routes: PublicRoutes) -> Self {
         match self {
-            RouteAccess::Metrics if exposed.metrics => RouteAccess::Public,
+            RouteAccess::Metrics if public_routes.metrics => RouteAccess::Public,
             RouteAccess::Metrics => RouteAccess::Users,
-            RouteAccess::Statements if exposed.statements && method == Method::GET => {
+            RouteAccess::Statements if public_routes.statements && method == Method::GET => {
                 RouteAccess::Public
             }
             RouteAccess::Statements => RouteAccess::Admins,
@@ -167,7 +167,7 @@ pub fn find(path: &str) -> Option<&'static Route> {
     let exact = ROUTES.iter().find(|route| route.path == path);
     exact.or_else(|| {
         let mut routes = ROUTES.iter();
-        routes.find(|route| match_id_segment(route, path).is_some_and(|name| !name.is_empty()))
+        routes.find(|route| match_id_segment(route, path).is_some_and(|id| !id.is_empty()))
     })
 }
 

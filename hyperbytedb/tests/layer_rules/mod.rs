@@ -54,12 +54,13 @@ impl LayerRules {
             if path.extension().is_none_or(|extension| extension != "rs") {
                 continue;
             }
-            for used in used_modules(source, &path) {
-                let pair = (module, used.as_str());
-                let is_below = self.level(&used) < self.level(module);
-                let is_allowed = used == module || is_below || self.exceptions.contains(&pair);
+            for dependency in used_modules(source, &path) {
+                let pair = (module, dependency.as_str());
+                let is_below = self.level(&dependency) < self.level(module);
+                let is_allowed =
+                    dependency == module || is_below || self.exceptions.contains(&pair);
                 if !is_allowed && !self.top.contains(&module) {
-                    violations.push(format!("{} uses {used}", path.display()));
+                    violations.push(format!("{} uses {dependency}", path.display()));
                 }
             }
         }
@@ -72,19 +73,19 @@ fn used_modules(source: &Path, file: &Path) -> BTreeSet<String> {
     // Tests may use anything.
     let code = text.split("#[cfg(test)]").next().unwrap_or_default();
     let parents = source.iter().rev().take_while(|name| *name != "src");
-    let nested = parents.fold(String::new(), |path, name| {
+    let module_path = parents.fold(String::new(), |path, name| {
         format!("{}::{path}", name.display())
     });
     let depth = file.strip_prefix(source).unwrap().iter().count();
-    let mut used = BTreeSet::new();
-    for prefix in [format!("crate::{nested}"), "super::".repeat(depth)] {
+    let mut modules = BTreeSet::new();
+    for prefix in [format!("crate::{module_path}"), "super::".repeat(depth)] {
         for rest in code.split(&prefix).skip(1) {
-            used.extend(first_segments(rest).map(str::to_string));
+            modules.extend(first_segments(rest).map(str::to_string));
         }
     }
     // Only the root of a crate may re-export the types of its modules. Elsewhere, that would hide a dependency.
-    used.retain(|name| !nested.is_empty() || name.starts_with(char::is_lowercase));
-    used
+    modules.retain(|name| !module_path.is_empty() || name.starts_with(char::is_lowercase));
+    modules
 }
 
 /// The first segment of the path at the start of `text`, or of each path if it starts with a group in braces.
@@ -92,9 +93,9 @@ fn first_segments(text: &str) -> impl Iterator<Item = &str> {
     let mut starts = vec![0];
     if text.starts_with('{') {
         let mut depth = 0;
-        for (index, letter) in text.char_indices() {
-            depth += i32::from(letter == '{') - i32::from(letter == '}');
-            match (depth, letter) {
+        for (index, character) in text.char_indices() {
+            depth += i32::from(character == '{') - i32::from(character == '}');
+            match (depth, character) {
                 (0, _) => break,
                 (1, '{' | ',') => starts.push(index + 1),
                 _ => {}
@@ -103,7 +104,8 @@ fn first_segments(text: &str) -> impl Iterator<Item = &str> {
     }
     starts.into_iter().filter_map(|start| {
         let path = text[start..].trim_start();
-        let mut segments = path.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
+        let mut segments =
+            path.split(|character: char| !character.is_alphanumeric() && character != '_');
         segments.next().filter(|name| !name.is_empty())
     })
 }

@@ -6,7 +6,7 @@ use twox_hash::XxHash3_64;
 
 /// The URL scheme used to reach a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub enum Scheme {
+pub enum UrlScheme {
     Http,
     Https,
 }
@@ -16,14 +16,14 @@ pub enum Scheme {
 pub struct PeerAddress {
     /// `host:port`
     pub address: String,
-    pub scheme: Scheme,
+    pub scheme: UrlScheme,
 }
 
 impl fmt::Display for PeerAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let scheme = match self.scheme {
-            Scheme::Http => "http",
-            Scheme::Https => "https",
+            UrlScheme::Http => "http",
+            UrlScheme::Https => "https",
         };
         write!(f, "{scheme}://{}", self.address)
     }
@@ -80,21 +80,21 @@ pub fn host_part(address: &str) -> &str {
 /// # Errors
 /// One for each invalid address.
 pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<PeerAddress>, Vec<AddressError>> {
-    let default = if tls_enabled {
-        Scheme::Https
+    let default_scheme = if tls_enabled {
+        UrlScheme::Https
     } else {
-        Scheme::Http
+        UrlScheme::Http
     };
     let mut peers = Vec::new();
     let mut errors = Vec::new();
-    let texts = text.split(',').map(str::trim);
-    for text in texts.filter(|text| !text.is_empty()) {
+    let entries = text.split(',').map(str::trim);
+    for text in entries.filter(|text| !text.is_empty()) {
         let (scheme, address) = if let Some(rest) = text.strip_prefix("http://") {
-            (Scheme::Http, rest)
+            (UrlScheme::Http, rest)
         } else if let Some(rest) = text.strip_prefix("https://") {
-            (Scheme::Https, rest)
+            (UrlScheme::Https, rest)
         } else {
-            (default, text)
+            (default_scheme, text)
         };
         let address = address.strip_suffix('/').unwrap_or(address);
         match check(address) {

@@ -24,7 +24,10 @@ pub fn describe_toml_error(text: &str, error: &toml::de::Error) -> String {
     };
     let before = text.get(..span.start).unwrap_or(text);
     let line = before.matches('\n').count() + 1;
-    let column = before.chars().rev().take_while(|letter| *letter != '\n');
+    let column = before
+        .chars()
+        .rev()
+        .take_while(|character| *character != '\n');
     format!(
         "line {line}, column {}: {}",
         column.count() + 1,

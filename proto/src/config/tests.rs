@@ -32,7 +32,7 @@ fn default_config_is_valid() {
 
 #[test]
 fn validation_reports_all_errors() {
-    let bad = cluster(
+    let invalid = cluster(
         "node_id = 1024\ncluster_addr = 'node1'\npeers = 'a:1, b, http://c:x, d d:1'\n\
          socket_dir = '/a/very/long/directory/in/which/somebody/keeps/what/he/needs/for/all/of/his/\
          many/databases'\nraft_election_timeout_ms = 100\nheartbeat_interval_secs = 0\n\
@@ -42,7 +42,7 @@ fn validation_reports_all_errors() {
         auth_enabled: true,
         ..SecuritySettings::default()
     };
-    let errors = bad.validate(security);
+    let errors = invalid.validate(security);
     assert_eq!(
         error_keys(&errors),
         [
@@ -75,12 +75,12 @@ fn grpc_over_tcp_requires_secret() {
         error_keys(&tcp.validate(SecuritySettings::default())),
         ["cluster.secret"]
     );
-    let certificates = SecuritySettings {
+    let with_client_ca = SecuritySettings {
         auth_enabled: true,
         has_client_ca: true,
         tls_enabled: true,
     };
-    assert_eq!(cluster("").validate(certificates), [""; 0]);
+    assert_eq!(cluster("").validate(with_client_ca), [""; 0]);
 }
 
 #[test]
@@ -91,7 +91,10 @@ fn peers_accept_optional_scheme() {
         urls,
         ["http://a:1", "https://b.example:2", "http://[::1]:3"]
     );
-    assert_eq!(parse_peers("a:1", true).unwrap()[0].scheme, Scheme::Https);
+    assert_eq!(
+        parse_peers("a:1", true).unwrap()[0].scheme,
+        UrlScheme::Https
+    );
     let errors = parse_peers("a, b:0, ::1:3, [x]:1, :1", false).unwrap_err();
     assert_eq!(errors.len(), 5);
     let duplicated = cluster("peers = 'a:1, a:1'");
@@ -123,8 +126,8 @@ fn min_acks_accepts_number_or_majority() {
     assert_eq!(number.replication.sync_quorum.min_acks, MinAcks::Number(3));
     let text = cluster("[replication.sync_quorum]\nmin_acks = '2'");
     assert_eq!(text.replication.sync_quorum.min_acks, MinAcks::Number(2));
-    let word = "[replication.sync_quorum]\nmin_acks = 'most'";
-    assert!(toml::from_str::<Cluster>(word).is_err());
+    let invalid = "[replication.sync_quorum]\nmin_acks = 'most'";
+    assert!(toml::from_str::<Cluster>(invalid).is_err());
     let json = serde_json::to_string(&Cluster::default()).unwrap();
     assert_eq!(
         serde_json::from_str::<Cluster>(&json).unwrap(),

@@ -20,14 +20,14 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
         let heartbeat = node.directory.last_heartbeat(&peer.address);
         let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
         let result = compare_with_peer(node, &peer.address, request).await;
-        let (index, mut comparison) = result.unwrap_or_else(|error| {
+        let (peer_schema_index, mut comparison) = result.unwrap_or_else(|error| {
             let comparison = Comparison {
                 error: error.message,
                 ..Comparison::default()
             };
             (0, comparison)
         });
-        schema_index = schema_index.max(index);
+        schema_index = schema_index.max(peer_schema_index);
         comparison.node_id = sender.map_or(0, |sender| sender.node_id);
         comparison.last_session = node.sessions.last_session(&peer.address);
         comparison.cluster_addr = peer.address;

@@ -76,7 +76,7 @@ impl InitialSync {
         if succeeded {
             self.synced_from.insert(peer.to_string(), was_complete);
         } else {
-            *self.failure_counts.entry(peer.to_string()).or_default() += 1
+            *self.failure_counts.entry(peer.to_string()).or_default() += 1;
         }
     }
 }

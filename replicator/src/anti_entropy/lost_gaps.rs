@@ -36,11 +36,11 @@ impl LostGaps {
     /// The gaps that close once this node has all data of `peer`, because it already has that of the other members.
     #[must_use]
     pub fn closed_by(&self, peer: &str, other_members: &[String]) -> Vec<Watermark> {
-        let closes = |sources: &BTreeSet<String>| {
+        let is_closable = |sources: &BTreeSet<String>| {
             let mut members = other_members.iter();
             members.all(|other| other == peer || sources.contains(other))
         };
-        let closed = self.0.iter().filter(|(_, sources)| closes(sources));
+        let closed = self.0.iter().filter(|(_, sources)| is_closable(sources));
         let closed = closed.map(|((origin_node, log_id, position), _)| Watermark {
             origin_node: *origin_node,
             log_id: *log_id,
@@ -63,9 +63,9 @@ mod tests {
 
     #[test]
     fn shared_gap_closes_after_fetching_from_all_members() {
-        let gap = |log_id| Gap {
+        let gap = |wal_id| Gap {
             origin_node: 3,
-            log_id,
+            log_id: wal_id,
             after: 0,
             through: 9,
         };

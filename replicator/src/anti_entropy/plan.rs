@@ -105,24 +105,25 @@ pub fn next_steps(
     remote: &[Cell],
 ) -> Vec<RepairStep> {
     let local_by_hour: BTreeMap<i64, &Cell> = local.iter().map(|cell| (cell.hour, cell)).collect();
-    let length = CELL_HOURS[level];
+    let cell_hours = CELL_HOURS[level];
     let differing = remote
         .iter()
         .rev()
         .filter(|cell| local_by_hour.get(&cell.hour) != Some(cell));
     differing
         .map(|cell| {
-            let last = cell.hour.saturating_add(i64::from(length) - 1);
-            let cell_range = (cell.hour.max(hours.0), last.min(hours.1));
+            let last_hour = cell.hour.saturating_add(i64::from(cell_hours) - 1);
+            let cell_range = (cell.hour.max(hours.0), last_hour.min(hours.1));
             let is_missing_locally = !local_by_hour.contains_key(&cell.hour);
             let values = cell.values;
-            if values <= FETCH_ALL_MAX_VALUES || is_missing_locally && length <= FETCH_ALL_MAX_HOURS
+            if values <= FETCH_ALL_MAX_VALUES
+                || is_missing_locally && cell_hours <= FETCH_ALL_MAX_HOURS
             {
                 RepairStep::FetchAll {
                     hours: cell_range,
                     values,
                 }
-            } else if length == 1 {
+            } else if cell_hours == 1 {
                 RepairStep::FetchSeries {
                     hours: cell_range,
                     values,
@@ -141,14 +142,14 @@ pub fn next_steps(
 mod tests {
     use super::*;
 
-    fn table(name: &str, busy: &[i64]) -> ComparedTable {
+    fn table(name: &str, busy_hours: &[i64]) -> ComparedTable {
         ComparedTable {
             id: Some(TableId {
                 measurement: name.into(),
                 ..TableId::default()
             }),
-            from_hour: busy.len() as i64,
-            busy_hours: busy.to_vec(),
+            from_hour: busy_hours.len() as i64,
+            busy_hours: busy_hours.to_vec(),
             all_busy: false,
         }
     }

@@ -13,7 +13,7 @@ use crate::schema::propose;
 /// Anti-entropy intervals between two purges.
 const INTERVALS_PER_PURGE: u64 = 60;
 /// The number of low bits in a version that follow its millisecond timestamp.
-const VERSION_BITS: u32 = 22;
+const VERSION_TIME_SHIFT: u32 = 22;
 
 /// The version below which every member has all writes and deletes; `None` if a member is unreachable or incomplete.
 /// `local_version` is the replicated version of this node, `schema_index` the index of its last schema change.
@@ -101,7 +101,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     if purge_below
         < state
             .purged_below
-            .saturating_add(interval_ms << VERSION_BITS)
+            .saturating_add(interval_ms << VERSION_TIME_SHIFT)
     {
         return;
     }
@@ -128,13 +128,13 @@ mod tests {
 
     #[test]
     fn slowest_member_limits_purge_version() {
-        let peer = |address: &str, is_complete, settled_version| Introduction {
+        let peer = |address: &str, is_complete, replicated_version| Introduction {
             sender: Some(Sender {
                 cluster_addr: address.into(),
                 ..Sender::default()
             }),
             is_whole: is_complete,
-            settled_version,
+            settled_version: replicated_version,
             schema_index: 3,
             ..Introduction::default()
         };

@@ -14,7 +14,7 @@ use super::session::RepairSession;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::introduction::sender_address;
 use crate::node::Node;
-use crate::reminder::WarningThrottle;
+use crate::throttle::WarningThrottle;
 
 /// Interval between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// has received. If no node has a WAL any more, the other nodes have everything that is left of it. `wal_ids` are the
 /// WAL ids of all members, or `None` while some are unknown.
 fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) -> Vec<Watermark> {
-    let closes = |gap: &&Gap| {
+    let is_closable = |gap: &&Gap| {
         let covers_gap = |watermark: &Watermark| {
             watermark.origin_node == gap.origin_node
                 && watermark.log_id == gap.log_id
@@ -34,7 +34,7 @@ fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) ->
         let has_entries = || is_lost(gap, wal_ids) || peer.watermarks.iter().any(covers_gap);
         peer.log_id == gap.log_id || peer.is_whole && has_entries()
     };
-    let closed = gaps.iter().filter(closes).map(|gap| Watermark {
+    let closed = gaps.iter().filter(is_closable).map(|gap| Watermark {
         origin_node: gap.origin_node,
         log_id: gap.log_id,
         position: gap.through,
@@ -106,7 +106,7 @@ pub async fn run(node: Arc<Node>) {
     let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
     let (mut last_session_at, mut peer_index) = (Instant::now(), 0);
     let (mut initial_sync, mut lost_gaps) = (InitialSync::default(), LostGaps::default());
-    let mut reminder = WarningThrottle::default();
+    let mut throttle = WarningThrottle::default();
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         purge::maybe_purge(&node).await;
@@ -134,7 +134,7 @@ pub async fn run(node: Arc<Node>) {
                         tokio::time::sleep(RETRY_DELAY).await;
                     }
                 }
-                Some(Err(reason)) if reminder.is_due() => tracing::warn!(
+                Some(Err(reason)) if throttle.is_due() => tracing::warn!(
                     "this node answers no queries until it has the data of the other nodes: {reason}"
                 ),
                 Some(Err(_)) => {}
@@ -247,13 +247,13 @@ mod tests {
     use super::*;
     use proto::v1::Sender;
 
-    fn peer(address: &str, log_id: u64, is_complete: bool, position: u64) -> Introduction {
+    fn peer(address: &str, wal_id: u64, is_complete: bool, position: u64) -> Introduction {
         Introduction {
             sender: Some(Sender {
                 cluster_addr: address.into(),
                 ..Sender::default()
             }),
-            log_id,
+            log_id: wal_id,
             is_whole: is_complete,
             watermarks: vec![Watermark {
                 origin_node: 1,
@@ -266,9 +266,9 @@ mod tests {
 
     #[test]
     fn gap_is_closed_by_wal_origin_or_complete_peer() {
-        let gap = |log_id, through| Gap {
+        let gap = |wal_id, through| Gap {
             origin_node: 1,
-            log_id,
+            log_id: wal_id,
             after: 0,
             through,
         };

@@ -55,7 +55,7 @@ impl RaftNetworkFactory<TypeConfig> for RaftConnector {
 
 type RpcFailure<E> = RPCError<u64, RaftNode, E>;
 
-fn unreachable<E: std::error::Error>(error: &ClusterError) -> RpcFailure<E> {
+fn unreachable_error<E: std::error::Error>(error: &ClusterError) -> RpcFailure<E> {
     RPCError::Unreachable(Unreachable::new(error))
 }
 
@@ -148,7 +148,7 @@ impl RaftNetwork<TypeConfig> for RaftConnection {
             ));
         }
         let result = self.append(&rpc, option.hard_ttl() * TIMEOUT_FACTOR).await;
-        result.map_err(|error| unreachable(&error))
+        result.map_err(|error| unreachable_error(&error))
     }
 
     async fn install_snapshot(
@@ -167,7 +167,7 @@ impl RaftNetwork<TypeConfig> for RaftConnection {
         _option: RPCOption,
     ) -> Result<VoteResponse<u64>, RpcFailure<RaftError<u64>>> {
         let result = self.request_vote(&rpc).await;
-        result.map_err(|error| unreachable(&error))
+        result.map_err(|error| unreachable_error(&error))
     }
 
     async fn full_snapshot(

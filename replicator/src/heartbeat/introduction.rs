@@ -7,7 +7,7 @@ use crate::node::Node;
 
 /// This node's state, as reported in heartbeats.
 #[must_use]
-pub fn introduction(node: &Node) -> Introduction {
+pub fn local_introduction(node: &Node) -> Introduction {
     let state = node.database_status.state.borrow().clone();
     let raft = node.raft.view.borrow().clone();
     let sender = node.sender();

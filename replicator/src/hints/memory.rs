@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
-use proto::LogId;
+use proto::WalId;
 use proto::frame::{Frame, MAX_ENTRIES};
 
 use super::{HintError, HintStore, HintedWal};
@@ -12,28 +12,23 @@ use crate::replication::state::HintRange;
 /// Hints in memory.
 #[derive(Debug, Default)]
 pub struct MemoryHintStore {
-    wals: Mutex<BTreeMap<LogId, WalHints>>,
+    wals: Mutex<BTreeMap<WalId, WalHints>>,
 }
 
 type WalHints = (HintedWal, BTreeMap<u64, Frame>);
 
 impl HintStore for MemoryHintStore {
     fn wals(&self) -> Result<Vec<HintedWal>, HintError> {
-        let mut hinted_wals: Vec<_> = self
-            .wals
-            .lock()
-            .values()
-            .map(|(hinted, _)| *hinted)
-            .collect();
-        hinted_wals.sort_by_key(|hinted| hinted.epoch);
+        let mut hinted_wals: Vec<_> = self.wals.lock().values().map(|(wal, _)| *wal).collect();
+        hinted_wals.sort_by_key(|wal| wal.epoch);
         Ok(hinted_wals)
     }
 
-    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+    fn append(&self, wal_id: WalId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
         let mut wals = self.wals.lock();
         let epoch = wals
             .values()
-            .map(|(hinted, _)| hinted.epoch + 1)
+            .map(|(wal, _)| wal.epoch + 1)
             .max()
             .unwrap_or(1);
         let new_wal = HintedWal {
@@ -41,13 +36,13 @@ impl HintStore for MemoryHintStore {
             epoch,
             range,
         };
-        let (hinted, stored_frames) = wals.entry(wal_id).or_insert((new_wal, BTreeMap::new()));
-        hinted.range = range;
+        let (wal, stored_frames) = wals.entry(wal_id).or_insert((new_wal, BTreeMap::new()));
+        wal.range = range;
         stored_frames.extend(frames.iter().map(|frame| (frame.position, frame.clone())));
         Ok(())
     }
 
-    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+    fn read(&self, wal_id: WalId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
         let wals = self.wals.lock();
         let Some((_, stored_frames)) = wals.get(&wal_id) else {
             return Ok(Vec::new());
@@ -66,13 +61,13 @@ impl HintStore for MemoryHintStore {
             .collect())
     }
 
-    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+    fn truncate(&self, wal_id: WalId, through: u64, remove_all: bool) -> Result<(), HintError> {
         let mut wals = self.wals.lock();
         if remove_all {
             wals.remove(&wal_id);
-        } else if let Some((hinted, stored_frames)) = wals.get_mut(&wal_id) {
+        } else if let Some((wal, stored_frames)) = wals.get_mut(&wal_id) {
             stored_frames.retain(|position, _| *position > through);
-            hinted.range.from = hinted.range.from.max(through);
+            wal.range.from = wal.range.from.max(through);
         }
         Ok(())
     }

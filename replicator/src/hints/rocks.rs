@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
-use proto::LogId;
+use proto::WalId;
 use proto::frame::{Frame, MAX_ENTRIES};
 use rocksdb::{DB, Direction, IteratorMode, ReadOptions, WriteBatch};
 
@@ -18,7 +18,7 @@ use crate::rocks;
 pub struct RocksHintStore {
     db: DB,
     path: PathBuf,
-    wals: Mutex<BTreeMap<LogId, HintedWal>>,
+    wals: Mutex<BTreeMap<WalId, HintedWal>>,
     is_poisoned: AtomicBool,
 }
 
@@ -40,9 +40,9 @@ impl RocksHintStore {
             if key.first() != Some(&0) {
                 break;
             }
-            let hinted = decode_metadata(&key, &value)
+            let wal = decode_metadata(&key, &value)
                 .ok_or_else(|| io_error("corrupt metadata record".into()))?;
-            wals.insert(hinted.wal_id, hinted);
+            wals.insert(wal.wal_id, wal);
         }
         Ok(Self {
             db,
@@ -81,17 +81,17 @@ impl RocksHintStore {
     }
 }
 
-fn metadata_key(wal_id: LogId) -> [u8; 9] {
+fn metadata_key(wal_id: WalId) -> [u8; 9] {
     let mut key = [0; 9];
     key[1..].copy_from_slice(&wal_id.0.to_be_bytes());
     key
 }
 
-fn encode_metadata(hinted: &HintedWal) -> [u8; 20] {
+fn encode_metadata(wal: &HintedWal) -> [u8; 20] {
     let mut value = [0; 20];
-    value[..4].copy_from_slice(&hinted.epoch.to_be_bytes());
-    value[4..12].copy_from_slice(&hinted.range.from.to_be_bytes());
-    value[12..].copy_from_slice(&hinted.range.through.to_be_bytes());
+    value[..4].copy_from_slice(&wal.epoch.to_be_bytes());
+    value[4..12].copy_from_slice(&wal.range.from.to_be_bytes());
+    value[12..].copy_from_slice(&wal.range.through.to_be_bytes());
     value
 }
 
@@ -102,7 +102,7 @@ fn decode_metadata(key: &[u8], value: &[u8]) -> Option<HintedWal> {
         ))
     };
     Some(HintedWal {
-        wal_id: LogId(u64::from_be_bytes(key.get(1..9)?.try_into().ok()?)),
+        wal_id: WalId(u64::from_be_bytes(key.get(1..9)?.try_into().ok()?)),
         epoch: u32::from_be_bytes(value.get(..4)?.try_into().ok()?),
         range: HintRange {
             from: read_u64(4)?,
@@ -111,10 +111,10 @@ fn decode_metadata(key: &[u8], value: &[u8]) -> Option<HintedWal> {
     })
 }
 
-fn entry_key(hinted: &HintedWal, position: u64) -> [u8; 21] {
+fn entry_key(wal: &HintedWal, position: u64) -> [u8; 21] {
     let mut key = [1; 21];
-    key[1..5].copy_from_slice(&hinted.epoch.to_be_bytes());
-    key[5..13].copy_from_slice(&hinted.wal_id.0.to_be_bytes());
+    key[1..5].copy_from_slice(&wal.epoch.to_be_bytes());
+    key[5..13].copy_from_slice(&wal.wal_id.0.to_be_bytes());
     key[13..].copy_from_slice(&position.to_be_bytes());
     key
 }
@@ -122,21 +122,14 @@ fn entry_key(hinted: &HintedWal, position: u64) -> [u8; 21] {
 impl HintStore for RocksHintStore {
     fn wals(&self) -> Result<Vec<HintedWal>, HintError> {
         let mut wals: Vec<_> = self.wals.lock().values().copied().collect();
-        wals.sort_by_key(|hinted| hinted.epoch);
+        wals.sort_by_key(|wal| wal.epoch);
         Ok(wals)
     }
 
-    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+    fn append(&self, wal_id: WalId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
         let mut wals = self.wals.lock();
-        let next_epoch = || {
-            wals.values()
-                .map(|hinted| hinted.epoch + 1)
-                .max()
-                .unwrap_or(1)
-        };
-        let epoch = wals
-            .get(&wal_id)
-            .map_or_else(next_epoch, |hinted| hinted.epoch);
+        let next_epoch = || wals.values().map(|wal| wal.epoch + 1).max().unwrap_or(1);
+        let epoch = wals.get(&wal_id).map_or_else(next_epoch, |wal| wal.epoch);
         let updated = HintedWal {
             wal_id,
             epoch,
@@ -152,14 +145,14 @@ impl HintStore for RocksHintStore {
         Ok(())
     }
 
-    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
-        let Some(hinted) = self.wals.lock().get(&wal_id).copied() else {
+    fn read(&self, wal_id: WalId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+        let Some(wal) = self.wals.lock().get(&wal_id).copied() else {
             return Ok(Vec::new());
         };
         let mut options = ReadOptions::default();
         options.fill_cache(false);
-        options.set_iterate_upper_bound(entry_key(&hinted, u64::MAX));
-        let from = entry_key(&hinted, after.saturating_add(1));
+        options.set_iterate_upper_bound(entry_key(&wal, u64::MAX));
+        let from = entry_key(&wal, after.saturating_add(1));
         let mode = IteratorMode::From(&from, Direction::Forward);
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -181,7 +174,7 @@ impl HintStore for RocksHintStore {
         Ok(frames)
     }
 
-    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+    fn truncate(&self, wal_id: WalId, through: u64, remove_all: bool) -> Result<(), HintError> {
         let mut wals = self.wals.lock();
         let Some(previous) = wals.get(&wal_id).copied() else {
             return Ok(());
@@ -197,9 +190,9 @@ impl HintStore for RocksHintStore {
         let mut updated = previous;
         updated.range.from = previous.range.from.max(through);
         if remove_all {
-            batch.delete(metadata_key(wal_id))
+            batch.delete(metadata_key(wal_id));
         } else {
-            batch.put(metadata_key(wal_id), encode_metadata(&updated))
+            batch.put(metadata_key(wal_id), encode_metadata(&updated));
         }
         self.write(batch)?;
         if remove_all {

@@ -136,7 +136,7 @@ impl HintTask {
                 let frames = store.read(wal_id, position, 1)?;
                 let first = frames
                     .iter()
-                    .find_map(|frame| EntryHeader::read(&frame.entry).ok());
+                    .find_map(|frame| EntryHeader::decode(&frame.entry).ok());
                 Ok((peer, first.map_or(0, |header| header.version_millis())))
             };
             let oldest_times = lagging_peers.into_iter().map(read_oldest_time);
@@ -182,7 +182,8 @@ impl HintTask {
             loop {
                 let frames = store.read(wal_id, drop_through, MAX_WRITE_BYTES)?;
                 let is_old = |entry: &[u8]| {
-                    EntryHeader::read(entry).is_ok_and(|header| header.version_millis() < oldest_ms)
+                    EntryHeader::decode(entry)
+                        .is_ok_and(|header| header.version_millis() < oldest_ms)
                 };
                 let expired = frames.iter().take_while(|frame| is_old(&frame.entry));
                 match expired.last() {
@@ -217,9 +218,9 @@ impl HintTask {
 async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, HintError> + Send + 'static,
 ) -> Result<T, HintError> {
-    let interrupted = |error: tokio::task::JoinError| HintError::Io {
+    let to_hint_error = |error: tokio::task::JoinError| HintError::Io {
         path: "hints".into(),
         message: error.to_string(),
     };
-    crate::blocking::run(work).await.map_err(interrupted)?
+    crate::blocking::run(work).await.map_err(to_hint_error)?
 }

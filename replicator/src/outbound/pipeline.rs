@@ -50,7 +50,7 @@ pub struct PeerPipeline {
     pub store: Arc<dyn HintStore>,
     pub peer: PeerAddress,
     pub client: PeerClient,
-    pub sender: Arc<dyn Fn() -> RequestOrigin + Send + Sync>,
+    pub origin: Arc<dyn Fn() -> RequestOrigin + Send + Sync>,
     /// Returns the reason why nothing may be sent now, if there is one.
     pub block_reason: Arc<dyn Fn() -> Option<String> + Send + Sync>,
     /// Returns the ids of the peer's catalog and WAL as it last reported them; 0 if unknown.
@@ -184,7 +184,7 @@ impl PeerPipeline {
                 }
                 _ => {
                     self.back_off(outcome, &mut flow, &mut last_warning_at)
-                        .await
+                        .await;
                 }
             }
         }
@@ -224,9 +224,9 @@ impl PeerPipeline {
                 PipelineStep::Send(batch) => return Ok(Some(batch)),
                 PipelineStep::ReadHints { after, through } => {
                     let (store, wal_id) = (self.store.clone(), self.queue.wal_id);
-                    let read = move || store.read(wal_id, after, max_bytes);
-                    let read = crate::blocking::run(read).await;
-                    let frames = read??;
+                    let read_hints = move || store.read(wal_id, after, max_bytes);
+                    let result = crate::blocking::run(read_hints).await;
+                    let frames = result??;
                     let next = self.queue.update_silently(|queue| {
                         queue.next_step_from_hints(address, after, through, frames)
                     });
@@ -246,8 +246,8 @@ impl PeerPipeline {
         self.state.requests.fetch_add(1, Ordering::Relaxed);
         let bytes = body.bytes.len() as u64;
         self.state.bytes.fetch_add(bytes, Ordering::Relaxed);
-        let sender = (self.sender)();
-        let response = self.client.send(&sender, batch, body).await?;
+        let origin = (self.origin)();
+        let response = self.client.send(&origin, batch, body).await?;
         if let Some(db_id) = response.db_id {
             self.state.db_id.store(db_id, Ordering::Relaxed);
         }

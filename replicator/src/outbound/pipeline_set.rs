@@ -97,7 +97,7 @@ impl PipelineSet {
         let state = Arc::new(PipelineState::default());
         let node = self.node.clone();
         let wal_id = self.queue.wal_id.to_string();
-        let sender = move || RequestOrigin {
+        let origin = move || RequestOrigin {
             node_id: node.config.cluster.node_id,
             wal_id: wal_id.clone(),
             // Empty until the cluster id is known.
@@ -113,7 +113,7 @@ impl PipelineSet {
             store: self.store.clone(),
             client: PeerClient::new(peer.clone(), &self.node.directory),
             peer,
-            sender: Arc::new(sender),
+            origin: Arc::new(origin),
             block_reason: Arc::new(move || node.directory.block_reason(&address)),
             peer_storage_ids: Arc::new(move || {
                 let heartbeat = directory.last_heartbeat(&peer_address);
@@ -147,7 +147,7 @@ impl PipelineSet {
             let acknowledge = || {
                 self.queue
                     .acknowledged
-                    .store(acknowledged, Ordering::Release)
+                    .store(acknowledged, Ordering::Release);
             };
             if last_saved.as_ref() == Some(&cursors) {
                 acknowledge();
@@ -184,11 +184,8 @@ impl PipelineSet {
         let save = move || {
             let mut file = CursorFile::load(&directory);
             // Cursors of earlier WALs are kept as long as the hint log has entries of them.
-            file.wals.retain(|id, _| {
-                hinted_wals
-                    .iter()
-                    .any(|hinted| hinted.wal_id.to_string() == *id)
-            });
+            file.wals
+                .retain(|id, _| hinted_wals.iter().any(|wal| wal.wal_id.to_string() == *id));
             file.wals.insert(wal_id, cursors);
             file.save(&directory)
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use proto::{LogId, NodeId};
+use proto::{NodeId, WalId};
 use tokio::task::JoinSet;
 
 use super::pipeline_set::PipelineSet;
@@ -25,31 +25,26 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Replicates the current WAL of the database, and the hints that remain from earlier ones.
 pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
     let mut tasks = JoinSet::new();
-    let mut current_wal: Option<LogId> = None;
-    let mut started_wals: Vec<LogId> = Vec::new();
+    let mut current_wal: Option<WalId> = None;
+    let mut started_wals: Vec<WalId> = Vec::new();
     loop {
         // Data written before the node was in a cluster is not replicated until the node bootstraps one.
         let state = node.database_status.state.borrow().clone();
         let state = state.filter(|state| !state.has_own_schema);
-        let wal_id = state.as_ref().map(|state| LogId(state.log_id));
+        let wal_id = state.as_ref().map(|state| WalId(state.log_id));
         let positions = state.and_then(|state| state.positions);
         let wal_end = positions.map_or(0, |positions| positions.visible);
         let hinted_wals = store.wals().unwrap_or_else(|error| {
             tracing::error!(%error, "cannot read earlier hints");
             Vec::new()
         });
-        let mut other_wals = hinted_wals
-            .iter()
-            .filter(|hinted| Some(hinted.wal_id) != wal_id);
+        let mut other_wals = hinted_wals.iter().filter(|wal| Some(wal.wal_id) != wal_id);
         let has_earlier = other_wals.next().is_some();
         let earlier_flag = &node.replication.hint_log.has_earlier_wals;
         earlier_flag.store(has_earlier, Ordering::Relaxed);
         if let Some(wal_id) = wal_id {
             // Hints that remain from an earlier WAL of this node are sent, too.
-            for old_wal in hinted_wals
-                .into_iter()
-                .filter(|hinted| hinted.wal_id != wal_id)
-            {
+            for old_wal in hinted_wals.into_iter().filter(|wal| wal.wal_id != wal_id) {
                 if !started_wals.contains(&old_wal.wal_id) {
                     started_wals.push(old_wal.wal_id);
                     let range = Some(old_wal.range);
@@ -70,8 +65,8 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                 let hinted_wals = store.wals().unwrap_or_default();
                 let range = hinted_wals
                     .iter()
-                    .find(|hinted| hinted.wal_id == wal_id)
-                    .map(|hinted| hinted.range);
+                    .find(|wal| wal.wal_id == wal_id)
+                    .map(|wal| wal.range);
                 let saved_cursors =
                     CursorFile::load(&PathBuf::from(node.config.cluster.state_dir()))
                         .for_wal(wal_id);
@@ -117,7 +112,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
 fn replicate_wal(
     node: &Arc<Node>,
     store: &Arc<dyn HintStore>,
-    wal_id: LogId,
+    wal_id: WalId,
     hint_range: Option<HintRange>,
     after: u64,
     wal_end: Option<u64>,

@@ -95,7 +95,7 @@ impl PeerClient {
     /// When there is no response. The peer may have stored the entries anyway.
     pub async fn send(
         &mut self,
-        sender: &RequestOrigin,
+        origin: &RequestOrigin,
         batch: &EntryBatch,
         body: EncodedBody,
     ) -> Result<PeerResponse, PeerRequestError> {
@@ -105,8 +105,8 @@ impl PeerClient {
             .header(hyper::header::HOST, &self.peer.address)
             .header(hyper::header::CONTENT_TYPE, frame::CONTENT_TYPE)
             .header(header::REPLICATED, "true")
-            .header(header::ORIGIN_NODE, sender.node_id)
-            .header(header::ORIGIN_LOG, &sender.wal_id)
+            .header(header::ORIGIN_NODE, origin.node_id)
+            .header(header::ORIGIN_WAL, &origin.wal_id)
             .header(header::AFTER, batch.after)
             .header(header::THROUGH, batch.through);
         if body.is_compressed {
@@ -116,8 +116,8 @@ impl PeerClient {
             request = request.header(header::GAP, "true");
         }
         for (name, value) in [
-            (header::CLUSTER, &sender.cluster_id),
-            (header::CLUSTER_SECRET, &sender.secret),
+            (header::CLUSTER, &origin.cluster_id),
+            (header::CLUSTER_SECRET, &origin.secret),
         ] {
             if !value.is_empty() {
                 request = request.header(name, value);

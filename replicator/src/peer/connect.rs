@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use proto::config::{Scheme, host_part};
+use proto::config::{UrlScheme, host_part};
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio_rustls::TlsConnector;
@@ -24,13 +24,14 @@ pub type PeerStream = Either<Stream, tokio_rustls::client::TlsStream<Stream>>;
 pub async fn connect(
     sockets: &dyn Sockets,
     address: &str,
-    scheme: Scheme,
+    scheme: UrlScheme,
     tls: &Arc<ClientConfig>,
 ) -> std::io::Result<PeerStream> {
-    let timed_out = |_| std::io::Error::new(std::io::ErrorKind::TimedOut, "no response within 5 s");
+    let timeout_error =
+        |_| std::io::Error::new(std::io::ErrorKind::TimedOut, "no response within 5 s");
     let connecting = async {
         let stream = sockets.connect(address).await?;
-        if scheme == Scheme::Http {
+        if scheme == UrlScheme::Http {
             return Ok(Either::Left(stream));
         }
         let host = host_part(address)
@@ -45,5 +46,5 @@ pub async fn connect(
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await
-        .map_err(timed_out)?
+        .map_err(timeout_error)?
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
-use proto::config::{PeerAddress, REPLICATOR_PORT, Scheme, host_part};
+use proto::config::{PeerAddress, REPLICATOR_PORT, UrlScheme, host_part};
 use proto::frame::header;
 use proto::limits::MAX_MESSAGE_BYTES;
 use proto::v1::Introduction;
@@ -60,7 +60,7 @@ pub struct PeerDirectory {
     pub local_address: String,
     sockets: Arc<dyn Sockets>,
     tls: SharedTls,
-    scheme: Scheme,
+    scheme: UrlScheme,
     secret: Option<MetadataValue<Ascii>>,
     peers: Mutex<BTreeMap<String, PeerInfo>>,
     clock: Arc<dyn NodeClock>,
@@ -74,7 +74,7 @@ impl PeerDirectory {
         local_address: &str,
         peers: Vec<PeerAddress>,
         (sockets, tls): (Arc<dyn Sockets>, SharedTls),
-        scheme: Scheme,
+        scheme: UrlScheme,
         secret: &str,
         clock: Arc<dyn NodeClock>,
     ) -> Self {
@@ -178,7 +178,7 @@ impl PeerDirectory {
     fn cached_client(
         &self,
         address: &str,
-        slot: impl Fn(&mut PeerInfo) -> &mut Option<(String, PeerRpcClient)>,
+        select_slot: impl Fn(&mut PeerInfo) -> &mut Option<(String, PeerRpcClient)>,
     ) -> Option<PeerRpcClient> {
         let mut peers = self.peers.lock();
         let info = peers.get_mut(address)?;
@@ -187,17 +187,17 @@ impl PeerDirectory {
             .clone()
             .unwrap_or_else(|| format!("{}:{REPLICATOR_PORT}", host_part(address)));
         let scheme = info.peer.scheme;
-        let slot = slot(info);
+        let slot = select_slot(info);
         if slot
             .as_ref()
             .is_none_or(|(cached_target, _)| *cached_target != target)
         {
-            *slot = Some((target.clone(), self.open(target, scheme)));
+            *slot = Some((target.clone(), self.open_client(target, scheme)));
         }
         slot.as_ref().map(|(_, client)| client.clone())
     }
 
-    fn open(&self, target: String, scheme: Scheme) -> PeerRpcClient {
+    fn open_client(&self, target: String, scheme: UrlScheme) -> PeerRpcClient {
         let endpoint = Endpoint::from_static("http://peer")
             .connect_timeout(Duration::from_secs(2))
             .http2_keep_alive_interval(Duration::from_secs(2))
@@ -346,8 +346,8 @@ impl PeerDirectory {
                 .as_ref()
                 .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= MAX_CLOCK_SAMPLE_AGE)
         };
-        let fresh = peers.values().filter(is_fresh);
-        let peer_offsets = fresh.filter_map(|info| info.clock_samples.offset_ns());
+        let fresh_peers = peers.values().filter(is_fresh);
+        let peer_offsets = fresh_peers.filter_map(|info| info.clock_samples.offset_ns());
         let offsets = peer_offsets.chain([self.wall_clock_offset_ns()]).collect();
         self.cluster_time
             .now_ns(offsets, self.clock.monotonic_ns(), is_time_known(&peers))
@@ -361,10 +361,10 @@ impl PeerDirectory {
 }
 
 fn is_time_known(peers: &BTreeMap<String, PeerInfo>) -> bool {
-    let sampled = peers
+    let sampled_peers = peers
         .values()
         .filter(|info| info.clock_samples.offset_ns().is_some());
-    sampled.count() >= 2 || peers.values().all(|info| info.was_contacted)
+    sampled_peers.count() >= 2 || peers.values().all(|info| info.was_contacted)
 }
 
 /// A directory shared by all peer clients.

@@ -35,16 +35,16 @@ struct TlsFiles {
 /// # Errors
 /// When a file cannot be used. The error includes its path.
 pub fn load(config: &Config) -> Result<SharedTls, TlsError> {
-    let path = |text: &str| (!text.is_empty()).then(|| PathBuf::from(text));
+    let optional_path = |text: &str| (!text.is_empty()).then(|| PathBuf::from(text));
     let server = &config.server;
     let files = TlsFiles {
         server: server.tls_enabled.then(|| ServerTlsFiles {
             certificates: server.tls_cert_path.clone().into(),
             key: server.tls_key_path.clone().into(),
-            client_authorities: path(&server.tls_client_ca_path),
+            client_authorities: optional_path(&server.tls_client_ca_path),
         }),
         client: ClientTlsFiles {
-            authorities: path(&config.cluster.tls_ca_path),
+            authorities: optional_path(&config.cluster.tls_ca_path),
         },
     };
     let server_paths = files.server.iter().flat_map(ServerTlsFiles::paths);

@@ -161,8 +161,8 @@ impl LogStore {
         if self.is_poisoned.load(Ordering::Acquire) {
             return Err(poison("an earlier write failed".into()).into());
         }
-        let written = crate::blocking::run(move || disk.write(batch)).await;
-        match written {
+        let result = crate::blocking::run(move || disk.write(batch)).await;
+        match result {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => Err(poison(error.to_string()).into()),
             Err(error) => Err(poison(error.to_string()).into()),
@@ -253,11 +253,14 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let put = |entry: Entry| {
+        let to_record = |entry: Entry| {
             let value = encode(&entry).map_err(read_error)?;
             Ok((entry_key(entry.get_log_id().index), value))
         };
-        let puts = entries.into_iter().map(put).collect::<Result<Vec<_>>>()?;
+        let puts = entries
+            .into_iter()
+            .map(to_record)
+            .collect::<Result<Vec<_>>>()?;
         self.write(DiskBatch {
             puts,
             delete_range: None,

@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use proto::{LogId, NodeId};
+use proto::{NodeId, WalId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -16,7 +16,7 @@ const REWIND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A [`ReplicationQueue`] that notifies tasks of changes.
 pub struct SharedQueue {
-    pub wal_id: LogId,
+    pub wal_id: WalId,
     pub node_id: NodeId,
     queue: Mutex<ReplicationQueue>,
     changed: watch::Sender<u64>,
@@ -32,7 +32,7 @@ pub struct SharedQueue {
 impl SharedQueue {
     #[must_use]
     pub fn new(
-        wal_id: LogId,
+        wal_id: WalId,
         node_id: NodeId,
         queue: ReplicationQueue,
         is_followed: bool,
@@ -61,8 +61,8 @@ impl SharedQueue {
     }
 
     /// Changes the queue and wakes all tasks that wait for a change.
-    pub fn update<T>(&self, update: impl FnOnce(&mut ReplicationQueue) -> T) -> T {
-        let result = update(&mut self.queue.lock());
+    pub fn update<T>(&self, change: impl FnOnce(&mut ReplicationQueue) -> T) -> T {
+        let result = change(&mut self.queue.lock());
         self.changed
             .send_modify(|counter| *counter = counter.wrapping_add(1));
         result

@@ -238,8 +238,8 @@ impl ReplicationQueue {
     /// The lowest position above which all entries are available without the WAL.
     #[must_use]
     pub fn lowest_available(&self) -> u64 {
-        let hinted = self.hint_range.filter(|range| range.through >= self.floor);
-        hinted.map_or(self.floor, |range| range.from.min(self.floor))
+        let hint_range = self.hint_range.filter(|range| range.through >= self.floor);
+        hint_range.map_or(self.floor, |range| range.from.min(self.floor))
     }
 
     /// Decides which peers are hinting. Call this periodically.
@@ -391,10 +391,10 @@ impl ReplicationQueue {
             let is_memory_low = self.bytes > self.limits.ring_bytes / 2;
             let hints = self.hint_range;
             let is_safe = |cursor: &PeerCursor| {
-                let on_disk = hints.is_some_and(|range| {
+                let is_hinted = hints.is_some_and(|range| {
                     range.from <= cursor.position() && range.through >= front.through
                 });
-                cursor.position() >= front.through || is_memory_low && on_disk
+                cursor.position() >= front.through || is_memory_low && is_hinted
             };
             if !self.peers.values().all(is_safe) {
                 break;

@@ -31,7 +31,9 @@ pub async fn change_members(
     let reject = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
     let view = node.raft.view.borrow().clone();
     let update = match request.change {
-        Some(change_members_request::Change::Add(added)) => plan_addition(node, added).await?,
+        Some(change_members_request::Change::Add(new_member)) => {
+            plan_addition(node, new_member).await?
+        }
         Some(change_members_request::Change::Remove(node_id)) => {
             plan_removal(node, node_id, &request.remove_addr)?
         }
@@ -53,8 +55,11 @@ pub async fn change_members(
         .members
         .iter()
         .any(|member| is_affected(&member.cluster_addr));
-    let added = update.add.first().map(|added| added.cluster_addr.clone());
-    let is_removal = added.is_none();
+    let added_address = update
+        .add
+        .first()
+        .map(|added_address| added_address.cluster_addr.clone());
+    let is_removal = added_address.is_none();
     let change = Change {
         pins: Vec::new(),
         kind: Some(Kind::SetMembers(update)),
@@ -66,7 +71,7 @@ pub async fn change_members(
     };
     propose::propose(node, proposal).await?;
     refresh_state(node).await;
-    let is_reachable = match added {
+    let is_reachable = match added_address {
         Some(address) => wait_for_heartbeat(node, &address).await,
         None => true,
     };
@@ -105,25 +110,25 @@ async fn wait_for_heartbeat(node: &Node, address: &str) -> bool {
 
 /// Plans to add a node. If its id is known at another address, the node has moved with its disks. The old address is
 /// removed once its heartbeats have stopped.
-async fn plan_addition(node: &Node, added: ListedMember) -> Result<SetMembers, ClusterError> {
+async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembers, ClusterError> {
     let reject = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
-    if !(1..=proto::ids::MAX_NODE_ID).contains(&added.node_id) {
+    if !(1..=proto::ids::MAX_NODE_ID).contains(&new_member.node_id) {
         return Err(reject(format!(
             "node_id {}: must be 1 to 1023",
-            added.node_id
+            new_member.node_id
         )));
     }
-    if let Err(errors) = proto::config::parse_peers(&added.cluster_addr, false) {
+    if let Err(errors) = proto::config::parse_peers(&new_member.cluster_addr, false) {
         let messages: Vec<_> = errors.iter().map(ToString::to_string).collect();
         return Err(reject(messages.join("; ")));
     }
     let deadline = Instant::now() + node.peer_timeout() + POLL_INTERVAL;
-    while let Some(address) = conflicting_address(node, &added) {
+    while let Some(address) = conflicting_address(node, &new_member) {
         if Instant::now() >= deadline {
             return Err(reject(format!(
                 "node_id {} is in use by the running node {address}: stop it if this is the same node, or give the \
                  new node a different id",
-                added.node_id
+                new_member.node_id
             )));
         }
         tokio::time::sleep(POLL_INTERVAL).await;
@@ -136,18 +141,18 @@ async fn plan_addition(node: &Node, added: ListedMember) -> Result<SetMembers, C
         ));
     }
     let old_address =
-        previous_address(node, &added).filter(|address| *address != added.cluster_addr);
+        previous_address(node, &new_member).filter(|address| *address != new_member.cluster_addr);
     Ok(SetMembers {
         remove: old_address
-            .map(|address| address_removal(added.node_id, address))
+            .map(|address| address_removal(new_member.node_id, address))
             .into_iter()
             .collect(),
-        add: vec![added],
+        add: vec![new_member],
     })
 }
 
 /// Another address from which the node id has sent a heartbeat recently.
-fn conflicting_address(node: &Node, added: &ListedMember) -> Option<String> {
+fn conflicting_address(node: &Node, new_member: &ListedMember) -> Option<String> {
     let heartbeats = node
         .directory
         .heartbeats_within(node.peer_timeout())
@@ -155,15 +160,15 @@ fn conflicting_address(node: &Node, added: &ListedMember) -> Option<String> {
     let senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
     let mut nodes = senders.chain([node.sender()]);
     let other = nodes.find(|sender| {
-        sender.node_id == added.node_id && sender.cluster_addr != added.cluster_addr
+        sender.node_id == new_member.node_id && sender.cluster_addr != new_member.cluster_addr
     });
     other.map(|sender| sender.cluster_addr)
 }
 
 /// The previous address of an added node. This node finds its own in the Raft membership.
-fn previous_address(node: &Node, added: &ListedMember) -> Option<String> {
-    if added.cluster_addr != node.address() {
-        return find_by_id(node, added.node_id).map(|sender| sender.cluster_addr);
+fn previous_address(node: &Node, new_member: &ListedMember) -> Option<String> {
+    if new_member.cluster_addr != node.address() {
+        return find_by_id(node, new_member.node_id).map(|sender| sender.cluster_addr);
     }
     let raft = node.raft.view.borrow();
     let mut members = raft.members.iter();
@@ -191,9 +196,9 @@ fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
     }
     let state = node.database_status.state.borrow();
     let added = &state.as_ref()?.member_list.as_ref()?.added;
-    let listed = added.iter().find(|listed| listed.node_id == node_id)?;
+    let member = added.iter().find(|member| member.node_id == node_id)?;
     Some(Sender {
-        cluster_addr: listed.cluster_addr.clone(),
+        cluster_addr: member.cluster_addr.clone(),
         node_id,
         ..Sender::default()
     })
@@ -225,11 +230,11 @@ fn find_by_address(node: &Node, node_id: u32, address: &str) -> Option<Sender> {
 fn plan_removal(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, ClusterError> {
     let reject = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
     let view = node.raft.view.borrow().clone();
-    let removed = match address {
+    let target = match address {
         "" => find_by_id(node, node_id),
         address => find_by_address(node, node_id, address),
     };
-    let removed = removed.ok_or_else(|| {
+    let target = target.ok_or_else(|| {
         let members = view.members.iter();
         let members: Vec<&str> = members.map(|member| member.cluster_addr.as_str()).collect();
         let location = match address {
@@ -241,11 +246,11 @@ fn plan_removal(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, 
             members.join(", ")
         ))
     })?;
-    let voters = view.members.iter().filter(|member| member.voter).count();
+    let voter_count = view.members.iter().filter(|member| member.voter).count();
     let is_voter =
-        |member: &&proto::v1::Member| member.voter && member.cluster_addr == removed.cluster_addr;
+        |member: &&proto::v1::Member| member.voter && member.cluster_addr == target.cluster_addr;
     let member = view.members.iter().find(is_voter);
-    if member.is_some() && voters <= 1 {
+    if member.is_some() && voter_count <= 1 {
         return Err(reject(
             "cannot remove the last voter: a cluster needs at least one".into(),
         ));
@@ -256,15 +261,15 @@ fn plan_removal(node: &Node, node_id: u32, address: &str) -> Result<SetMembers, 
         .into_iter();
     let mut senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
     let has_moved = senders
-        .any(|sender| sender.db_id == removed.db_id && sender.cluster_addr != removed.cluster_addr);
+        .any(|sender| sender.db_id == target.db_id && sender.cluster_addr != target.cluster_addr);
     let removed = if has_moved {
-        address_removal(node_id, removed.cluster_addr)
+        address_removal(node_id, target.cluster_addr)
     } else {
         RemovedMember {
-            raft_id: member.map_or(removed.raft_id, |member| member.raft_id),
-            db_id: removed.db_id,
+            raft_id: member.map_or(target.raft_id, |member| member.raft_id),
+            db_id: target.db_id,
             node_id,
-            cluster_addr: removed.cluster_addr,
+            cluster_addr: target.cluster_addr,
         }
     };
     Ok(SetMembers {

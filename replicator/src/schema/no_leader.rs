@@ -54,8 +54,8 @@ fn member_state(member: &Member, live_nodes: &[Sender]) -> MemberState {
 }
 
 fn format_message(members: &[(String, MemberState)]) -> String {
-    let addresses_in = |expected| -> Vec<&str> {
-        let matching = members.iter().filter(|(_, state)| *state == expected);
+    let addresses_in = |expected_state| -> Vec<&str> {
+        let matching = members.iter().filter(|(_, state)| *state == expected_state);
         matching.map(|(address, _)| address.as_str()).collect()
     };
     let (unreachable, log_lost) = (

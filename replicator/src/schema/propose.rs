@@ -183,16 +183,16 @@ pub async fn commit_as_leader(
     raft: &Raft,
     (origin, request): (&str, &ProposeRequest),
 ) -> Result<ApplyResult, ClusterError> {
-    let offset = node.directory.cluster_offset_ms();
-    if offset.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
+    let offset_ms = node.directory.cluster_offset_ms();
+    if offset_ms.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
         let message = format!(
             "the clock of the leader {} is {} ms from cluster time: correct its system clock",
             node.address(),
-            -offset
+            -offset_ms
         );
         return Err(ClusterError::new(ErrorCode::ClockWrong, message));
     }
-    let now_ms = node.clock.now_ms().saturating_add_signed(offset);
+    let now_ms = node.clock.now_ms().saturating_add_signed(offset_ms);
     let max_skew_ms = node.config.cluster.max_clock_skew_ms;
     check_version(request.version, origin, now_ms, max_skew_ms)?;
     let kind = request
@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_far_ahead_is_rejected_naming_origin() {
+    fn rejects_future_version_and_names_origin() {
         let version = |ms: u64| ms << VERSION_BITS;
         let check = |version| check_version(version, "b:8086", 1_000_000, 10_000);
         assert_eq!(check(0), Ok(()), "internal changes have no version");

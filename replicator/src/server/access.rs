@@ -3,7 +3,7 @@
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use parking_lot::Mutex;
-use proto::config::{PeerAddress, Scheme};
+use proto::config::{PeerAddress, UrlScheme};
 
 use crate::node::Node;
 use crate::peer::client::PeerClient;
@@ -24,9 +24,9 @@ impl MetricsAccess {
         let database = PeerAddress {
             address: node.address().to_string(),
             scheme: if node.config.server.tls_enabled {
-                Scheme::Https
+                UrlScheme::Https
             } else {
-                Scheme::Http
+                UrlScheme::Http
             },
         };
         let mut client = PeerClient::new(database, &node.directory);

@@ -228,8 +228,8 @@ fn respond(status: StatusCode, content_type: &'static str, text: String) -> Resp
 }
 
 fn health(node: &Node) -> Response<Full<Bytes>> {
-    let degraded = status::current_problems(node);
-    let health_status = if degraded.is_empty() {
+    let problems = status::current_problems(node);
+    let health_status = if problems.is_empty() {
         "pass"
     } else {
         "degraded"
@@ -237,7 +237,7 @@ fn health(node: &Node) -> Response<Full<Bytes>> {
     let body = serde_json::json!({
         "name": "hyperbytedb-replicator",
         "status": health_status,
-        "message": degraded.join("; "),
+        "message": problems.join("; "),
         "version": env!("CARGO_PKG_VERSION"),
     });
     respond(StatusCode::OK, "application/json", body.to_string())
@@ -277,8 +277,8 @@ fn peer_samples(node: &Node, peers: &[proto::v1::PeerStatus]) -> Vec<(String, St
             ("refusals_total", count(&state.rejections)),
         ];
         for (name, value) in values {
-            let label = format!("{{peer=\"{}\"}} {value}", peer.cluster_addr);
-            samples.push((format!("hyperbytedb_replicator_peer_{name}"), label));
+            let suffix = format!("{{peer=\"{}\"}} {value}", peer.cluster_addr);
+            samples.push((format!("hyperbytedb_replicator_peer_{name}"), suffix));
         }
     }
     samples
@@ -286,12 +286,12 @@ fn peer_samples(node: &Node, peers: &[proto::v1::PeerStatus]) -> Vec<(String, St
 
 fn metrics(node: &Node) -> String {
     let status = status::status(node);
-    let raft = node.raft.view.borrow().clone();
+    let view = node.raft.view.borrow().clone();
     let queue = node.replication.queue.read().clone();
     let (ring_bytes, read_through) = queue.map_or((0, 0), |queue| {
         queue.read(|queue| (queue.ring_bytes(), queue.read_through()))
     });
-    let gaps = node
+    let gap_count = node
         .database_status
         .state
         .borrow()
@@ -328,15 +328,15 @@ fn metrics(node: &Node) -> String {
         ),
         ("agreement_rows_total", count(&node.sessions.rows)),
         ("agreement_bytes_total", count(&node.sessions.bytes)),
-        ("gaps", gaps as f64),
+        ("gaps", gap_count as f64),
         (
             "clock_offset_seconds",
             status.clock_offset_ms as f64 / 1000.0,
         ),
         ("raft_term", status.term as f64),
-        ("raft_is_leader", flag(raft.is_leader)),
+        ("raft_is_leader", flag(view.is_leader)),
         ("raft_applied_index", status.applied_index as f64),
-        ("raft_members", raft.members.len() as f64),
+        ("raft_members", view.members.len() as f64),
     ];
     let mut samples: Vec<(String, String)> = node_values
         .into_iter()

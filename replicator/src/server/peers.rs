@@ -20,7 +20,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::heartbeat::address_change::may_have_moved;
 use crate::heartbeat::admission::check_peer;
-use crate::heartbeat::introduction::introduction;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::raft::types::{Raft, decode, encode};
 use crate::schema::{propose, read_index};
@@ -84,26 +84,28 @@ impl Peer for PeerService {
     ) -> Result<Response<HelloResponse>, Status> {
         let received_at_ns = self.node.clock.now_ns();
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the heartbeat has no sender");
-        let peer = request.into_inner().me.ok_or_else(malformed)?;
-        peer.check()?;
-        let admission = check_peer(&self.node, &peer);
-        let address = peer
+        let peer_introduction = request.into_inner().me.ok_or_else(malformed)?;
+        peer_introduction.check()?;
+        let admission = check_peer(&self.node, &peer_introduction);
+        let address = peer_introduction
             .sender
             .as_ref()
             .map(|sender| sender.cluster_addr.clone());
         let address = address.unwrap_or_default();
         let (rejection_code, rejection) = match admission {
             Ok(()) => {
-                if self.node.is_same_cluster(peer.sender.as_ref()) {
-                    self.node.merge_last_runs(&peer.last_runs);
-                    if self.has_moved(peer.sender.as_ref()) {
+                if self.node.is_same_cluster(peer_introduction.sender.as_ref()) {
+                    self.node.merge_last_runs(&peer_introduction.last_runs);
+                    if self.has_moved(peer_introduction.sender.as_ref()) {
                         // In a cluster of two, the other node can do nothing until this one knows its address.
                         self.node.directory.add(&address);
                     }
                 }
-                self.node
-                    .directory
-                    .record_heartbeat(peer, None, self.node.clock.now_ms());
+                self.node.directory.record_heartbeat(
+                    peer_introduction,
+                    None,
+                    self.node.clock.now_ms(),
+                );
                 (String::new(), String::new())
             }
             Err(error) => {
@@ -114,7 +116,7 @@ impl Peer for PeerService {
             }
         };
         Ok(Response::new(HelloResponse {
-            me: Some(introduction(&self.node)),
+            me: Some(local_introduction(&self.node)),
             received_at_ns,
             sent_at_ns: self.node.clock.now_ns(),
             refused_code: rejection_code,
@@ -126,14 +128,14 @@ impl Peer for PeerService {
         let message = request.into_inner();
         let raft = self.raft_for_target(message.sender.as_ref(), message.to_raft_id)?;
         let response = raft.append_entries(decode(&message.payload)?).await;
-        respond(&response.map_err(|error| not_ready(&error))?)
+        respond(&response.map_err(|error| not_ready_error(&error))?)
     }
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let message = request.into_inner();
         let raft = self.raft_for_target(message.sender.as_ref(), message.to_raft_id)?;
         let response = raft.vote(decode(&message.payload)?).await;
-        respond(&response.map_err(|error| not_ready(&error))?)
+        respond(&response.map_err(|error| not_ready_error(&error))?)
     }
 
     async fn install_snapshot(
@@ -166,7 +168,7 @@ impl Peer for PeerService {
             snapshot: Box::new(Cursor::new(data)),
         };
         let response = raft.install_full_snapshot(vote, snapshot).await;
-        respond(&response.map_err(|error| not_ready(&error))?)
+        respond(&response.map_err(|error| not_ready_error(&error))?)
     }
 
     async fn propose(
@@ -215,7 +217,7 @@ impl Peer for PeerService {
         self.check_sender(message.sender.as_ref())?;
         let raft = self.raft()?;
         let result = raft.trigger().elect().await;
-        result.map_err(|error| not_ready(&error))?;
+        result.map_err(|error| not_ready_error(&error))?;
         Ok(Response::new(CampaignResponse {}))
     }
 
@@ -287,8 +289,8 @@ impl PeerService {
 
     /// The address under which a member was added, if the sender has a different one.
     fn registered_address(&self, sender: &Sender) -> Option<String> {
-        let raft = self.node.raft.view.borrow();
-        let mut members = raft.members.iter();
+        let view = self.node.raft.view.borrow();
+        let mut members = view.members.iter();
         let member = members.find(|member| member.raft_id == sender.raft_id)?;
         (member.cluster_addr != sender.cluster_addr).then(|| member.cluster_addr.clone())
     }
@@ -350,7 +352,7 @@ impl PeerService {
     }
 }
 
-fn not_ready(error: &dyn std::fmt::Display) -> ClusterError {
+fn not_ready_error(error: &dyn std::fmt::Display) -> ClusterError {
     ClusterError::new(ErrorCode::NotReady, error.to_string())
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use proto::LogId;
+use proto::WalId;
 use serde::{Deserialize, Serialize};
 
 use crate::replication::state::PeerCursor;
@@ -68,7 +68,7 @@ impl CursorFile {
     }
 
     #[must_use]
-    pub fn for_wal(&self, wal_id: LogId) -> BTreeMap<String, SavedCursor> {
+    pub fn for_wal(&self, wal_id: WalId) -> BTreeMap<String, SavedCursor> {
         self.wals
             .get(&wal_id.to_string())
             .cloned()
@@ -115,11 +115,11 @@ mod tests {
             ..SavedCursor::default()
         };
         let peer_cursors = BTreeMap::from([("a:1".to_string(), saved)]);
-        cursors.wals.insert(LogId(1).to_string(), peer_cursors);
+        cursors.wals.insert(WalId(1).to_string(), peer_cursors);
         cursors.save(directory.path()).unwrap();
         let loaded = CursorFile::load(directory.path());
         assert_eq!(loaded, cursors);
-        assert_eq!(loaded.for_wal(LogId(1))["a:1"].confirmed, 7);
+        assert_eq!(loaded.for_wal(WalId(1))["a:1"].confirmed, 7);
         std::fs::write(directory.path().join("cursors.json"), "{").unwrap();
         assert_eq!(CursorFile::load(directory.path()), CursorFile::default());
     }

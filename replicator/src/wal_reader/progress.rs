@@ -89,10 +89,10 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             cluster_addr: address,
         }
     };
-    let raft = node.raft.view.borrow();
-    let members = match raft.members.len() {
+    let view = node.raft.view.borrow();
+    let member_count = match view.members.len() {
         0 => node.seeds.addresses.len(),
-        members => members,
+        member_count => member_count,
     };
     ProgressUpdate {
         log_id: queue.wal_id.0,
@@ -103,16 +103,16 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             .map(peer_progress)
             .take(proto::limits::MAX_MEMBERS)
             .collect(),
-        members: u32::try_from(members).unwrap_or(u32::MAX),
+        members: u32::try_from(member_count).unwrap_or(u32::MAX),
         clock: node.directory.is_time_known().then(|| Clock {
             offset_ms: node.directory.cluster_offset_ms(),
             bound_ms: node.config.cluster.max_clock_skew_ms,
             now_ns: node.directory.cluster_now_ns(),
         }),
         role: Some(Role {
-            leads: raft.lease_ms > 0,
-            lease_ms: raft.lease_ms,
-            term: raft.term,
+            leads: view.lease_ms > 0,
+            lease_ms: view.lease_ms,
+            term: view.term,
         }),
         last_runs: Vec::new(),
         synced_percent: node.sessions.percent(),

@@ -23,7 +23,7 @@ use proto::v1::database_server::{Database, DatabaseServer};
 use proto::v1::follow_item::Item;
 use proto::v1::log_entry::Payload;
 use proto::v1::*;
-use proto::{ClusterError, ErrorCode, LogId, NodeId};
+use proto::{ClusterError, ErrorCode, NodeId, WalId};
 use replicator::clock::SystemClock;
 use replicator::config::Config;
 use replicator::sockets::{Listener, Sockets};
@@ -42,14 +42,14 @@ type Origin = (u32, u64);
 #[derive(Debug, Default, Clone, PartialEq)]
 pub struct DiskState {
     pub local_entries: Vec<(u64, Bytes)>,
-    pub truncated: u64,
+    pub truncated_through: u64,
     pub last_position: u64,
     pub watermarks: BTreeMap<Origin, u64>,
     pub gaps: BTreeMap<Origin, Vec<(u64, u64)>>,
-    pub stored: BTreeMap<Origin, Vec<u64>>,
+    pub stored_positions: BTreeMap<Origin, Vec<u64>>,
     pub applied: Option<RaftPosition>,
     pub membership: Option<Membership>,
-    pub membership_at: Option<RaftPosition>,
+    pub membership_position: Option<RaftPosition>,
     pub cluster_id: Bytes,
     pub changes: Vec<String>,
     pub member_list: MemberList,
@@ -141,7 +141,7 @@ impl DatabaseModel {
                 flags: 0,
                 kind: EntryKind::Batch,
                 origin_node: NodeId(0),
-                origin_wal: LogId(0),
+                origin_wal: WalId(0),
                 origin_position: 0,
                 previous_position,
                 schema_index: 0,
@@ -181,7 +181,7 @@ impl DatabaseModel {
             flags: 0,
             kind: EntryKind::Batch,
             origin_node: NodeId(0),
-            origin_wal: LogId(0),
+            origin_wal: WalId(0),
             origin_position: 0,
             previous_position: disk
                 .local_entries
@@ -224,7 +224,7 @@ impl DatabaseModel {
     /// Truncates the WAL, whether or not any peer has its entries.
     pub fn truncate(&self, through: u64) {
         let mut disk = self.disk.lock();
-        disk.truncated = disk.truncated.max(through);
+        disk.truncated_through = disk.truncated_through.max(through);
         disk.local_entries
             .retain(|(position, _)| *position > through);
     }
@@ -240,7 +240,10 @@ impl DatabaseModel {
 
     pub fn stored_positions(&self, wal_id: u64) -> Vec<u64> {
         let disk = self.disk.lock();
-        let entry = disk.stored.iter().find(|((_, id), _)| *id == wal_id);
+        let entry = disk
+            .stored_positions
+            .iter()
+            .find(|((_, id), _)| *id == wal_id);
         entry.map(|(_, stored)| stored.clone()).unwrap_or_default()
     }
 
@@ -269,8 +272,8 @@ impl DatabaseModel {
         assert_eq!(header_text("content-type"), Some(frame::CONTENT_TYPE));
         assert_eq!(header_text(header::REPLICATED), Some("true"));
         let node = header_number(header::ORIGIN_NODE).ok_or(bad_request)? as u32;
-        let wal_id = header_text(header::ORIGIN_LOG)
-            .and_then(|text| text.parse::<LogId>().ok())
+        let wal_id = header_text(header::ORIGIN_WAL)
+            .and_then(|text| text.parse::<WalId>().ok())
             .ok_or(bad_request)?;
         let after = header_number(header::AFTER).ok_or(bad_request)?;
         let through = header_number(header::THROUGH).ok_or(bad_request)?;
@@ -291,7 +294,7 @@ impl DatabaseModel {
         }
         let drops_write = self.drops_writes && self.requests.load(Ordering::Relaxed) % 4 == 1;
         for frame in frames {
-            let entry = EntryHeader::read(&frame.entry).map_err(|_| bad_request)?;
+            let entry = EntryHeader::decode(&frame.entry).map_err(|_| bad_request)?;
             assert!(!entry.is_replicated());
             if frame.position <= watermark || drops_write {
                 continue;
@@ -303,7 +306,10 @@ impl DatabaseModel {
                 gaps.push((frame.position - 1, frame.position));
                 continue;
             }
-            disk.stored.entry(origin).or_default().push(frame.position);
+            disk.stored_positions
+                .entry(origin)
+                .or_default()
+                .push(frame.position);
             for (key, value) in points {
                 disk.max_version = disk.max_version.max(value.version);
                 disk.points.put(key, value);
@@ -343,8 +349,8 @@ impl DatabaseModel {
         let expected = disk.applied.map_or(1, |applied| applied.index + 1);
         assert_eq!(position.index, expected, "entry indexes are consecutive");
         disk.applied = Some(position);
-        let repeated = disk.results.iter().find(|(id, _)| *id == entry.request_id);
-        if let Some((_, result)) = repeated
+        let duplicate = disk.results.iter().find(|(id, _)| *id == entry.request_id);
+        if let Some((_, result)) = duplicate
             && !entry.request_id.is_empty()
         {
             return result.clone();
@@ -353,7 +359,7 @@ impl DatabaseModel {
             Payload::Blank(_) => {}
             Payload::Membership(membership) => {
                 disk.membership = Some(membership);
-                disk.membership_at = Some(position);
+                disk.membership_position = Some(position);
             }
             Payload::Change(change) => match change.kind.unwrap() {
                 ChangeKind::Delete(delete) => {
@@ -366,35 +372,35 @@ impl DatabaseModel {
                         _ => 0,
                     };
                     let delete = Tombstone { version, series };
-                    disk.points.delete(delete);
+                    disk.points.tombstone(delete);
                     if let Some(observer) = &self.observer {
                         observer.deletes.lock().push(delete);
                     }
                 }
                 ChangeKind::PurgeTombstones(purge) => disk.points.purge(purge.below),
-                ChangeKind::SetClusterId(set) if disk.cluster_id.is_empty() => {
-                    disk.cluster_id = set.cluster_id;
+                ChangeKind::SetClusterId(command) if disk.cluster_id.is_empty() => {
+                    disk.cluster_id = command.cluster_id;
                 }
                 ChangeKind::SetClusterId(_) => {}
-                ChangeKind::SetMembers(set) => {
-                    for added in set.add {
+                ChangeKind::SetMembers(command) => {
+                    for added in command.add {
                         disk.member_list
                             .removed
                             .retain(|member| member.cluster_addr != added.cluster_addr);
                         disk.member_list.added.push(added);
                     }
-                    for removed in set.remove {
+                    for removed in command.remove {
                         disk.member_list
                             .added
                             .retain(|member| member.cluster_addr != removed.cluster_addr);
                         disk.member_list.removed.push(removed);
                     }
                 }
-                ChangeKind::CreateDatabase(created) if disk.changes.contains(&created.name) => {
+                ChangeKind::CreateDatabase(command) if disk.changes.contains(&command.name) => {
                     result.code = ErrorCode::SchemaRefused.text().to_string();
                     result.message = "database already exists".into();
                 }
-                ChangeKind::CreateDatabase(created) => disk.changes.push(created.name),
+                ChangeKind::CreateDatabase(command) => disk.changes.push(command.name),
                 other => disk.changes.push(format!("{other:?}")),
             },
         }
@@ -421,14 +427,14 @@ impl DatabaseModel {
             log_id: self.wal_id(),
             cluster_id: disk.cluster_id.clone(),
             positions: Some(Positions {
-                truncated: disk.truncated,
+                truncated: disk.truncated_through,
                 durable: disk.last_position,
                 visible: disk.last_position,
                 ..Positions::default()
             }),
             applied: disk.applied,
             membership: disk.membership.clone(),
-            membership_at: disk.membership_at,
+            membership_at: disk.membership_position,
             member_list: Some(disk.member_list.clone()),
             entry_format: 2,
             schema_index: disk.applied.map_or(0, |applied| applied.index),
@@ -493,7 +499,7 @@ impl ModelServer {
     pub async fn start(config: &Config, model: DatabaseModel, sockets: &dyn Sockets) -> Self {
         model.clock.restart();
         let (local_listener, socket) = listen_local(config, sockets).await;
-        let http = sockets.listen(&config.cluster.cluster_addr).await.unwrap();
+        let http_listener = sockets.listen(&config.cluster.cluster_addr).await.unwrap();
         let mut tasks = JoinSet::new();
         let grpc_model = model.clone();
         tasks.spawn(async move {
@@ -515,7 +521,7 @@ impl ModelServer {
         tasks.spawn(async move {
             let mut connections = JoinSet::new();
             loop {
-                let (stream, _) = http.accept().await.unwrap();
+                let (stream, _) = http_listener.accept().await.unwrap();
                 let (model, addr) = (model.clone(), replicator_addr.clone());
                 let service = hyper::service::service_fn(move |request| {
                     let (model, addr) = (model.clone(), addr.clone());
@@ -599,7 +605,7 @@ fn install_snapshot_state(disk: &mut DiskState, removed: &[RemovedMember]) {
             series: delete.db_id as u8,
         };
         if !disk.points.tombstones.contains(&delete) {
-            disk.points.delete(delete);
+            disk.points.tombstone(delete);
         }
     }
     disk.points.purge(removed[0].raft_id);
@@ -749,7 +755,7 @@ impl Database for ModelService {
                         .iter()
                         .filter(|(position, _)| *position > after);
                     let entries: Vec<_> = later_entries.take(100).cloned().collect();
-                    (disk.truncated, entries)
+                    (disk.truncated_through, entries)
                 };
                 if wal_read.0 > after {
                     let gap = FollowGap {
@@ -840,7 +846,7 @@ impl Database for ModelService {
         let header = SnapshotHeader {
             applied: disk.applied,
             membership: disk.membership,
-            membership_at: disk.membership_at,
+            membership_at: disk.membership_position,
             bytes: data.len() as u64,
         };
         let chunks = [
@@ -886,7 +892,7 @@ impl Database for ModelService {
         install_snapshot_state(&mut disk, &content.removed[1..]);
         disk.applied = header.applied;
         disk.membership = header.membership;
-        disk.membership_at = header.membership_at;
+        disk.membership_position = header.membership_at;
         Ok(Response::new(InstallSnapshotResponse {
             applied: disk.applied,
         }))

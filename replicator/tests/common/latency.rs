@@ -36,8 +36,8 @@ where
     let (sender, mut in_flight) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
     let reading = async move {
         let mut bytes = vec![0; 64 << 10];
-        while let Ok(read @ 1..) = reader.read(&mut bytes).await {
-            let _sent = sender.send((Instant::now() + latency, bytes[..read].to_vec()));
+        while let Ok(length @ 1..) = reader.read(&mut bytes).await {
+            let _sent = sender.send((Instant::now() + latency, bytes[..length].to_vec()));
         }
     };
     let writing = async move {

@@ -131,7 +131,7 @@ impl TestCluster {
     }
 
     /// Creates nodes and starts their databases and replicators.
-    pub async fn started(count: usize) -> Self {
+    pub async fn start(count: usize) -> Self {
         let mut cluster = Self::new(count);
         for node in &mut cluster.nodes {
             node.start_database().await;
@@ -155,7 +155,7 @@ impl TestCluster {
     }
 
     /// Waits until there is a leader and all running nodes know the cluster id. Returns the leader's index.
-    pub async fn leader(&self) -> usize {
+    pub async fn wait_for_leader(&self) -> usize {
         let running = || self.nodes.iter().filter(|node| node.replicator.is_some());
         wait_until("a leader, and the cluster's id everywhere", || {
             running().any(TestNode::is_leader)
@@ -166,7 +166,7 @@ impl TestCluster {
     }
 
     /// The entries of node `from`'s WAL that node `to` has stored.
-    pub fn stored(&self, from: usize, to: usize) -> Vec<u64> {
+    pub fn stored_positions(&self, from: usize, to: usize) -> Vec<u64> {
         let wal_id = self.nodes[from].model.wal_id();
         self.nodes[to].model.stored_positions(wal_id)
     }

@@ -85,18 +85,19 @@ impl PointStore {
         }
     }
 
-    pub fn delete(&mut self, delete: Tombstone) {
+    pub fn tombstone(&mut self, tombstone: Tombstone) {
         let removes_newer = self.rule == ConflictRule::DeleteRemovesNewer;
         self.values.retain(|key, value| {
-            key.series != delete.series || !(removes_newer || delete.hides(*key, *value))
+            key.series != tombstone.series || !(removes_newer || tombstone.hides(*key, *value))
         });
         if self.rule != ConflictRule::PurgesImmediately {
-            self.tombstones.push(delete);
+            self.tombstones.push(tombstone);
         }
     }
 
     pub fn purge(&mut self, below: u64) {
-        self.tombstones.retain(|delete| delete.version >= below);
+        self.tombstones
+            .retain(|tombstone| tombstone.version >= below);
         self.purged_below = self.purged_below.max(below);
     }
 
@@ -113,13 +114,13 @@ impl PointStore {
                 0 => scope.from_hour,
                 length => hour.div_euclid(length) * length,
             };
-            let (values, sum) = cells.entry(cell_start).or_default();
-            *values += 1;
+            let (value_count, sum) = cells.entry(cell_start).or_default();
+            *value_count += 1;
             *sum = sum.wrapping_add(digest(*key, *value));
         }
-        let cells = cells.into_iter().map(|(hour, (values, sum))| Cell {
+        let cells = cells.into_iter().map(|(hour, (value_count, sum))| Cell {
             hour,
-            values,
+            values: value_count,
             sum_high: (sum >> 64) as u64,
             sum_low: sum as u64,
         });

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::RwLock;
-use proto::LogId;
+use proto::WalId;
 use proto::frame::Frame;
 use replicator::hints::{HintError, HintStore, HintedWal, MemoryHintStore};
 use replicator::raft::disk::{DiskBatch, KeyValue, MemoryDisk, RaftDisk};
@@ -54,7 +54,7 @@ const LOSS_PERIOD: u64 = 4;
 pub struct SimulatedHintStore {
     inner: RwLock<MemoryHintStore>,
     drops_writes: bool,
-    writes: AtomicU64,
+    write_count: AtomicU64,
 }
 
 impl SimulatedHintStore {
@@ -62,7 +62,7 @@ impl SimulatedHintStore {
         Self {
             inner: RwLock::default(),
             drops_writes: bug == InjectedBug::Hints,
-            writes: AtomicU64::new(0),
+            write_count: AtomicU64::new(0),
         }
     }
 
@@ -77,9 +77,9 @@ impl HintStore for SimulatedHintStore {
         self.inner.read().wals()
     }
 
-    fn append(&self, wal_id: LogId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
-        let number = self.writes.fetch_add(1, Ordering::Relaxed);
-        let frames = if self.drops_writes && number % LOSS_PERIOD == 1 {
+    fn append(&self, wal_id: WalId, range: HintRange, frames: &[Frame]) -> Result<(), HintError> {
+        let write_index = self.write_count.fetch_add(1, Ordering::Relaxed);
+        let frames = if self.drops_writes && write_index % LOSS_PERIOD == 1 {
             &[]
         } else {
             frames
@@ -87,11 +87,11 @@ impl HintStore for SimulatedHintStore {
         self.inner.read().append(wal_id, range, frames)
     }
 
-    fn read(&self, wal_id: LogId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
+    fn read(&self, wal_id: WalId, after: u64, max_bytes: usize) -> Result<Vec<Frame>, HintError> {
         self.inner.read().read(wal_id, after, max_bytes)
     }
 
-    fn truncate(&self, wal_id: LogId, through: u64, remove_all: bool) -> Result<(), HintError> {
+    fn truncate(&self, wal_id: WalId, through: u64, remove_all: bool) -> Result<(), HintError> {
         self.inner.read().truncate(wal_id, through, remove_all)
     }
 
@@ -105,7 +105,7 @@ pub struct SimulatedRaftDisk {
     visible: RwLock<MemoryDisk>,
     durable: RwLock<MemoryDisk>,
     drops_writes: bool,
-    writes: AtomicU64,
+    write_count: AtomicU64,
 }
 
 impl SimulatedRaftDisk {
@@ -114,7 +114,7 @@ impl SimulatedRaftDisk {
             visible: RwLock::default(),
             durable: RwLock::default(),
             drops_writes: bug == InjectedBug::Raft,
-            writes: AtomicU64::new(0),
+            write_count: AtomicU64::new(0),
         }
     }
 
@@ -139,8 +139,8 @@ impl SimulatedRaftDisk {
 
 impl RaftDisk for SimulatedRaftDisk {
     fn write(&self, batch: DiskBatch) -> io::Result<()> {
-        let number = self.writes.fetch_add(1, Ordering::Relaxed);
-        if !self.drops_writes || number % LOSS_PERIOD != 1 {
+        let write_index = self.write_count.fetch_add(1, Ordering::Relaxed);
+        if !self.drops_writes || write_index % LOSS_PERIOD != 1 {
             let (puts, delete_range) = (batch.puts.clone(), batch.delete_range.clone());
             self.durable
                 .read()

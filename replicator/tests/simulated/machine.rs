@@ -37,7 +37,7 @@ const FIELDS: u64 = 2;
 #[derive(Debug, Clone, Copy)]
 pub struct AcknowledgedWrite {
     /// The id of the node that received the write.
-    pub node: u32,
+    pub node_id: u32,
     pub position: u64,
     pub key: PointKey,
     pub value: VersionedValue,
@@ -72,11 +72,11 @@ pub struct MembershipCommand {
 
 /// The writes and changes that were acknowledged to clients, and the operator's command.
 #[derive(Default)]
-pub struct History {
+pub struct ClientHistory {
     pub command: Mutex<Option<MembershipCommand>>,
     pub changes: Mutex<BTreeSet<String>>,
     pub writes: Mutex<Vec<AcknowledgedWrite>>,
-    pub attempts: AtomicU64,
+    pub change_attempts: AtomicU64,
     pub is_stopped: AtomicBool,
     pub clocks: ClockChecker,
     pub observer: Arc<ClusterObserver>,
@@ -96,7 +96,7 @@ fn address(index: usize) -> String {
 
 /// The parts of a node that survive a restart.
 #[derive(Clone)]
-pub struct Machine {
+pub struct SimulatedMachine {
     config: Config,
     pub model: DatabaseModel,
     pub hints: Arc<SimulatedHintStore>,
@@ -104,15 +104,15 @@ pub struct Machine {
     raft: Arc<SimulatedRaftDisk>,
     keeps_identity: bool,
     rng: Arc<SeededRng>,
-    history: Arc<History>,
+    history: Arc<ClientHistory>,
 }
 
-impl Machine {
+impl SimulatedMachine {
     pub fn new(
         index: usize,
         (seed, bug): (u64, InjectedBug),
         home: &Path,
-        history: &Arc<History>,
+        history: &Arc<ClientHistory>,
     ) -> Self {
         let host = format!("n{}", index + 1);
         let peers = (0..NODES).filter(|other| *other != index);
@@ -161,7 +161,7 @@ impl Machine {
     }
 
     /// Replaces disks while the processes are down.
-    pub fn lose_disks(&self, loss: DiskLoss, others: &[Machine]) {
+    pub fn lose_disks(&self, loss: DiskLoss, others: &[SimulatedMachine]) {
         if loss != DiskLoss::Replicator {
             let wal_id = self.model.wal_id();
             let is_replicated = |write: &AcknowledgedWrite| {
@@ -172,7 +172,7 @@ impl Machine {
             };
             let mut writes = self.history.writes.lock();
             let all_writes = writes.iter_mut();
-            for write in all_writes.filter(|write| write.node == self.model.node_id) {
+            for write in all_writes.filter(|write| write.node_id == self.model.node_id) {
                 write.may_be_lost |= !is_replicated(write);
             }
             self.model.lose_disks();
@@ -282,7 +282,7 @@ impl Machine {
             self.history.clocks.check(self.model.node_id, value.version);
         }
         let writes = values.into_iter().map(|(key, value)| AcknowledgedWrite {
-            node: self.model.node_id,
+            node_id: self.model.node_id,
             position,
             key,
             value,
@@ -305,7 +305,7 @@ impl Machine {
     }
 
     async fn create_database(&self, node: &Arc<Node>) {
-        let number = self.history.attempts.fetch_add(1, Ordering::Relaxed);
+        let number = self.history.change_attempts.fetch_add(1, Ordering::Relaxed);
         let name = format!("d{number}");
         let kind = Kind::CreateDatabase(CreateDatabase {
             name: name.clone(),
@@ -326,6 +326,6 @@ impl Machine {
             ..Delete::default()
         });
         // The result is not needed, because the observer records every applied delete.
-        let _done = self.propose(node, kind).await;
+        let _result = self.propose(node, kind).await;
     }
 }

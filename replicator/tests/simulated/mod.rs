@@ -18,7 +18,7 @@ pub use injected_bugs::InjectedBug;
 use invariants::wals::{WatermarkChecker, check_acknowledged, check_stored};
 use invariants::{points, schema};
 pub use machine::DiskLoss;
-use machine::{History, Machine, MembershipCommand};
+use machine::{ClientHistory, MembershipCommand, SimulatedMachine};
 
 pub const NODES: usize = 3;
 
@@ -45,7 +45,7 @@ impl Random for SeededRng {
 
 /// An event that affects the cluster.
 #[derive(Debug)]
-pub enum Fault {
+pub enum ClusterFault {
     Partition(usize, usize),
     PartitionOneWay(usize, usize),
     /// Cuts a node off from all others.
@@ -67,8 +67,8 @@ pub enum Fault {
 /// Several machines in one simulation.
 pub struct SimulatedCluster {
     sim: turmoil::Sim<'static>,
-    machines: Vec<Machine>,
-    history: Arc<History>,
+    machines: Vec<SimulatedMachine>,
+    history: Arc<ClientHistory>,
     watermarks: WatermarkChecker,
     has_lost_disk: bool,
     /// The node to wipe once it is no longer a member.
@@ -84,7 +84,7 @@ fn host_name(index: usize) -> String {
 impl SimulatedCluster {
     pub fn new(seed: u64, bug: InjectedBug) -> Self {
         let home = tempfile::tempdir().unwrap();
-        let history = Arc::new(History::default());
+        let history = Arc::new(ClientHistory::default());
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .tick_duration(Duration::from_millis(5))
@@ -93,8 +93,8 @@ impl SimulatedCluster {
             .simulation_duration(Duration::from_secs(3600))
             .tcp_capacity(100_000)
             .build();
-        let machine = |index| Machine::new(index, (seed, bug), home.path(), &history);
-        let machines: Vec<Machine> = (0..NODES).map(machine).collect();
+        let machine = |index| SimulatedMachine::new(index, (seed, bug), home.path(), &history);
+        let machines: Vec<SimulatedMachine> = (0..NODES).map(machine).collect();
         for (index, machine) in machines.iter().enumerate() {
             let machine = machine.clone();
             sim.host(host_name(index), move || machine.clone().run());
@@ -123,21 +123,23 @@ impl SimulatedCluster {
         self.history.is_stopped.store(true, Ordering::Relaxed);
     }
 
-    pub fn inject(&mut self, fault: &Fault) {
+    pub fn inject(&mut self, fault: &ClusterFault) {
         let others = |index: usize| (0..NODES).filter(move |other| *other != index);
         match fault {
-            Fault::Partition(a, b) => self.sim.partition(host_name(*a), host_name(*b)),
-            Fault::PartitionOneWay(a, b) => self.sim.partition_oneway(host_name(*a), host_name(*b)),
-            Fault::Isolate(a) => {
+            ClusterFault::Partition(a, b) => self.sim.partition(host_name(*a), host_name(*b)),
+            ClusterFault::PartitionOneWay(a, b) => {
+                self.sim.partition_oneway(host_name(*a), host_name(*b));
+            }
+            ClusterFault::Isolate(a) => {
                 for b in others(*a) {
                     self.sim.partition(host_name(*a), host_name(b));
                 }
             }
-            Fault::SlowLink(a, b, latency) => {
+            ClusterFault::SlowLink(a, b, latency) => {
                 self.sim
                     .set_link_latency(host_name(*a), host_name(*b), *latency);
             }
-            Fault::Heal => {
+            ClusterFault::Heal => {
                 for a in 0..NODES {
                     if self.machines[a].clock.ahead_ms.load(Ordering::Relaxed) != 0 {
                         self.history.clocks.record_change(a, 0, self.elapsed());
@@ -151,21 +153,21 @@ impl SimulatedCluster {
                     }
                 }
             }
-            Fault::Restart(a) => {
+            ClusterFault::Restart(a) => {
                 self.sim.crash(host_name(*a));
                 self.sim.bounce(host_name(*a));
             }
-            Fault::LoseDisks(..) | Fault::Replace(_) if self.has_lost_disk => {}
-            Fault::LoseDisks(a, loss) => {
+            ClusterFault::LoseDisks(..) | ClusterFault::Replace(_) if self.has_lost_disk => {}
+            ClusterFault::LoseDisks(a, loss) => {
                 self.has_lost_disk = true;
                 self.lose_disks(*a, *loss);
             }
-            Fault::Replace(a) => {
+            ClusterFault::Replace(a) => {
                 self.has_lost_disk = true;
                 self.leaving_node = Some(*a);
                 self.issue_command(*a, true);
             }
-            Fault::SkewClock(a, ahead_ms) => {
+            ClusterFault::SkewClock(a, ahead_ms) => {
                 let now = self.elapsed();
                 self.history.clocks.record_change(*a, *ahead_ms, now);
                 self.set_clock(*a, *ahead_ms);
@@ -222,15 +224,16 @@ impl SimulatedCluster {
     }
 
     /// A difference between the nodes, if there is one. Panics if they have converged on the wrong data.
-    pub fn difference(&self) -> Option<String> {
+    pub fn find_difference(&self) -> Option<String> {
         if let Some(command) = &*self.history.command.lock() {
-            let index = command.index + 1;
+            let node_id = command.index + 1;
             return Some(format!(
-                "node {index} has not been removed and re-added yet"
+                "node {node_id} has not been removed and re-added yet"
             ));
         }
-        let points = points::difference(&self.machines);
-        let difference = points.or_else(|| schema::difference(&self.machines, &self.history));
+        let points_difference = points::find_difference(&self.machines);
+        let difference =
+            points_difference.or_else(|| schema::find_difference(&self.machines, &self.history));
         if difference.is_none() {
             points::check(&self.machines, &self.history);
         }
@@ -243,16 +246,16 @@ impl SimulatedCluster {
     }
 
     pub fn summary(&self) -> String {
-        let last = |machine: &Machine| machine.model.disk.lock().last_position;
-        let entries: u64 = self.machines.iter().map(last).sum();
+        let last_position = |machine: &SimulatedMachine| machine.model.disk.lock().last_position;
+        let entries: u64 = self.machines.iter().map(last_position).sum();
         let (committed, attempted) = (
             self.history.changes.lock().len(),
-            self.history.attempts.load(Ordering::Relaxed),
+            self.history.change_attempts.load(Ordering::Relaxed),
         );
         let deletes = self.history.observer.deletes.lock().len() / NODES;
-        let purged = self.machines[0].model.disk.lock().points.purged_below > 0;
+        let has_purged = self.machines[0].model.disk.lock().points.purged_below > 0;
         format!(
-            "{entries} entries, {committed} of {attempted} changes, {deletes} deletes, tombstones purged: {purged}, \
+            "{entries} entries, {committed} of {attempted} changes, {deletes} deletes, tombstones purged: {has_purged}, \
              disk lost: {}",
             self.has_lost_disk
         )

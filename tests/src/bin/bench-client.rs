@@ -39,8 +39,8 @@ struct Workload {
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let printed = run(&arguments).map(|report| writeln!(std::io::stdout(), "{report}"));
-    match printed {
+    let result = run(&arguments).map(|report| writeln!(std::io::stdout(), "{report}"));
+    match result {
         Ok(Ok(())) => ExitCode::SUCCESS,
         Ok(Err(_closed)) => ExitCode::FAILURE,
         Err(error) => {
@@ -67,20 +67,20 @@ fn run(arguments: &[String]) -> BoxResult<String> {
         .strip_prefix("http://")
         .ok_or("the URL is not http://")?;
     let (authority, path) = address.split_once('/').unwrap_or((address, ""));
-    let request = |start: &str, header: &str, body: Vec<u8>| {
+    let build_request = |request_line: &str, header: &str, body: Vec<u8>| {
         let length = body.len();
         (
             format!(
-                "{start} HTTP/1.1\r\nHost: {authority}\r\nContent-Length: {length}\r\n{header}\r\n"
+                "{request_line} HTTP/1.1\r\nHost: {authority}\r\nContent-Length: {length}\r\n{header}\r\n"
             ),
             body,
         )
     };
     let requests: Vec<(String, Vec<u8>)> = match rest.first().map(String::as_str) {
-        _ if file == "-" => vec![request(&format!("GET /{path}"), "", Vec::new()); count],
+        _ if file == "-" => vec![build_request(&format!("GET /{path}"), "", Vec::new()); count],
         Some("paths") => {
             let get = |path| {
-                request(
+                build_request(
                     &format!("GET {path}"),
                     "Accept-Encoding: gzip\r\n",
                     Vec::new(),
@@ -95,7 +95,7 @@ fn run(arguments: &[String]) -> BoxResult<String> {
             } else {
                 ""
             };
-            let post = |body| request(&format!("POST /{path}"), header, body);
+            let post = |body| build_request(&format!("POST /{path}"), header, body);
             split_into_bodies(&text, count, gzip)?
                 .into_iter()
                 .map(post)
@@ -104,12 +104,12 @@ fn run(arguments: &[String]) -> BoxResult<String> {
     };
     drop(text);
     let bytes: usize = requests.iter().map(|(_, body)| body.len()).sum();
-    let load = Workload {
+    let workload = Workload {
         authority: authority.to_string(),
         requests,
         next_request: AtomicUsize::new(0),
     };
-    let (seconds, cpu, mut latencies) = send_all(&load, connections)?;
+    let (seconds, client_cpu_seconds, mut latencies) = send_all(&workload, connections)?;
     latencies.sort_unstable();
     let latency_ms = |quantile: f64| {
         let index = (latencies.len().saturating_sub(1)) as f64 * quantile;
@@ -119,12 +119,12 @@ fn run(arguments: &[String]) -> BoxResult<String> {
     };
     let report = json!({
         "seconds": seconds,
-        "requests": load.requests.len(),
+        "requests": workload.requests.len(),
         "lines": lines,
         "bytes": bytes,
         "p50_ms": latency_ms(0.5),
         "p99_ms": latency_ms(0.99),
-        "client_cpu_seconds": cpu,
+        "client_cpu_seconds": client_cpu_seconds,
     });
     Ok(report.to_string())
 }
@@ -152,13 +152,13 @@ fn split_into_bodies(text: &[u8], lines: usize, gzip: bool) -> BoxResult<Vec<Vec
 }
 
 /// Sends all bodies. Returns the elapsed seconds, the client's CPU seconds and the latency of each response.
-fn send_all(load: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Duration>)> {
-    let latencies = Mutex::new(Vec::with_capacity(load.requests.len()));
+fn send_all(workload: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Duration>)> {
+    let latencies = Mutex::new(Vec::with_capacity(workload.requests.len()));
     let failure: Mutex<Option<Box<dyn Error + Send + Sync>>> = Mutex::new(None);
     let ready = Barrier::new(connections + 1);
     let mut streams = Vec::new();
     for _ in 0..connections {
-        let stream = TcpStream::connect(&load.authority)?;
+        let stream = TcpStream::connect(&workload.authority)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(RESPONSE_TIMEOUT))?;
         stream.set_write_timeout(Some(RESPONSE_TIMEOUT))?;
@@ -170,10 +170,14 @@ fn send_all(load: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Dur
             scope.spawn(|| {
                 ready.wait();
                 let mut thread_latencies = Vec::new();
-                if let Err(error) = send_on_connection(load, stream, &mut thread_latencies) {
-                    *failure.lock().unwrap_or_else(|lock| lock.into_inner()) = Some(error);
+                if let Err(error) = send_on_connection(workload, stream, &mut thread_latencies) {
+                    *failure
+                        .lock()
+                        .unwrap_or_else(|poisoned| poisoned.into_inner()) = Some(error);
                 }
-                let mut all_latencies = latencies.lock().unwrap_or_else(|lock| lock.into_inner());
+                let mut all_latencies = latencies
+                    .lock()
+                    .unwrap_or_else(|poisoned| poisoned.into_inner());
                 all_latencies.extend(thread_latencies);
             });
         }
@@ -184,7 +188,7 @@ fn send_all(load: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Dur
     let cpu = cpu_seconds()? - cpu_before;
     match failure
         .into_inner()
-        .unwrap_or_else(|lock| lock.into_inner())
+        .unwrap_or_else(|poisoned| poisoned.into_inner())
     {
         Some(error) => Err(error),
         None => Ok((
@@ -192,22 +196,22 @@ fn send_all(load: &Workload, connections: usize) -> BoxResult<(f64, f64, Vec<Dur
             cpu,
             latencies
                 .into_inner()
-                .unwrap_or_else(|lock| lock.into_inner()),
+                .unwrap_or_else(|poisoned| poisoned.into_inner()),
         )),
     }
 }
 
 /// Sends bodies over one connection until none are left.
 fn send_on_connection(
-    load: &Workload,
+    workload: &Workload,
     stream: TcpStream,
     latencies: &mut Vec<Duration>,
 ) -> BoxResult<()> {
     let mut reader = BufReader::new(stream.try_clone()?);
     let mut writer = stream;
-    while let Some((head, body)) = load
+    while let Some((head, body)) = workload
         .requests
-        .get(load.next_request.fetch_add(1, Ordering::Relaxed))
+        .get(workload.next_request.fetch_add(1, Ordering::Relaxed))
     {
         let start = Instant::now();
         // Small requests are sent in one TCP segment, like those of real clients.

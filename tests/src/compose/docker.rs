@@ -5,23 +5,23 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{SECRET, Services, compose_file, profile_flags};
+use super::{SECRET, ServiceRunner, compose_file, profile_flags};
 use crate::{dist, tools};
 
 /// A Docker engine with the project's containers, removed on drop.
 #[derive(Debug)]
-pub struct Containers {
+pub struct DockerRunner {
     directory: tempfile::TempDir,
-    profile: Vec<String>,
+    profile_args: Vec<String>,
 }
 
-fn script(arguments: &[&str]) -> Command {
+fn docker_script(arguments: &[&str]) -> Command {
     let mut command = Command::new(crate::tests_path("../scripts/docker"));
     command.args(arguments);
     command
 }
 
-impl Containers {
+impl DockerRunner {
     /// Starts an engine and builds the images.
     ///
     /// # Errors
@@ -33,21 +33,21 @@ impl Containers {
         if !tools::is_root() {
             return Err("starting a private Docker engine needs root".to_string());
         }
-        tools::program("dockerd", "docker.io")?;
-        tools::program("docker-compose", "docker-compose")?;
-        tools::program("debootstrap", "debootstrap")?;
-        let containers = Self {
+        tools::find_program("dockerd", "docker.io")?;
+        tools::find_program("docker-compose", "docker-compose")?;
+        tools::find_program("debootstrap", "debootstrap")?;
+        let runner = Self {
             directory: tempfile::tempdir().map_err(|error| error.to_string())?,
-            profile: Vec::new(),
+            profile_args: Vec::new(),
         };
-        let started = script(&["start", containers.engine_dir()]).output();
-        let started = started.map_err(|error| error.to_string())?;
-        if !started.status.success() {
-            return Err(String::from_utf8_lossy(&started.stderr).into_owned());
+        let output = docker_script(&["start", runner.engine_dir()]).output();
+        let output = output.map_err(|error| error.to_string())?;
+        if !output.status.success() {
+            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
         }
         dist::add_s3(&dist::build());
-        tools::run(&mut script(&["images", containers.engine_dir()]));
-        Ok(containers)
+        tools::run(&mut docker_script(&["images", runner.engine_dir()]));
+        Ok(runner)
     }
 
     fn engine_dir(&self) -> &str {
@@ -56,7 +56,7 @@ impl Containers {
 
     /// Runs a command in the network namespace of the containers.
     fn run(&self, arguments: &[&str]) -> String {
-        let mut command = script(&["run", self.engine_dir()]);
+        let mut command = docker_script(&["run", self.engine_dir()]);
         let prometheus = ("PROMETHEUS_IMAGE", "hyperbytedb-prometheus:latest");
         tools::run(command.args(arguments).envs([SECRET, prometheus]))
     }
@@ -64,13 +64,13 @@ impl Containers {
     fn compose(&self, arguments: &[&str]) -> String {
         let file = compose_file();
         let file = file.to_str().expect("a path in UTF-8");
-        let profile: Vec<&str> = self.profile.iter().map(String::as_str).collect();
+        let profile: Vec<&str> = self.profile_args.iter().map(String::as_str).collect();
         let prefix = ["docker-compose", "-p", "hb", "-f", file];
         self.run(&[&prefix[..], &profile, arguments].concat())
     }
 
-    fn network(&self, action: &str, flags: &[&str], service: &str) {
-        let (prefix, container) = (["docker", "network", action], container(service));
+    fn run_network_command(&self, action: &str, flags: &[&str], service: &str) {
+        let (prefix, container) = (["docker", "network", action], container_name(service));
         self.run(&[&prefix[..], flags, &["hb_default", &container]].concat());
     }
 
@@ -80,7 +80,7 @@ impl Containers {
     /// When there is no such container.
     #[must_use]
     pub fn inspect(&self, service: &str) -> Value {
-        let output = self.run(&["docker", "inspect", &container(service)]);
+        let output = self.run(&["docker", "inspect", &container_name(service)]);
         let mut output: Value = serde_json::from_str(&output).expect("JSON");
         output[0].take()
     }
@@ -104,20 +104,20 @@ impl Containers {
 
     /// The memory usage of the containers, as Docker shows it.
     #[must_use]
-    pub fn memory(&self) -> String {
+    pub fn memory_usage(&self) -> String {
         let format = "{{.Name}} {{.MemUsage}}";
         self.run(&["docker", "stats", "--no-stream", "--format", format])
     }
 }
 
-fn container(service: &str) -> String {
+fn container_name(service: &str) -> String {
     format!("hb_{service}_1")
 }
 
-impl Services for Containers {
+impl ServiceRunner for DockerRunner {
     fn reset(&mut self, profile: &str) {
         self.compose(&["down", "--volumes"]);
-        self.profile = profile_flags(profile);
+        self.profile_args = profile_flags(profile);
     }
 
     fn start(&mut self, services: &[&str]) {
@@ -146,27 +146,27 @@ impl Services for Containers {
     }
 
     fn disconnect(&self, service: &str) {
-        self.network("disconnect", &[], service);
+        self.run_network_command("disconnect", &[], service);
     }
 
     fn connect(&self, service: &str) {
-        self.network("connect", &["--alias", service], service);
+        self.run_network_command("connect", &["--alias", service], service);
     }
 
     fn exec(&self, service: &str, arguments: &[&str]) -> Command {
-        let mut command = script(&[
+        let mut command = docker_script(&[
             "run",
             self.engine_dir(),
             "docker",
             "exec",
-            &container(service),
+            &container_name(service),
         ]);
         command.args(arguments);
         command
     }
 
     fn curl(&self) -> Command {
-        script(&["run", self.engine_dir(), "curl"])
+        docker_script(&["run", self.engine_dir(), "curl"])
     }
 
     fn is_healthy(&self, service: &str) -> bool {
@@ -174,17 +174,17 @@ impl Services for Containers {
     }
 }
 
-impl Drop for Containers {
+impl Drop for DockerRunner {
     fn drop(&mut self) {
         if std::thread::panicking() && Path::new(self.engine_dir()).join("docker.pid").exists() {
             for name in ["node1", "replicator1"] {
                 let arguments = ["run", self.engine_dir(), "docker", "logs", "--tail", "30"];
-                let log = script(&arguments).arg(container(name)).output();
+                let log = docker_script(&arguments).arg(container_name(name)).output();
                 eprintln!("{name}: {log:?}");
             }
         }
-        let stopped = script(&["stop", self.engine_dir()]).status();
-        if !stopped.is_ok_and(|status| status.success()) {
+        let result = docker_script(&["stop", self.engine_dir()]).status();
+        if !result.is_ok_and(|status| status.success()) {
             eprintln!("the engine in {} is still running", self.engine_dir());
         }
     }

@@ -5,12 +5,12 @@ use std::fs;
 
 /// A target of the Dockerfile, including the settings that it inherits.
 #[derive(Debug, Clone, Default)]
-pub struct Image {
+pub struct ImageConfig {
     pub variables: BTreeMap<String, String>,
     pub entrypoint: Vec<String>,
     pub command: Vec<String>,
     /// The working directory.
-    pub directory: String,
+    pub working_dir: String,
 }
 
 /// Reads a target.
@@ -18,15 +18,15 @@ pub struct Image {
 /// # Panics
 /// When the target does not exist, or contains an unsupported instruction.
 #[must_use]
-pub fn read(target: &str) -> Image {
+pub fn read(target: &str) -> ImageConfig {
     let text = fs::read_to_string(crate::tests_path("../Dockerfile")).expect("the Dockerfile");
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let text = lines.collect::<Vec<_>>().join("\n").replace("\\\n", "");
-    let mut stages = BTreeMap::<&str, Image>::new();
+    let mut stages = BTreeMap::<&str, ImageConfig>::new();
     let mut name = "";
-    for (instruction, rest) in text.lines().filter_map(|line| line.split_once(' ')) {
+    for (instruction, arguments) in text.lines().filter_map(|line| line.split_once(' ')) {
         if instruction == "FROM" {
-            let (base, stage_name) = rest.split_once(" AS ").expect("a name of each stage");
+            let (base, stage_name) = arguments.split_once(" AS ").expect("a name of each stage");
             let image = stages.get(base).cloned().unwrap_or_default();
             stages.insert(stage_name, image);
             name = stage_name;
@@ -34,13 +34,13 @@ pub fn read(target: &str) -> Image {
         let Some(image) = stages.get_mut(name) else {
             continue;
         };
-        let words = || serde_json::from_str(rest).expect("words as JSON");
+        let parse_words = || serde_json::from_str(arguments).expect("words as JSON");
         match instruction {
-            "WORKDIR" => image.directory = rest.to_string(),
-            "ENTRYPOINT" => image.entrypoint = words(),
-            "CMD" => image.command = words(),
+            "WORKDIR" => image.working_dir = arguments.to_string(),
+            "ENTRYPOINT" => image.entrypoint = parse_words(),
+            "CMD" => image.command = parse_words(),
             "ENV" => {
-                let pairs = rest
+                let pairs = arguments
                     .split_whitespace()
                     .filter_map(|pair| pair.split_once('='));
                 let pairs = pairs.map(|(name, value)| (name.to_string(), value.to_string()));
@@ -59,7 +59,7 @@ mod tests {
         let image = super::read("hyperbytedb");
         assert_eq!(image.entrypoint, ["hyperbytedb"]);
         assert_eq!(image.command, ["serve"]);
-        assert_eq!(image.directory, "/var/lib/hyperbytedb");
+        assert_eq!(image.working_dir, "/var/lib/hyperbytedb");
         let socket = &image.variables["HYPERBYTEDB__CLUSTER__SOCKET_DIR"];
         assert_eq!(socket, "/run/hyperbytedb");
     }

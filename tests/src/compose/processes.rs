@@ -9,14 +9,14 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::Value;
 
-use super::image::{self, Image};
-use super::{SECRET, Services, compose_file, profile_flags};
+use super::image::{self, ImageConfig};
+use super::{SECRET, ServiceRunner, compose_file, profile_flags};
 use crate::network::Network;
 use crate::node::kill_and_reap;
 use crate::{dist, tools};
 
 /// The user id of the processes, the same as in our images.
-const USER: u32 = 1500;
+const USER_ID: u32 = 1500;
 
 /// Mounts an empty overlay over the machine's files, and then the volumes (pairs of source and target, up to `--`).
 const ENTER_SCRIPT: &str = r#"
@@ -45,7 +45,7 @@ exec chroot --userspec=1500:1500 "$root/all" "$@"
 
 /// The services, each a process on its own host. They are stopped on drop.
 #[derive(Debug)]
-pub struct Processes {
+pub struct ProcessRunner {
     running: BTreeMap<String, Child>,
     network: Network,
     /// The service names, indexed by host.
@@ -77,7 +77,7 @@ fn string_list(value: &Value) -> Vec<String> {
         .collect()
 }
 
-impl Processes {
+impl ProcessRunner {
     /// Creates hosts for all services. Returns `None`, and reports that `test` is skipped, if this machine does not
     /// support it.
     ///
@@ -85,7 +85,7 @@ impl Processes {
     /// When their prerequisites cannot be created.
     #[must_use]
     pub fn new(test: &str) -> Option<Self> {
-        if let Err(reason) = tools::program("docker-compose", "docker-compose") {
+        if let Err(reason) = tools::find_program("docker-compose", "docker-compose") {
             tools::cannot_run(test, &reason);
             return None;
         }
@@ -113,12 +113,12 @@ impl Processes {
         let path = self.directory.path().join("volumes").join(name);
         if !path.exists() {
             fs::create_dir_all(&path).expect("a volume");
-            chown(&path, Some(USER), Some(USER)).expect("its owner");
+            chown(&path, Some(USER_ID), Some(USER_ID)).expect("its owner");
         }
         path
     }
 
-    fn image(&self, service: &str) -> Image {
+    fn image(&self, service: &str) -> ImageConfig {
         let target = self.services[service]["build"]["target"].as_str();
         target.map(image::read).unwrap_or_default()
     }
@@ -133,7 +133,7 @@ impl Processes {
                 .map_or_else(|| value.to_string(), str::to_string);
             image.variables.insert(name.clone(), value);
         }
-        let directory = match image.directory.as_str() {
+        let directory = match image.working_dir.as_str() {
             "" => "/",
             directory => directory,
         };
@@ -238,10 +238,10 @@ impl Processes {
     }
 }
 
-impl Services for Processes {
+impl ServiceRunner for ProcessRunner {
     fn reset(&mut self, profile: &str) {
         self.kill_all();
-        let _absent = fs::remove_dir_all(self.directory.path().join("volumes"));
+        let _ignored = fs::remove_dir_all(self.directory.path().join("volumes"));
         self.services = resolve_services(profile);
         let hosts = self.names.iter().enumerate();
         let hosts = hosts.map(|(host, name)| format!("{} {name}\n", self.network.address(host)));
@@ -292,11 +292,11 @@ impl Services for Processes {
     }
 
     fn exec(&self, service: &str, arguments: &[&str]) -> Command {
-        let process = self.running[service].id().to_string();
-        let user = USER.to_string();
+        let pid = self.running[service].id().to_string();
+        let user = USER_ID.to_string();
         let mut command = Command::new("nsenter");
         command
-            .args(["--target", &process, "--mount", "--net", "--root"])
+            .args(["--target", &pid, "--mount", "--net", "--root"])
             .args(["--setgid", &user, "--setuid", &user])
             .args(self.environment(service))
             .args(arguments);
@@ -309,9 +309,9 @@ impl Services for Processes {
             for port in string_list(&self.services[name]["ports"]) {
                 let port = port.trim_end_matches("/tcp");
                 let mut parts = port.rsplit(':');
-                let (inner, outer) = (parts.next().unwrap_or_default(), parts.next());
-                let to = format!("{}:{inner}", self.network.address(host));
-                let from = format!("localhost:{}", outer.unwrap_or(inner));
+                let (container_port, host_port) = (parts.next().unwrap_or_default(), parts.next());
+                let to = format!("{}:{container_port}", self.network.address(host));
+                let from = format!("localhost:{}", host_port.unwrap_or(container_port));
                 command.arg("--connect-to").arg(format!("{from}:{to}"));
             }
         }
@@ -324,7 +324,7 @@ impl Services for Processes {
     }
 }
 
-impl Drop for Processes {
+impl Drop for ProcessRunner {
     fn drop(&mut self) {
         if std::thread::panicking() {
             for name in self.running.keys() {

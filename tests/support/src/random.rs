@@ -57,16 +57,16 @@ const SEED_VARIABLES: [&str; 6] = [
     "SIM_SEED",
 ];
 
-fn given_seed() -> Option<u64> {
+fn env_seed() -> Option<u64> {
     SEED_VARIABLES
         .into_iter()
-        .find_map(setting::optional_number)
+        .find_map(setting::optional_env_number)
 }
 
 /// The seed in `TEST_SEED`, or the default. It is always printed, so that a failure can be reproduced.
 #[must_use]
 pub fn seed_or(default: u64) -> u64 {
-    let seed = given_seed().unwrap_or(default);
+    let seed = env_seed().unwrap_or(default);
     eprintln!("TEST_SEED={seed}");
     seed
 }
@@ -75,13 +75,13 @@ pub fn seed_or(default: u64) -> u64 {
 #[must_use]
 pub fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    seed_or(now.map_or(1, |since| since.as_nanos() as u64))
+    seed_or(now.map_or(1, |elapsed| elapsed.as_nanos() as u64))
 }
 
 /// The seeds to run: only `TEST_SEED` if it is set, otherwise `0..n`, where `n` comes from `count_variable`.
 #[must_use]
 pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
-    match given_seed() {
+    match env_seed() {
         Some(seed) => seed..seed + 1,
         None => 0..setting::env_number(count_variable, default_count),
     }

@@ -2,7 +2,7 @@
 
 /// The number in an environment variable, if it is set.
 #[must_use]
-pub fn optional_number(variable: &str) -> Option<u64> {
+pub fn optional_env_number(variable: &str) -> Option<u64> {
     let text = std::env::var(variable).ok()?;
     let number = text.parse();
     Some(number.unwrap_or_else(|_| panic!("{variable}={text} is not a number")))
@@ -11,5 +11,5 @@ pub fn optional_number(variable: &str) -> Option<u64> {
 /// The number in an environment variable, or the default.
 #[must_use]
 pub fn env_number(variable: &str, default: u64) -> u64 {
-    optional_number(variable).unwrap_or(default)
+    optional_env_number(variable).unwrap_or(default)
 }

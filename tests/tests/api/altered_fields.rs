@@ -13,7 +13,7 @@ fn alter(client: &Client, new_type: &str) -> Value {
     )
 }
 
-fn check(executor: &str) {
+fn check_alter_field(executor: &str) {
     let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -81,12 +81,12 @@ fn check(executor: &str) {
 
 #[test]
 fn alter_field_casts_old_values_reversibly() {
-    check("direct");
+    check_alter_field("direct");
 }
 
 #[test]
 fn alter_field_casts_old_values_with_clickhouse() {
-    check("clickhouse");
+    check_alter_field("clickhouse");
 }
 
 /// As in InfluxDB, a number outside the range of the requested type wraps around.
@@ -119,7 +119,7 @@ fn declared_type_is_enforced_until_field_is_dropped() {
     client.write("d", "m v=1i 1\nm v=9007199254740993i 2");
     assert_eq!(alter(client, "float"), json!([2, 1, 0, 0]));
     for delete in ["DELETE FROM m WHERE time = 1", "DELETE FROM m"] {
-        let _deleted = client.query("d", delete);
+        let _response = client.query("d", delete);
         // The declared type also applies in other shard groups.
         let error = client.try_write("d", "m v=3i").unwrap().text();
         assert!(error.contains("already exists as type float"), "{error}");

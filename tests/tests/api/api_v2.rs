@@ -1,6 +1,6 @@
 //! The subset of the InfluxDB 2.x API that InfluxDB 1.8 and later support.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Node, Reply, Sandbox};
 use serde_json::{Value, json};
 
@@ -10,10 +10,10 @@ fn post(node: &Node, target: &str, body: &str) -> Reply {
     reply.unwrap_or_else(|error| panic!("{target}: {error}"))
 }
 
-fn assert_error(reply: &Reply, status: u16, text: &str) {
+fn assert_error(reply: &Reply, status: u16, message: &str) {
     assert_eq!(reply.status, status, "{}", reply.text());
-    assert_eq!(reply.json(), json!({ "error": text }));
-    assert_eq!(reply.header("X-Influxdb-Error"), text);
+    assert_eq!(reply.json(), json!({ "error": message }));
+    assert_eq!(reply.header("X-Influxdb-Error"), message);
     assert_eq!(reply.header("Content-Type"), "application/json");
 }
 
@@ -153,10 +153,10 @@ fn populated_node() -> (Sandbox, Node) {
     (sandbox, node)
 }
 
-fn count(node: &Node, from: &str) -> u64 {
+fn count(node: &Node, source: &str) -> u64 {
     let rows = node
         .client()
-        .rows("db", &format!("SELECT count(v) FROM {from}"));
+        .rows("db", &format!("SELECT count(v) FROM {source}"));
     rows.first().and_then(|row| row[1].as_u64()).unwrap_or(0)
 }
 
@@ -164,13 +164,13 @@ fn delete(node: &Node, bucket: &str, start: &str, stop: &str, predicate: &str) -
     let body = json!({"start": start, "stop": stop, "predicate": predicate}).to_string();
     post(
         node,
-        &format!("/api/v2/delete?org=o&bucket={}", encode(bucket)),
+        &format!("/api/v2/delete?org=o&bucket={}", url_encode(bucket)),
         &body,
     )
 }
 
-const BEGIN: &str = "1970-01-01T00:00:00Z";
-const END: &str = "2100-01-01T00:00:00Z";
+const MIN_TIME: &str = "1970-01-01T00:00:00Z";
+const MAX_TIME: &str = "2100-01-01T00:00:00Z";
 
 #[test]
 fn delete_removes_only_matching_points() {
@@ -188,14 +188,17 @@ fn delete_removes_only_matching_points() {
     assert_eq!(count(&node, "long.m"), 17);
     assert_eq!(count(&node, "autogen.m"), 20);
     assert_eq!(count(&node, "long.other"), 20);
-    assert_eq!(delete(&node, "db/long", BEGIN, END, "host='b'").status, 200);
+    assert_eq!(
+        delete(&node, "db/long", MIN_TIME, MAX_TIME, "host='b'").status,
+        200
+    );
     assert_eq!(
         (count(&node, "long.m"), count(&node, "long.other")),
         (7, 10)
     );
     // Without a policy, all policies are affected, as with `DELETE`.
     assert_eq!(
-        delete(&node, "db", BEGIN, END, "_measurement='m'").status,
+        delete(&node, "db", MIN_TIME, MAX_TIME, "_measurement='m'").status,
         200
     );
     assert_eq!((count(&node, "long.m"), count(&node, "autogen.m")), (0, 0));
@@ -223,24 +226,24 @@ fn delete_with_bad_bucket_or_range_removes_nothing() {
     for (bucket, start, stop, predicate, status, text) in [
         (
             "nodb",
-            BEGIN,
-            END,
+            MIN_TIME,
+            MAX_TIME,
             "",
             404,
             "delete - database not found: \"nodb\"",
         ),
         (
             "db/no",
-            BEGIN,
-            END,
+            MIN_TIME,
+            MAX_TIME,
             "",
             404,
             "delete - retention policy not found in \"db\": \"no\"",
         ),
         (
             "",
-            BEGIN,
-            END,
+            MIN_TIME,
+            MAX_TIME,
             "",
             404,
             "delete - bucket: bucket name \"\" is missing a slash; not in \"database/retention-policy\" format",
@@ -248,14 +251,14 @@ fn delete_with_bad_bucket_or_range_removes_nothing() {
         (
             "db",
             "",
-            END,
+            MAX_TIME,
             "",
             400,
             "delete - start field in RFC3339Nano format required",
         ),
         (
             "db",
-            BEGIN,
+            MIN_TIME,
             "",
             "",
             400,
@@ -284,32 +287,32 @@ fn delete_with_malformed_input_removes_nothing() {
             "delete - invalid format for start field \"yesterday\", please use RFC3339Nano: ",
         ),
         (
-            BEGIN,
+            MIN_TIME,
             "host=\"a\" OR host=\"b\"",
             "delete - predicate only supports equality operators and conjunctions.",
         ),
         (
-            BEGIN,
+            MIN_TIME,
             "host!=\"a\"",
             "delete - predicate only supports equality operators and conjunctions.",
         ),
         (
-            BEGIN,
+            MIN_TIME,
             "host=",
             "delete - cannot parse predicate \"host=\": ",
         ),
         (
-            BEGIN,
+            MIN_TIME,
             "host=\"a\"; DROP DATABASE db",
             "delete - cannot parse predicate ",
         ),
         (
-            BEGIN,
+            MIN_TIME,
             "v=1",
             "delete - database: \"db\", retention policy: \"\", start: ",
         ),
     ] {
-        let reply = delete(&node, "db", start, END, predicate);
+        let reply = delete(&node, "db", start, MAX_TIME, predicate);
         assert_eq!(reply.status, 400, "{}", reply.text());
         let error = reply.json()["error"]
             .as_str()
@@ -436,8 +439,8 @@ fn routes_hide_database_existence_from_unauthorized_user() {
         .run("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
     let setup = "q=CREATE+DATABASE+secret;CREATE+DATABASE+mine;CREATE+USER+guest+WITH+PASSWORD+'x';\
                  GRANT+ALL+ON+mine+TO+guest";
-    let created = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
-    assert!(!created.contains("error"), "{created}");
+    let response = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
+    assert!(!response.contains("error"), "{response}");
     let manual =
         std::fs::read_to_string(process_tests::tests_path("../docs/http.md")).expect("routes");
     let mut requests = Vec::new();
@@ -463,7 +466,7 @@ fn routes_hide_database_existence_from_unauthorized_user() {
         "DELETE FROM m",
         "DROP CONTINUOUS QUERY c ON NAME",
     ] {
-        let text = process_tests::client::encode(statement);
+        let text = process_tests::client::url_encode(statement);
         requests.extend(["mine", "NAME"].map(|db| ("POST", format!("/query?db={db}&q={text}"))));
     }
     for (method, target) in requests {

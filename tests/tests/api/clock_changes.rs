@@ -47,7 +47,7 @@ const FUNCTIONS: &[&str] = &[
     "count(distinct(v))",
 ];
 
-fn nanos(time: &str) -> i64 {
+fn parse_nanos(time: &str) -> i64 {
     let to_nanos = |day: i64, hour: i64| (day * 24 + hour) * HOUR_NS;
     match time {
         "2020-03-26T07:00:00Z" => to_nanos(18_347, 7),
@@ -64,12 +64,12 @@ fn counts(rows: &[Vec<Value>]) -> Vec<i64> {
     rows.iter().filter_map(|row| row[1].as_i64()).collect()
 }
 
-fn load(client: &Client) {
+fn load_points(client: &Client) {
     client.run("CREATE DATABASE db");
     client.write("db", "a v=1 1585555200000000000");
     for (from, _, hours, _) in DST_CHANGES {
         let lines: Vec<String> = (0..*hours)
-            .map(|hour| format!("m v={hour} {}", nanos(from) + hour * HOUR_NS))
+            .map(|hour| format!("m v={hour} {}", parse_nanos(from) + hour * HOUR_NS))
             .collect();
         client.write("db", &lines.join("\n"));
     }
@@ -101,7 +101,7 @@ fn check_daily_buckets(client: &Client, label: &str) {
                 format!("{label}: {statement}"),
             )
         };
-        let mut start = nanos(from);
+        let mut start = parse_nanos(from);
         let mut starts = Vec::new();
         for hours in bucket_counts {
             starts.push(start);
@@ -153,10 +153,10 @@ fn check_daily_buckets(client: &Client, label: &str) {
     }
 }
 
-fn check(executor: &str) {
+fn check_dst_buckets(executor: &str) {
     let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
     let node = sandbox.start();
-    load(node.client());
+    load_points(node.client());
     check_weekly_buckets(node.client(), &format!("{executor}, memory"));
     check_daily_buckets(node.client(), &format!("{executor}, memory"));
     // A clean stop flushes memory to files.
@@ -168,12 +168,12 @@ fn check(executor: &str) {
 
 #[test]
 fn direct_executor_buckets_correctly_across_dst() {
-    check("direct");
+    check_dst_buckets("direct");
 }
 
 #[test]
 fn clickhouse_buckets_correctly_across_dst() {
-    check("clickhouse");
+    check_dst_buckets("clickhouse");
 }
 
 const MINUTE_NS: i64 = HOUR_NS / 60;
@@ -189,7 +189,7 @@ const ZONES: &[&str] = &[
     "UTC",
 ];
 /// 2018-03-15 and 2018-10-01: within the next 35 days each zone but UTC has a DST change.
-const SEASONS: [i64; 2] = [17_605 * DAY_NS, 17_805 * DAY_NS];
+const SEASON_STARTS: [i64; 2] = [17_605 * DAY_NS, 17_805 * DAY_NS];
 const SEASON_NS: i64 = 35 * DAY_NS;
 
 /// A continuous query that writes into the measurement with its name.
@@ -202,31 +202,31 @@ struct Rollup {
 }
 
 impl Rollup {
-    fn random(number: usize, random: &mut SeededRng) -> Self {
+    fn random(number: usize, rng: &mut SeededRng) -> Self {
         const MINUTES: &[u64] = &[180, 200, 360, 420, 720, 1440, 1440, 2880, 10_080];
         // Each point has a value of its own, so a sum shows every point that is missing or in the wrong interval.
         const FIELDS: &[&str] = &["sum(v)", "sum(v)", "count(v)", "difference(sum(v))"];
-        let minutes = MINUTES[random.below(MINUTES.len())];
+        let minutes = MINUTES[rng.below(MINUTES.len())];
         let every = [
             minutes,
-            MINUTES[random.below(MINUTES.len())],
-            random.between(30, 3000),
-        ][random.below(3)];
-        let resample = match random.below(5) {
+            MINUTES[rng.below(MINUTES.len())],
+            rng.between(30, 3000),
+        ][rng.below(3)];
+        let resample = match rng.below(5) {
             0 => format!("RESAMPLE EVERY {every}m"),
-            1 => format!("RESAMPLE FOR {}m", minutes * random.between(2, 6) / 2),
+            1 => format!("RESAMPLE FOR {}m", minutes * rng.between(2, 6) / 2),
             2 => format!(
                 "RESAMPLE EVERY {every}m FOR {}m",
                 minutes.max(every) * 3 / 2
             ),
             _ => String::new(),
         };
-        let offset = ["0s", "0s", "6h", "4d", "150m", "-45m"][random.below(6)];
-        let zone = ZONES[random.below(ZONES.len())];
+        let offset = ["0s", "0s", "6h", "4d", "150m", "-45m"][rng.below(6)];
+        let zone = ZONES[rng.below(ZONES.len())];
         Self {
             name: format!("r{number}"),
             resample,
-            field: FIELDS[random.below(FIELDS.len())],
+            field: FIELDS[rng.below(FIELDS.len())],
             grouping: format!("GROUP BY time({minutes}m, {offset}) fill(none) tz('{zone}')"),
         }
     }
@@ -262,14 +262,14 @@ impl Rollup {
 }
 
 /// Random rollups and the start of a season. `TEST_SEED` sets the seed, and `ROLLUPS` the number of rollups.
-fn rollups(default_seed: u64) -> (Vec<Rollup>, i64, SeededRng) {
+fn random_rollups(default_seed: u64) -> (Vec<Rollup>, i64, SeededRng) {
     let seed = seed_or(default_seed);
-    let mut random = SeededRng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let count = setting::env_number("ROLLUPS", 24) as usize;
     let rollups = (0..count)
-        .map(|number| Rollup::random(number, &mut random))
+        .map(|number| Rollup::random(number, &mut rng))
         .collect();
-    (rollups, SEASONS[(seed % 2) as usize], random)
+    (rollups, SEASON_STARTS[(seed % 2) as usize], rng)
 }
 
 fn write_season(client: &Client, start: i64) {
@@ -279,7 +279,7 @@ fn write_season(client: &Client, start: i64) {
     client.write("db", &lines.collect::<Vec<_>>().join("\n"));
 }
 
-fn queries(client: &Client) -> Vec<Value> {
+fn list_continuous_queries(client: &Client) -> Vec<Value> {
     let list = client.get("/api/v1/continuous_queries").json();
     list["continuous_queries"]
         .as_array()
@@ -293,14 +293,17 @@ fn backfill_matches_select_for_any_interval_offset_and_zone() {
     for default_seed in [1, 2] {
         let node = sandbox.start();
         let client = node.client();
-        let (rollups, start, _) = rollups(default_seed);
+        let (rollups, start, _) = random_rollups(default_seed);
         write_season(client, start);
         rollups
             .iter()
             .for_each(|rollup| rollup.create(client, "BACKFILL"));
         wait::until("all backfills have finished", TIMEOUT, || {
             let is_finished = |query: &Value| query["backfill"]["state"] == "finished";
-            queries(client).iter().all(is_finished).then_some(())
+            list_continuous_queries(client)
+                .iter()
+                .all(is_finished)
+                .then_some(())
         });
         rollups
             .iter()
@@ -321,7 +324,7 @@ fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
             .expect("a time after 1970");
         clock.set(time / 1_000_000_000 - now.as_secs() as i64);
     };
-    let (rollups, start, mut random) = rollups(3);
+    let (rollups, start, mut rng) = random_rollups(3);
     set_clock(start);
     let node = sandbox.start();
     let client = node.client();
@@ -329,13 +332,16 @@ fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
     rollups.iter().for_each(|rollup| rollup.create(client, ""));
     // The clock jumps to the days around DST changes, and finally to long after all intervals have ended.
     for day in [6, 7, 10, 11, 17, 18, 27, 28, 60] {
-        let time = start + day * DAY_NS + random.between(0, 8 * 60) as i64 * MINUTE_NS;
+        let time = start + day * DAY_NS + rng.between(0, 8 * 60) as i64 * MINUTE_NS;
         set_clock(time);
         wait::until("no run is due", TIMEOUT, || {
             let is_ahead = |query: &Value| {
-                query["next_run"].as_str().map(seconds) > Some(time / 1_000_000_000)
+                query["next_run"].as_str().map(parse_seconds) > Some(time / 1_000_000_000)
             };
-            queries(client).iter().all(is_ahead).then_some(())
+            list_continuous_queries(client)
+                .iter()
+                .all(is_ahead)
+                .then_some(())
         });
     }
     rollups
@@ -344,7 +350,7 @@ fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
 }
 
 /// Parses an RFC 3339 time in 2018 into seconds since 1970.
-fn seconds(text: &str) -> i64 {
+fn parse_seconds(text: &str) -> i64 {
     const DAYS_BEFORE_MONTH: [i64; 12] = [0, 31, 59, 90, 120, 151, 181, 212, 243, 273, 304, 334];
     let number = |offset: usize| text[offset..offset + 2].parse::<i64>().expect(text);
     let day = 17_532 + DAYS_BEFORE_MONTH[number(5) as usize - 1] + number(8) - 1;

@@ -7,23 +7,23 @@ use process_tests::compare::{equal, json_equal, nearly_equal};
 use process_tests::{Client, Sandbox};
 use serde_json::{Number, Value};
 
-struct Case {
+struct CompatCase {
     name: String,
     database: String,
     writes: String,
     queries: Vec<(String, Value)>,
 }
 
-fn cases() -> Vec<Case> {
+fn read_cases() -> Vec<CompatCase> {
     let directory = process_tests::tests_path("compat/cases");
     let entries = fs::read_dir(&directory).expect("the directory of cases");
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("a case").path()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "no case in {}", directory.display());
-    paths.iter().enumerate().map(read).collect()
+    paths.iter().enumerate().map(read_case).collect()
 }
 
-fn read((number, path): (usize, &PathBuf)) -> Case {
+fn read_case((number, path): (usize, &PathBuf)) -> CompatCase {
     let name = path.display().to_string();
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{name}: {error}"));
     let case: Value = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
@@ -41,7 +41,7 @@ fn read((number, path): (usize, &PathBuf)) -> Case {
     let queries = queries
         .iter()
         .map(|item| (as_string(&item["q"]), item["expect"].clone()));
-    Case {
+    CompatCase {
         queries: queries.collect(),
         writes: writes.join("\n"),
         database: format!("case_{number}"),
@@ -49,7 +49,7 @@ fn read((number, path): (usize, &PathBuf)) -> Case {
     }
 }
 
-fn load(client: &Client, cases: &[Case]) {
+fn load_cases(client: &Client, cases: &[CompatCase]) {
     for case in cases {
         client.run(&format!("CREATE DATABASE {}", case.database));
         client.write(&case.database, &case.writes);
@@ -57,14 +57,14 @@ fn load(client: &Client, cases: &[Case]) {
 }
 
 /// The cases whose response differs from the recorded one.
-fn differences(client: &Client, cases: &[Case], label: &str) -> Vec<String> {
+fn differences(client: &Client, cases: &[CompatCase], label: &str) -> Vec<String> {
     // ClickHouse adds floats in a different order.
     let numbers_equal: fn(&Number, &Number) -> bool = if label.starts_with("clickhouse") {
         nearly_equal
     } else {
         equal
     };
-    let mut out = Vec::new();
+    let mut mismatches = Vec::new();
     for case in cases {
         for (query, expected) in &case.queries {
             let reply = client.try_query(&case.database, query).expect("a reply");
@@ -73,21 +73,21 @@ fn differences(client: &Client, cases: &[Case], label: &str) -> Vec<String> {
                 fields.remove("statement_id");
             }
             if !json_equal(&result, expected, numbers_equal) {
-                out.push(format!(
+                mismatches.push(format!(
                     "{} ({label})\n  {query}\n  expected {expected}\n  got      {result}",
                     case.name
                 ));
             }
         }
     }
-    out
+    mismatches
 }
 
-fn check(executor: &str) {
-    let cases = cases();
+fn check_cases(executor: &str) {
+    let cases = read_cases();
     let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
     let node = sandbox.start();
-    load(node.client(), &cases);
+    load_cases(node.client(), &cases);
     let mut mismatches = differences(node.client(), &cases, &format!("{executor}, memory"));
     // A clean stop flushes memory to files.
     node.stop();
@@ -102,10 +102,10 @@ fn check(executor: &str) {
 
 #[test]
 fn direct_executor_matches_recorded_responses() {
-    check("direct");
+    check_cases("direct");
 }
 
 #[test]
 fn clickhouse_matches_recorded_responses() {
-    check("clickhouse");
+    check_cases("clickhouse");
 }

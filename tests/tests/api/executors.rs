@@ -22,7 +22,7 @@ fn wait_for_flush(node: &Node, files: usize) {
     });
 }
 
-fn check(executor: &str) {
+fn check_multi_file_read(executor: &str) {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
         "query",
         "executor",
@@ -55,21 +55,21 @@ fn check(executor: &str) {
         .expect("a name");
     let text = reply.text();
     // A process that has the file open can still read all of it.
-    let has_all = text.contains(&(START_NS + DAY_NS).to_string());
+    let has_all_rows = text.contains(&(START_NS + DAY_NS).to_string());
     assert!(
-        has_all || text.contains("error") && text.contains(name),
+        has_all_rows || text.contains("error") && text.contains(name),
         "{executor}: {text}"
     );
 }
 
 #[test]
 fn direct_executor_reads_all_files_or_names_missing_one() {
-    check("direct");
+    check_multi_file_read("direct");
 }
 
 #[test]
 fn clickhouse_reads_all_files_or_names_missing_one() {
-    check("clickhouse");
+    check_multi_file_read("clickhouse");
 }
 
 /// Two series with more points than fit on a page, and one with few. Their fields are a random walk, a counter beyond
@@ -143,9 +143,9 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
 }
 
 /// Generates a statement about these series.
-fn random_statement(random: &mut SeededRng) -> String {
-    fn pick(random: &mut SeededRng, choices: &[&'static str]) -> &'static str {
-        choices[random.below(choices.len())]
+fn random_statement(rng: &mut SeededRng) -> String {
+    fn pick(rng: &mut SeededRng, choices: &[&'static str]) -> &'static str {
+        choices[rng.below(choices.len())]
     }
     const FUNCTIONS: &[&str] = &[
         "count(_)",
@@ -164,30 +164,30 @@ fn random_statement(random: &mut SeededRng) -> String {
         "mode(_)",
     ];
     const FIELDS: &[&str] = &["i", "u", "d", "x", "rare"];
-    let raw = random.below(4) == 0;
-    let count = 1 + random.below(3);
+    let is_raw = rng.below(4) == 0;
+    let count = 1 + rng.below(3);
     let mut columns = Vec::new();
     for _ in 0..count {
-        let field = pick(random, FIELDS);
-        columns.push(if raw {
+        let field = pick(rng, FIELDS);
+        columns.push(if is_raw {
             field.to_string()
         } else {
-            let function = pick(random, FUNCTIONS);
+            let function = pick(rng, FUNCTIONS);
             // Adjacent floats of this magnitude differ by thousands.
             let is_imprecise = field == "u" && function.starts_with("stddev");
             function.replace('_', if is_imprecise { "i" } else { field })
         });
     }
-    let from = random.below(9_000);
-    let seconds = [1, 60, 3_600, 20_000][random.below(4)];
-    let mut text = format!(
+    let from = rng.below(9_000);
+    let seconds = [1, 60, 3_600, 20_000][rng.below(4)];
+    let mut statement = format!(
         "SELECT {} FROM k WHERE time >= {}s AND time < {}s",
         columns.join(", "),
         START_NS / 1_000_000_000 + from as i64,
         START_NS / 1_000_000_000 + (from + seconds) as i64,
     );
-    text += pick(
-        random,
+    statement += pick(
+        rng,
         &[
             "",
             " AND host = 'b'",
@@ -196,11 +196,11 @@ fn random_statement(random: &mut SeededRng) -> String {
             " AND host != 'a' AND i < 60",
         ],
     );
-    if raw {
-        text += pick(random, &["", " GROUP BY host"]);
+    if is_raw {
+        statement += pick(rng, &["", " GROUP BY host"]);
     } else {
-        text += pick(
-            random,
+        statement += pick(
+            rng,
             &[
                 "",
                 " GROUP BY host",
@@ -208,23 +208,23 @@ fn random_statement(random: &mut SeededRng) -> String {
                 " GROUP BY time(1h), host",
             ],
         );
-        if text.contains("time(") {
-            text += pick(random, &["", " fill(0)", " fill(none)", " fill(previous)"]);
+        if statement.contains("time(") {
+            statement += pick(rng, &["", " fill(0)", " fill(none)", " fill(previous)"]);
         }
     }
-    text += pick(random, &["", " ORDER BY time DESC"]);
-    text += pick(random, &["", " LIMIT 3", " LIMIT 10 OFFSET 5"]);
-    text
+    statement += pick(rng, &["", " ORDER BY time DESC"]);
+    statement += pick(rng, &["", " LIMIT 3", " LIMIT 10 OFFSET 5"]);
+    statement
 }
 
 #[test]
 fn executors_agree_on_random_statements() {
-    let mut random = SeededRng::new(seed());
-    let (_direct, direct) = node_with_mixed_series("direct");
-    let (_clickhouse, clickhouse) = node_with_mixed_series("clickhouse");
+    let mut rng = SeededRng::new(seed());
+    let (_direct_sandbox, direct) = node_with_mixed_series("direct");
+    let (_clickhouse_sandbox, clickhouse) = node_with_mixed_series("clickhouse");
     let mut non_empty_count = 0;
     for _ in 0..300 {
-        let statement = random_statement(&mut random);
+        let statement = random_statement(&mut rng);
         let direct_result = direct.client().query("db", &statement);
         let clickhouse_result = clickhouse.client().query("db", &statement);
         assert!(
@@ -307,7 +307,7 @@ fn newest_rows_are_not_duplicated_after_delete() {
     node.stop();
     let node = sandbox.start();
     let client = node.client();
-    let _deleted = client.query(
+    let _response = client.query(
         "d",
         "DELETE FROM m WHERE h = 'a' AND time >= 100 AND time <= 200",
     );

@@ -192,7 +192,7 @@ fn cast_selects_values_of_shadowed_type() {
     ] {
         let response = client.get(&format!(
             "/query?db=d&epoch=s&q={}",
-            process_tests::client::encode(&format!("SELECT {select}"))
+            process_tests::client::url_encode(&format!("SELECT {select}"))
         ));
         let series = &response.json()["results"][0]["series"][0];
         assert_eq!(series["columns"], columns, "{select}");

@@ -9,7 +9,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Reply, Sandbox};
 use serde_json::json;
 use ureq::SendBody;
@@ -162,30 +162,38 @@ fn points_beyond_retention_do_not_hide_other_errors() {
     client.run("CREATE DATABASE db WITH DURATION 1h");
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
     let now = now.as_secs() * 1_000_000_000;
-    let old = now - 36_000_000_000_000;
+    let expired_time = now - 36_000_000_000_000;
     client.write("db", &format!("m v=1 {now}"));
     let conflict = "field type conflict: input field \"v\" on measurement \"m\" is type integer, already exists as type float";
     let time_tag_error = "invalid tag key: input tag \"time\" on measurement \"m\" is invalid";
     for (lines, reason, dropped) in [
-        (format!("m v=2 {old}"), "points beyond retention policy", 1),
         (
-            format!("m v=1i {now}\nm v=2 {old}\nm v=2 {old}"),
+            format!("m v=2 {expired_time}"),
+            "points beyond retention policy",
+            1,
+        ),
+        (
+            format!("m v=1i {now}\nm v=2 {expired_time}\nm v=2 {expired_time}"),
             conflict,
             1,
         ),
         (
-            format!("m v=2 {old}\nm v=1i {now}\nm v=2i {now}"),
+            format!("m v=2 {expired_time}\nm v=1i {now}\nm v=2i {now}"),
             conflict,
             2,
         ),
-        (format!("m v=2 {old}\nm v=1i {now}\nbad line"), conflict, 1),
         (
-            format!("m v=2 {old}\nm,time=a v=1 {now}"),
+            format!("m v=2 {expired_time}\nm v=1i {now}\nbad line"),
+            conflict,
+            1,
+        ),
+        (
+            format!("m v=2 {expired_time}\nm,time=a v=1 {now}"),
             time_tag_error,
             1,
         ),
         (
-            format!("m v=2 {old}\nm,time=a v=1 {now}\nm v=3i {now}"),
+            format!("m v=2 {expired_time}\nm,time=a v=1 {now}\nm v=3i {now}"),
             time_tag_error,
             2,
         ),
@@ -274,7 +282,7 @@ fn response_is_gzipped_on_request() {
     client.run("CREATE DATABASE db");
     let lines: String = (0..25_000).map(|n| format!("m v={n} {n}\n")).collect();
     client.write("db", &lines);
-    let target = format!("/query?db=db&epoch=ns&q={}", encode("SELECT v FROM m"));
+    let target = format!("/query?db=db&epoch=ns&q={}", url_encode("SELECT v FROM m"));
     let plain = client.get(&target);
     let reply = client
         .send("GET", &target, &[("Accept-Encoding", "gzip")], ())
@@ -296,7 +304,7 @@ fn response_is_chunked_on_request() {
     client.run("CREATE DATABASE db");
     let lines: String = (0..25_000).map(|n| format!("m v={n} {n}\n")).collect();
     client.write("db", &lines);
-    let target = format!("/query?db=db&epoch=ns&q={}", encode("SELECT v FROM m"));
+    let target = format!("/query?db=db&epoch=ns&q={}", url_encode("SELECT v FROM m"));
     let chunked = client.get(&format!("{target}&chunked=true"));
     let mut rows = 0;
     let documents: Vec<_> = serde_json::Deserializer::from_slice(&chunked.body)

@@ -11,10 +11,10 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const ROWS: usize = 600_000;
 
 /// The ids of the running queries that contain `substring`.
-fn running_query_ids(client: &Client, part: &str) -> Vec<u64> {
+fn running_query_ids(client: &Client, substring: &str) -> Vec<u64> {
     let rows = client.rows("", "SHOW QUERIES");
     let is_match =
-        |row: &&Vec<serde_json::Value>| row[1].as_str().is_some_and(|q| q.contains(part));
+        |row: &&Vec<serde_json::Value>| row[1].as_str().is_some_and(|q| q.contains(substring));
     rows.iter()
         .filter(is_match)
         .filter_map(|row| row[0].as_u64())
@@ -26,7 +26,7 @@ fn query_with_stalled_client_can_be_killed() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
-    let _created = client.query("", "CREATE DATABASE db");
+    let _response = client.query("", "CREATE DATABASE db");
     let lines: Vec<String> = (0..ROWS)
         .map(|row| format!("m,t=a v={row} {row}"))
         .collect();
@@ -47,7 +47,7 @@ fn query_with_stalled_client_can_be_killed() {
     });
     // The query waits for its reader and would run until somebody kills it.
     assert_eq!(running_query_ids(client, "SELECT * FROM m"), [id]);
-    let _killed = client.query("", &format!("KILL QUERY {id}"));
+    let _response = client.query("", &format!("KILL QUERY {id}"));
     wait::until("the query has ended", TIMEOUT, || {
         running_query_ids(client, "SELECT * FROM m")
             .is_empty()
@@ -55,10 +55,10 @@ fn query_with_stalled_client_can_be_killed() {
     });
     // Its connection closes before all rows are sent.
     let mut rest = Vec::new();
-    let _broken = stalled.read_to_end(&mut rest);
-    let last = format!("{}]", ROWS - 1);
+    let _result = stalled.read_to_end(&mut rest);
+    let last_row = format!("{}]", ROWS - 1);
     assert!(
-        !String::from_utf8_lossy(&rest).contains(&last),
+        !String::from_utf8_lossy(&rest).contains(&last_row),
         "all rows came"
     );
     let second_kill = client

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use process_tests::client::encode;
-use process_tests::node::quoted;
+use process_tests::client::url_encode;
+use process_tests::node::quote_path;
 use process_tests::raw::RawConnection;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::json;
@@ -37,8 +37,8 @@ fn default_limits_accept_what_influxdb_accepts() {
     client.run("CREATE DATABASE db");
     let measurements: String = (0..10_050).map(|n| format!("m{n} v=1 1\n")).collect();
     client.write("db", &measurements);
-    let names = client.rows("db", "SHOW MEASUREMENT EXACT CARDINALITY");
-    assert_eq!(names, [[json!(10_050)]]);
+    let cardinality = client.rows("db", "SHOW MEASUREMENT EXACT CARDINALITY");
+    assert_eq!(cardinality, [[json!(10_050)]]);
     let points: String = (0..600_000).map(|n| format!("p v={n} {n}\n")).collect();
     client.write("db", &points);
     let count = client.rows("db", "SELECT count(v) FROM p");
@@ -84,7 +84,7 @@ const TEXT_LENGTH: usize = 150;
 /// As in InfluxDB 1.13, whose setting `skip-field-size-validation` is `write.max_string_bytes` here.
 #[test]
 fn string_fields_have_maximum_length() {
-    const MAX: usize = 1 << 20;
+    const MAX_BYTES: usize = 1 << 20;
     for (limit, is_accepted) in [(None, false), (Some("0"), true)] {
         let sandbox = Sandbox::new();
         let sandbox = match limit {
@@ -94,9 +94,9 @@ fn string_fields_have_maximum_length() {
         let node = sandbox.start();
         let client = node.client();
         client.run("CREATE DATABASE db");
-        client.write("db", &format!("m s=\"{}\" 1", "a".repeat(MAX)));
-        let long = format!("m s=\"{}\" 2\nm v=1 3", "a".repeat(MAX + 1));
-        let reply = client.try_write("db", &long).unwrap();
+        client.write("db", &format!("m s=\"{}\" 1", "a".repeat(MAX_BYTES)));
+        let oversized = format!("m s=\"{}\" 2\nm v=1 3", "a".repeat(MAX_BYTES + 1));
+        let reply = client.try_write("db", &oversized).unwrap();
         if is_accepted {
             assert_eq!(reply.status, 204, "{}", reply.text());
         } else {
@@ -116,7 +116,7 @@ fn query_timeout_excludes_client_read_time() {
     for executor in ["direct", "clickhouse"] {
         let sandbox = Sandbox::new()
             .with("server", "query_timeout_secs", "2")
-            .with("query", "executor", &quoted(Path::new(executor)));
+            .with("query", "executor", &quote_path(Path::new(executor)));
         let node = sandbox.start();
         let client = node.client();
         client.run("CREATE DATABASE db");
@@ -127,11 +127,11 @@ fn query_timeout_excludes_client_read_time() {
             client.write("db", &lines);
         }
         let mut export = std::net::TcpStream::connect(node.address()).unwrap();
-        let target = format!("/query?db=db&q={}", encode("SELECT s FROM m"));
+        let target = format!("/query?db=db&q={}", url_encode("SELECT s FROM m"));
         let request = format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
         export.write_all(request.as_bytes()).unwrap();
         let start = Instant::now();
-        let mut other = RawConnection::connect(node.address()).unwrap();
+        let mut ping_connection = RawConnection::connect(node.address()).unwrap();
         let mut response = Vec::new();
         let mut buffer = vec![0; 1 << 20];
         loop {
@@ -143,7 +143,10 @@ fn query_timeout_excludes_client_read_time() {
             // Reads slowly for 5 s, more than twice the timeout. Meanwhile, other requests must be served.
             let due = Duration::from_secs(5).mul_f64(response.len() as f64 / 20e6);
             while start.elapsed() < due.min(Duration::from_secs(5)) {
-                assert_eq!(other.request("GET", "/ping", "").unwrap().status, 204);
+                assert_eq!(
+                    ping_connection.request("GET", "/ping", "").unwrap().status,
+                    204
+                );
             }
         }
         assert!(start.elapsed() > Duration::from_secs(4), "{executor}");
@@ -168,7 +171,7 @@ fn slow_reader_does_not_block_other_queries() {
     };
     (0..10).for_each(|part| client.write("db", &lines(part)));
     let mut export = RawConnection::connect(node.address()).unwrap();
-    let target = format!("/query?db=db&q={}", encode("SELECT s FROM m"));
+    let target = format!("/query?db=db&q={}", url_encode("SELECT s FROM m"));
     export.send_request("GET", &target, "").unwrap();
     let is_running = || {
         let rows = client.rows("", "SHOW QUERIES");

@@ -8,7 +8,7 @@ use process_tests::{Client, Sandbox, wait};
 
 const START_S: u64 = 1_704_067_200;
 const HOSTS: usize = 8;
-const LOADS: usize = 5;
+const BATCH_COUNT: usize = 5;
 
 /// The second field is rare, and the third one is in every point.
 const FIELDS: [&str; 3] = ["v", "w", "n"];
@@ -17,16 +17,16 @@ const FIELDS: [&str; 3] = ["v", "w", "n"];
 type Points = BTreeMap<(usize, u64), [Option<u64>; 3]>;
 
 /// Random points for some of the hosts. Each batch is mostly later than the previous one, but overlaps it.
-fn random_batch(random: &mut SeededRng, number: usize, points: &mut Points) -> String {
+fn random_batch(rng: &mut SeededRng, number: usize, points: &mut Points) -> String {
     let mut lines = String::new();
     for host in 0..HOSTS {
-        if host > 0 && random.below(4) == 0 {
+        if host > 0 && rng.below(4) == 0 {
             continue;
         }
-        for _ in 0..1 + random.below(12) {
-            let second = number as u64 * 40 + random.between(0, 60);
-            let v = (random.below(4) > 0).then(|| random.between(0, 999));
-            let w = (v.is_none() || random.below(3) == 0).then(|| random.between(0, 999));
+        for _ in 0..1 + rng.below(12) {
+            let second = number as u64 * 40 + rng.between(0, 60);
+            let v = (rng.below(4) > 0).then(|| rng.between(0, 999));
+            let w = (v.is_none() || rng.below(3) == 0).then(|| rng.between(0, 999));
             let stored = points.entry((host, second)).or_default();
             let mut fields = Vec::new();
             for (field_index, value) in [v, w, Some(second)].into_iter().enumerate() {
@@ -43,7 +43,7 @@ fn random_batch(random: &mut SeededRng, number: usize, points: &mut Points) -> S
 }
 
 /// The time and value that a function returns for a host's points within a time range.
-fn expected(
+fn expected_result(
     points: &Points,
     function: &str,
     host: usize,
@@ -78,17 +78,17 @@ fn query_per_host(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
 
 #[test]
 fn first_last_and_count_are_correct_across_sources() {
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     let mut points = Points::new();
-    for number in 0..LOADS {
-        let lines = random_batch(&mut random, number, &mut points);
+    for number in 0..BATCH_COUNT {
+        let lines = random_batch(&mut rng, number, &mut points);
         client.write("db", &lines);
         // The last batch usually stays in memory.
-        if number + 1 < LOADS {
+        if number + 1 < BATCH_COUNT {
             wait::until("the flush", Duration::from_secs(30), || {
                 let text = client.get("/metrics").text();
                 text.contains("\nhyperbytedb_memtable_bytes 0\n")
@@ -97,16 +97,16 @@ fn first_last_and_count_are_correct_across_sources() {
         }
     }
     for _ in 0..200 {
-        let field_index = random.below(FIELDS.len());
-        let until = random.between(1, 260);
-        let function = ["first", "last", "count"][random.below(3)];
+        let field_index = rng.below(FIELDS.len());
+        let until = rng.between(1, 260);
+        let function = ["first", "last", "count"][rng.below(3)];
         let statement = format!(
             "SELECT {function}({}) FROM m WHERE time < {}s GROUP BY host",
             FIELDS[field_index],
             START_S + until,
         );
         let expected = (0..HOSTS).filter_map(|host| {
-            let (time, value) = expected(&points, function, host, field_index, until)?;
+            let (time, value) = expected_result(&points, function, host, field_index, until)?;
             Some((host, time, value))
         });
         let expected: Vec<_> = expected.collect();

@@ -14,7 +14,7 @@ fn exchange(node: &Node, bytes: &[u8]) -> RawReply {
     connection.read_reply().expect("a response")
 }
 
-fn get(target: &[u8]) -> Vec<u8> {
+fn get_request(target: &[u8]) -> Vec<u8> {
     [b"GET ", target, b" HTTP/1.1\r\nHost: test\r\n\r\n"].concat()
 }
 
@@ -48,13 +48,13 @@ fn unencoded_urls_are_accepted() {
     node.client()
         .write("db", "m,h=a v=1 1\nm#1 v=4 4\nt\u{e4},h=b v=5 5");
     let rows = |target: &[u8]| {
-        let reply = exchange(&node, &get(target));
+        let reply = exchange(&node, &get_request(target));
         let url = String::from_utf8_lossy(target);
         assert_eq!(reply.status, 200, "{url}: {reply:?}");
         let document: Value = serde_json::from_str(&reply.body).expect("JSON");
         document["results"][0]["series"][0]["values"].clone()
     };
-    let values: [(&[u8], Value); 8] = [
+    let cases: [(&[u8], Value); 8] = [
         (
             br#"/query?db=db&epoch=ns&q=SELECT+"v"+FROM+"m"+WHERE+v<5+AND+v>0"#,
             json!([[1, 1]]),
@@ -88,7 +88,7 @@ fn unencoded_urls_are_accepted() {
             Value::Null,
         ),
     ];
-    for (target, expected) in values {
+    for (target, expected) in cases {
         assert_eq!(
             rows(target),
             expected,
@@ -115,7 +115,7 @@ fn request_head_size_is_limited() {
     for length in [60_000, 65_500, 66_000, 100_000, 130_000] {
         let filler = "x".repeat(length);
         let target = format!("/query?a={filler}&db=db&epoch=ns&q=SELECT+v+FROM+m+WHERE+v<2");
-        let request = get(target.as_bytes());
+        let request = get_request(target.as_bytes());
         connection.send(&request).unwrap();
         let reply = connection.read_reply().unwrap();
         assert_eq!(reply.status, 200, "{length}: {reply:?}");
@@ -127,10 +127,13 @@ fn request_head_size_is_limited() {
         assert!(next.body.contains("databases"), "{length}: {}", next.body);
     }
     let long_query = "x".repeat(140_000);
-    let rejection = exchange(&node, &get(format!("/query?q={long_query}").as_bytes()));
+    let rejection = exchange(
+        &node,
+        &get_request(format!("/query?q={long_query}").as_bytes()),
+    );
     assert_rejection(&rejection, 431, "a head of 140,000 bytes");
     let path = "x".repeat(70_000);
-    let rejection = exchange(&node, &get(format!("/{path}").as_bytes()));
+    let rejection = exchange(&node, &get_request(format!("/{path}").as_bytes()));
     assert_rejection(&rejection, 414, "a path of 70,000 bytes");
     let headers: String = (0..101).map(|n| format!("A{n}: b\r\n")).collect();
     let head = format!("GET /ping HTTP/1.1\r\n{headers}\r\n");
@@ -147,9 +150,9 @@ fn credentials_in_long_url_are_checked() {
         .run("CREATE USER admin WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
     let filler = "x".repeat(80_000);
     let target = format!("/query?a={filler}&u=admin&p=secret&q=SHOW+DATABASES");
-    assert_eq!(exchange(&node, &get(target.as_bytes())).status, 200);
+    assert_eq!(exchange(&node, &get_request(target.as_bytes())).status, 200);
     let target = format!("/query?a={filler}&u=admin&p=wrong&q=SHOW+DATABASES");
-    assert_eq!(exchange(&node, &get(target.as_bytes())).status, 401);
+    assert_eq!(exchange(&node, &get_request(target.as_bytes())).status, 401);
     node.stop();
 }
 
@@ -162,7 +165,7 @@ fn ambiguous_request_closes_connection() {
     node.client().run("CREATE DATABASE db");
     let smuggled =
         "POST /query?q=CREATE+DATABASE+smuggled HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\n\r\n";
-    for fields in [
+    for headers in [
         "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n",
         "Content-Length: 5\r\nContent-Length: 0\r\n",
         "Content-Length: 0\r\n Transfer-Encoding: chunked\r\n",
@@ -174,13 +177,13 @@ fn ambiguous_request_closes_connection() {
         "Content-Length: -1\r\n",
     ] {
         let request =
-            format!("POST /write?db=db HTTP/1.1\r\nHost: x\r\n{fields}\r\n0\r\n\r\n{smuggled}");
+            format!("POST /write?db=db HTTP/1.1\r\nHost: x\r\n{headers}\r\n0\r\n\r\n{smuggled}");
         let mut connection = RawConnection::connect(node.address()).unwrap();
         connection.send(request.as_bytes()).unwrap();
         let reply = connection.read_reply().unwrap();
-        assert_rejection(&reply, 400, fields);
-        assert_eq!(reply.header("connection"), "close", "{fields}");
-        assert_eq!(connection.read_to_end().unwrap(), "", "{fields}");
+        assert_rejection(&reply, 400, headers);
+        assert_eq!(reply.header("connection"), "close", "{headers}");
+        assert_eq!(connection.read_to_end().unwrap(), "", "{headers}");
     }
     for line in [
         "GET /ping",
@@ -251,7 +254,10 @@ fn unauthorized_write_is_rejected_before_body() {
     let admin = "u=admin&p=secret";
     let setup =
         "CREATE DATABASE db; CREATE USER reader WITH PASSWORD 'r'; GRANT READ ON db TO reader";
-    let target = format!("/query?{admin}&q={}", process_tests::client::encode(setup));
+    let target = format!(
+        "/query?{admin}&q={}",
+        process_tests::client::url_encode(setup)
+    );
     let mut connection = RawConnection::connect(node.address()).unwrap();
     assert_eq!(connection.request("POST", &target, "").unwrap().status, 200);
     for (target, status) in [

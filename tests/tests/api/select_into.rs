@@ -24,24 +24,24 @@ fn export(client: &Client, database: &str) -> BTreeSet<String> {
     values.collect()
 }
 
-/// Points whose fields have a random type in each measurement and, if `varies`, in each shard group.
-fn random_points(random: &mut SeededRng, varies: bool) -> BTreeSet<String> {
+/// Points whose fields have a random type in each measurement and, if `types_vary`, in each shard group.
+fn random_points(rng: &mut SeededRng, types_vary: bool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for (measurement, field) in (0..5).flat_map(|m| [(m, "value"), (m, "other")]) {
-        let mut kind = random.below(4);
+        let mut kind = rng.below(4);
         for week in 0..4 {
-            if varies {
-                kind = random.below(4);
+            if types_vary {
+                kind = rng.below(4);
             }
-            for time in (0..random.between(0, 3)).map(|row| week * WEEK_NS + row) {
-                let number = random.between(0, 99);
+            for time in (0..rng.between(0, 3)).map(|row| week * WEEK_NS + row) {
+                let number = rng.between(0, 99);
                 let value = match kind {
                     0 => format!("{number}.5"),
                     1 => format!("{}i", (1_u64 << 53) + 2 * number + 1),
                     2 => format!("\"text{number}\""),
                     _ => number.is_multiple_of(2).to_string(),
                 };
-                let tags = ["", ",host=a", ",room=b"][random.below(3)];
+                let tags = ["", ",host=a", ",room=b"][rng.below(3)];
                 lines.insert(format!("m{measurement}{tags} {field}={value} {time}"));
             }
         }
@@ -55,12 +55,12 @@ fn database_copy_preserves_value_types() {
     let node = sandbox.start();
     let client = node.client();
     for seed in 1..=8 {
-        let varies = seed % 2 == 0;
-        let points = random_points(&mut SeededRng::new(seed), varies);
+        let types_vary = seed % 2 == 0;
+        let points = random_points(&mut SeededRng::new(seed), types_vary);
         client.run("DROP DATABASE d; CREATE DATABASE d");
         client.write("d", &Vec::from_iter(points.iter().cloned()).join("\n"));
         let mut sources = vec!["/.*/", "m0, m1, /^m[2-4]/"];
-        if !varies {
+        if !types_vary {
             sources.push("(SELECT * FROM /.*/ GROUP BY *)");
         }
         for source in sources {
@@ -75,7 +75,7 @@ fn database_copy_preserves_value_types() {
 }
 
 #[test]
-fn aggregates_keep_types_skip_unsuitable_fields_and_fit_targets() {
+fn select_into_aggregates_handle_mixed_field_types() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

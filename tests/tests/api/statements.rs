@@ -1,10 +1,10 @@
 //! The statement summary and the log of slow statements, and the secrets that neither may contain.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Node, Sandbox};
 use serde_json::{Value, json};
 
-fn list(node: &Node, parameters: &str) -> Vec<Value> {
+fn list_statements(node: &Node, parameters: &str) -> Vec<Value> {
     let reply = node
         .client()
         .get(&format!("/api/v1/statements?{parameters}"));
@@ -28,7 +28,7 @@ fn restarted_long_query_counts_as_one_statement() {
         .client()
         .rows("d", "SELECT v FROM m; SELECT v FROM m LIMIT 1");
     assert_eq!(rows.len(), 2);
-    let entries = list(&node, "db=d&stmt_type=select");
+    let entries = list_statements(&node, "db=d&stmt_type=select");
     let counts: Vec<&Value> = entries.iter().map(|entry| &entry["exec_count"]).collect();
     assert_eq!(counts, [&json!(1), &json!(1)], "{entries:?}");
     let metrics = node.client().get("/metrics");
@@ -47,7 +47,7 @@ fn statements_of_same_shape_share_one_entry() {
     for tag in ["a", "b", "c"] {
         let _rows = client.query("d", &format!("SELECT v FROM m WHERE t = '{tag}'"));
     }
-    let entries = list(&node, "db=d&stmt_type=select");
+    let entries = list_statements(&node, "db=d&stmt_type=select");
     assert_eq!(entries.len(), 1, "{entries:?}");
     let entry = &entries[0];
     assert_eq!(entry["normalized_query"], "SELECT v FROM m WHERE t = ?");
@@ -66,16 +66,19 @@ fn statements_of_same_shape_share_one_entry() {
     assert_eq!(entry["digest"].as_str().map(str::len), Some(16));
     // The database is part of the key.
     client.run("CREATE DATABASE e");
-    let _none = client.query("e", "SELECT v FROM m WHERE t = 'a'");
-    assert_eq!(list(&node, "stmt_type=select").len(), 2);
-    assert_eq!(list(&node, "sort_by=count&limit=1")[0]["exec_count"], 3);
+    let _response = client.query("e", "SELECT v FROM m WHERE t = 'a'");
+    assert_eq!(list_statements(&node, "stmt_type=select").len(), 2);
+    assert_eq!(
+        list_statements(&node, "sort_by=count&limit=1")[0]["exec_count"],
+        3
+    );
     let invalid_sort = client.get("/api/v1/statements?sort_by=colour");
     assert_eq!(invalid_sort.status, 400);
     let reset = client
         .send("DELETE", "/api/v1/statements", &[], ())
         .unwrap();
     assert_eq!((reset.status, reset.text()), (200, "reset".into()));
-    assert!(list(&node, "").is_empty());
+    assert!(list_statements(&node, "").is_empty());
 }
 
 #[test]
@@ -84,14 +87,14 @@ fn failures_are_counted_with_last_error() {
     let client = node.client();
     for name in ["x", "y"] {
         let text = format!("SELECT v FROM nosuch..m WHERE t = '{name}'");
-        let _failed = client.try_query("d", &text).unwrap();
+        let _reply = client.try_query("d", &text).unwrap();
     }
-    let failed = &list(&node, "sort_by=errors")[0];
+    let entry = &list_statements(&node, "sort_by=errors")[0];
     assert_eq!(
-        (&failed["exec_count"], &failed["error_count"]),
+        (&entry["exec_count"], &entry["error_count"]),
         (&json!(2), &json!(2))
     );
-    assert_eq!(failed["last_error"], "database not found: nosuch");
+    assert_eq!(entry["last_error"], "database not found: nosuch");
     // Texts that are not statements share one entry per kind of error.
     for text in [
         "SELEKT 1",
@@ -101,7 +104,7 @@ fn failures_are_counted_with_last_error() {
     ] {
         assert_eq!(client.try_query("d", text).unwrap().status, 400);
     }
-    let invalid = list(&node, "stmt_type=invalid");
+    let invalid = list_statements(&node, "stmt_type=invalid");
     assert!((1..=4).contains(&invalid.len()), "{invalid:?}");
     let text = json!(invalid).to_string();
     assert!(
@@ -111,17 +114,17 @@ fn failures_are_counted_with_last_error() {
 }
 
 #[test]
-fn many_distinct_statements_stay_within_bounds() {
+fn summary_caps_number_of_entries() {
     let node = start_with_data(&Sandbox::new());
     for batch in 0..1000 {
         let statements: Vec<String> = (0..100)
             .map(|index| format!("SELECT v FROM m{batch}_{index}"))
             .collect();
-        let _empty = node.client().query("d", &statements.join(";"));
+        let _response = node.client().query("d", &statements.join(";"));
     }
-    let entries = list(&node, "limit=1000000");
+    let entries = list_statements(&node, "limit=1000000");
     assert!((900..=1000).contains(&entries.len()), "{}", entries.len());
-    assert_eq!(list(&node, "").len(), 100);
+    assert_eq!(list_statements(&node, "").len(), 100);
     // The newest entries are present.
     let texts = json!(entries).to_string();
     assert!(texts.contains("FROM m999_99"));
@@ -131,7 +134,7 @@ fn many_distinct_statements_stay_within_bounds() {
 fn disabled_summary_is_empty() {
     let node = start_with_data(&Sandbox::new().with("statement_summary", "enabled", "false"));
     let _rows = node.client().query("d", "SELECT v FROM m");
-    assert!(list(&node, "").is_empty());
+    assert!(list_statements(&node, "").is_empty());
     let reset = node.client().send("DELETE", "/api/v1/statements", &[], ());
     assert_eq!(reset.unwrap().status, 200);
 }
@@ -140,9 +143,9 @@ fn disabled_summary_is_empty() {
 fn slow_statements_are_logged_without_literals() {
     let sandbox = Sandbox::new().with("logging", "slow_query_ms", "1");
     let node = start_with_data(&sandbox);
-    let slow = "SELECT count(v) FROM m WHERE t = 'a' AND time >= 0 AND time < 300000s GROUP BY time(1s) fill(0)";
-    let _rows = node.client().query("d", slow);
-    let digest = list(&node, "stmt_type=select")[0]["digest"].clone();
+    let slow_statement = "SELECT count(v) FROM m WHERE t = 'a' AND time >= 0 AND time < 300000s GROUP BY time(1s) fill(0)";
+    let _rows = node.client().query("d", slow_statement);
+    let digest = list_statements(&node, "stmt_type=select")[0]["digest"].clone();
     node.stop();
     let log = sandbox.log();
     let line = log
@@ -162,7 +165,7 @@ fn slow_statements_are_logged_without_literals() {
 }
 
 /// Every statement that contains a password, both valid and malformed.
-const SECRETS: &[&str] = &[
+const PASSWORD_STATEMENTS: &[&str] = &[
     "CREATE USER u1 WITH PASSWORD 'hunter2'",
     "CREATE USER u2 WITH PASSWORD 'hunter2' WITH ALL PRIVILEGES",
     "create user \"u3\" with password 'hunter2'",
@@ -195,9 +198,9 @@ fn passwords_are_never_stored_or_logged() {
             .with("logging", "slow_query_ms", "1")
             .with("logging", "level", "\"debug\"");
     let node = start_with_data(&sandbox);
-    for text in SECRETS {
+    for text in PASSWORD_STATEMENTS {
         for method in ["POST", "GET"] {
-            let target = format!("/query?db=d&q={}&u=root&p=hunter2", encode(text));
+            let target = format!("/query?db=d&q={}&u=root&p=hunter2", url_encode(text));
             let reply = Client::new(node.url())
                 .send(method, &target, &[], ())
                 .unwrap();
@@ -206,7 +209,7 @@ fn passwords_are_never_stored_or_logged() {
             }
         }
     }
-    let entries = list(&node, "limit=1000");
+    let entries = list_statements(&node, "limit=1000");
     let kinds: Vec<&str> = entries
         .iter()
         .filter_map(|entry| entry["stmt_type"].as_str())

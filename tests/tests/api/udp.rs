@@ -15,7 +15,7 @@ fn udp_sandbox() -> Sandbox {
         .with("udp", "batch_timeout", "\"20ms\"")
 }
 
-fn sender(sandbox: &Sandbox) -> UdpSocket {
+fn connect_udp(sandbox: &Sandbox) -> UdpSocket {
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     socket.connect(sandbox.udp_address()).expect("the listener");
     socket
@@ -43,7 +43,7 @@ fn rows(client: &Client, database: &str, query: &str) -> Vec<Value> {
 fn datagrams_are_stored_in_auto_created_database() {
     let sandbox = udp_sandbox();
     let node = sandbox.start();
-    let (client, socket) = (node.client(), sender(&sandbox));
+    let (client, socket) = (node.client(), connect_udp(&sandbox));
     for n in 0..200 {
         let lines = format!("m,host=a v={n} {n}\nm,host=b v={n},text=\"x\" {n}\n");
         socket.send(lines.as_bytes()).unwrap();
@@ -72,7 +72,7 @@ fn datagrams_are_stored_in_auto_created_database() {
 fn points_without_timestamp_stay_distinct() {
     let sandbox = udp_sandbox();
     let node = sandbox.start();
-    let socket = sender(&sandbox);
+    let socket = connect_udp(&sandbox);
     for n in 0..5 {
         socket.send(format!("m v={n}").as_bytes()).unwrap();
     }
@@ -85,10 +85,10 @@ fn points_without_timestamp_stay_distinct() {
 fn bad_datagrams_are_counted_and_skipped() {
     let sandbox = udp_sandbox();
     let node = sandbox.start();
-    let (client, socket) = (node.client(), sender(&sandbox));
+    let (client, socket) = (node.client(), connect_udp(&sandbox));
     client.run("CREATE DATABASE udp");
     client.write("udp", "m v=1 1");
-    let bad: [&[u8]; 6] = [
+    let bad_datagrams: [&[u8]; 6] = [
         b"",
         b"nonsense",
         b"m v=\"never closed",
@@ -96,7 +96,7 @@ fn bad_datagrams_are_counted_and_skipped() {
         b"m v=\"text\" 2",
         b"m,time=x v=1",
     ];
-    for datagram in bad {
+    for datagram in bad_datagrams {
         socket.send(datagram).unwrap();
     }
     // The valid lines of a datagram are stored.
@@ -123,7 +123,7 @@ fn precision_and_policy_come_from_config() {
         .with("udp", "database", "\"db\"")
         .with("udp", "retention_policy", "\"week\"");
     let node = sandbox.start();
-    let (client, socket) = (node.client(), sender(&sandbox));
+    let (client, socket) = (node.client(), connect_udp(&sandbox));
     client
         .run("CREATE DATABASE db; CREATE RETENTION POLICY week ON db DURATION 5200w REPLICATION 1");
     socket.send(b"m v=1 1700000000").unwrap();
@@ -138,7 +138,7 @@ fn precision_and_policy_come_from_config() {
 fn shutdown_stores_received_datagrams() {
     let sandbox = udp_sandbox().with("udp", "batch_timeout", "\"1h\"");
     let node = sandbox.start();
-    let socket = sender(&sandbox);
+    let socket = connect_udp(&sandbox);
     for n in 0..50 {
         socket.send(format!("m v={n} {n}").as_bytes()).unwrap();
     }

@@ -13,7 +13,7 @@ fn unix_socket_accepts_writes() {
     let sandbox = sandbox.with("server", "unix_socket_enabled", "true").with(
         "server",
         "unix_socket_path",
-        &node::quoted(&path),
+        &node::quote_path(&path),
     );
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");

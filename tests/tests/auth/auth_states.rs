@@ -1,11 +1,11 @@
 //! Authentication in a cluster with fresh, wiped, restored or removed nodes. If the cluster has an admin, none of these
 //! nodes may let an unauthenticated client create a first admin.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::cluster::{RECOVERY_TIMEOUT, STATE_DIRS, wipe};
 use process_tests::{Client, Cluster, Reply, wait};
 
-const ADMIN: &str = "Token root:pw";
+const ADMIN_TOKEN: &str = "Token root:pw";
 const CREATE_ROGUE_ADMIN: &str = "CREATE USER x WITH PASSWORD 'x' WITH ALL PRIVILEGES";
 
 /// Routes that require a user.
@@ -21,26 +21,26 @@ const ROUTES: [(&str, &str, &str); 9] = [
     ("POST", "/cluster/membership/remove-node", "{}"),
 ];
 
-fn send(client: &Client, (method, target, body): (&str, &str, &str), user: &str) -> Reply {
-    let headers = [("Authorization", user)];
-    let headers = &headers[..usize::from(!user.is_empty())];
+fn send(client: &Client, (method, target, body): (&str, &str, &str), token: &str) -> Reply {
+    let headers = [("Authorization", token)];
+    let headers = &headers[..usize::from(!token.is_empty())];
     client.send(method, target, headers, body).unwrap()
 }
 
-fn run_as(client: &Client, user: &str, statement: &str) -> Reply {
-    let target = format!("/query?q={}", encode(statement));
-    send(client, ("POST", &target, ""), user)
+fn run_as(client: &Client, token: &str, statement: &str) -> Reply {
+    let target = format!("/query?q={}", url_encode(statement));
+    send(client, ("POST", &target, ""), token)
 }
 
 /// Requests every route and tries to create an admin, both without credentials and as an unknown user. Each status must
 /// be 401 or 503. Returns the highest one.
 fn unauthenticated_status(client: &Client, state: &str) -> u16 {
-    let create = format!("/query?q={}", encode(CREATE_ROGUE_ADMIN));
+    let create = format!("/query?q={}", url_encode(CREATE_ROGUE_ADMIN));
     let create = ("POST", create.as_str(), "");
     let mut max_status = None;
     for route in [create].into_iter().chain(ROUTES) {
-        for user in ["", "Token x:x"] {
-            let status = send(client, route, user).status;
+        for token in ["", "Token x:x"] {
+            let status = send(client, route, token).status;
             assert!([401, 503].contains(&status), "{state}: {route:?} {status}");
             max_status = max_status.max(Some(status));
         }
@@ -61,15 +61,15 @@ const EXPECTED_STATUSES: [(&str, &str, &str, [u16; 3]); 6] = [
 /// Checks that users have the same privileges as on any other node.
 fn check_privileges(client: &Client, state: &str) {
     for (method, target, body, statuses) in EXPECTED_STATUSES {
-        for (user, expected) in ["Token reader:pw", "Token writer:pw", ADMIN]
+        for (token, expected) in ["Token reader:pw", "Token writer:pw", ADMIN_TOKEN]
             .iter()
             .zip(statuses)
         {
-            let response = send(client, (method, target, body), user);
+            let response = send(client, (method, target, body), token);
             let text = response.text();
             assert_eq!(
                 response.status, expected,
-                "{state}: {target} for {user}: {text}"
+                "{state}: {target} for {token}: {text}"
             );
         }
     }
@@ -98,10 +98,14 @@ fn cluster_with_users() -> Cluster {
         "CREATE USER reader WITH PASSWORD 'pw'; GRANT READ ON d TO reader",
         "CREATE USER writer WITH PASSWORD 'pw'; GRANT WRITE ON d TO writer",
     ] {
-        assert_eq!(run_as(cluster.client(1), ADMIN, statement).status, 200);
+        assert_eq!(
+            run_as(cluster.client(1), ADMIN_TOKEN, statement).status,
+            200
+        );
     }
     wait::until("all nodes have the users", RECOVERY_TIMEOUT, || {
-        let grants = |index| run_as(cluster.client(index), ADMIN, "SHOW GRANTS FOR writer").text();
+        let grants =
+            |index| run_as(cluster.client(index), ADMIN_TOKEN, "SHOW GRANTS FOR writer").text();
         (0..3)
             .all(|index| grants(index).contains("WRITE"))
             .then_some(())
@@ -111,7 +115,7 @@ fn cluster_with_users() -> Cluster {
 
 fn assert_no_rogue_admin(cluster: &Cluster) {
     for node in cluster.nodes.iter().filter(|node| node.is_running()) {
-        let users = run_as(node.client(), ADMIN, "SHOW USERS").text();
+        let users = run_as(node.client(), ADMIN_TOKEN, "SHOW USERS").text();
         assert!(
             users.contains("root") && !users.contains("\"x\""),
             "{users}"
@@ -127,7 +131,10 @@ fn wiped_node_rejects_new_first_admin() {
     cluster.nodes[2].start_database();
     assert_eq!(unauthenticated_status(cluster.client(2), "emptied"), 503);
     // The cluster's admin cannot be authenticated there either.
-    assert_eq!(run_as(cluster.client(2), ADMIN, "SHOW USERS").status, 503);
+    assert_eq!(
+        run_as(cluster.client(2), ADMIN_TOKEN, "SHOW USERS").status,
+        503
+    );
     cluster.nodes[2].start_replicator();
     wait::until(
         "it knows the users of the cluster",
@@ -135,12 +142,12 @@ fn wiped_node_rejects_new_first_admin() {
         || (unauthenticated_status(cluster.client(2), "joining") == 401).then_some(()),
     );
     wait::until("the admin can authenticate", RECOVERY_TIMEOUT, || {
-        let response = run_as(cluster.client(2), ADMIN, "SHOW USERS");
+        let response = run_as(cluster.client(2), ADMIN_TOKEN, "SHOW USERS");
         (response.status == 200).then_some(())
     });
     assert_no_rogue_admin(&cluster);
     wait::until("it has the data of the others", RECOVERY_TIMEOUT, || {
-        let response = run_as(cluster.client(2), ADMIN, "SHOW SERIES ON d");
+        let response = run_as(cluster.client(2), ADMIN_TOKEN, "SHOW SERIES ON d");
         (response.status == 200).then_some(())
     });
     check_privileges(cluster.client(2), "joined");
@@ -165,7 +172,7 @@ fn removed_or_restored_node_rejects_new_first_admin() {
         removal_body.as_str(),
     );
     wait::until("the node is removed", RECOVERY_TIMEOUT, || {
-        let response = send(cluster.client(0), remove, ADMIN);
+        let response = send(cluster.client(0), remove, ADMIN_TOKEN);
         (response.status == 200).then_some(())
     });
     assert_eq!(unauthenticated_status(cluster.client(2), "removed"), 401);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND, HttpsClient};
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::Value;
 
@@ -64,7 +64,7 @@ const ROUTE_CASES: &[RouteCase] = &[
     (
         "POST",
         "/api/v2/delete?bucket=db",
-        DELETE,
+        DELETE_BODY,
         [401, 401, 403, 403, 200, 200, 200],
     ),
     (
@@ -110,7 +110,7 @@ const ROUTE_CASES: &[RouteCase] = &[
         [401, 401, 403, 400, 403, 400, 400],
     ),
 ];
-const DELETE: &str =
+const DELETE_BODY: &str =
     r#"{"start":"1970-01-01T00:00:00Z","stop":"1970-01-01T00:00:01Z","predicate":""}"#;
 
 /// Statements on the database `db`, and the initials of the users who may execute them.
@@ -170,7 +170,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("SHOW DATABASES; DROP DATABASE other", "a"),
 ];
 
-fn sandbox() -> Sandbox {
+fn auth_sandbox() -> Sandbox {
     Sandbox::new()
         .with("auth", "enabled", "true")
         .with("auth", "jwt_secret", "\"sekrit\"")
@@ -184,7 +184,7 @@ fn token_for(user: &str) -> String {
 struct AuthResponse {
     status: u16,
     /// Whether the response has a `WWW-Authenticate` header.
-    challenge: bool,
+    has_challenge: bool,
     body: String,
 }
 
@@ -221,7 +221,7 @@ impl Transport for Client {
         let reply = reply.unwrap_or_else(|error| panic!("{method} {target}: {error}"));
         AuthResponse {
             status: reply.status,
-            challenge: reply.headers.contains_key("www-authenticate"),
+            has_challenge: reply.headers.contains_key("www-authenticate"),
             body: reply.text(),
         }
     }
@@ -240,7 +240,7 @@ impl Transport for HttpsClient {
         let is_challenge = |(name, _): &(String, String)| name == "www-authenticate";
         AuthResponse {
             status: reply.status,
-            challenge: reply.headers.iter().any(is_challenge),
+            has_challenge: reply.headers.iter().any(is_challenge),
             body: reply.body,
         }
     }
@@ -250,12 +250,12 @@ fn run_as(
     transport: &dyn Transport,
     authorization: &str,
     database: &str,
-    text: &str,
+    statement: &str,
 ) -> AuthResponse {
     let target = format!(
         "/query?db={}&q={}",
-        process_tests::client::encode(database),
-        process_tests::client::encode(text)
+        process_tests::client::url_encode(database),
+        process_tests::client::url_encode(statement)
     );
     let headers = [("Authorization", authorization)];
     let headers = if authorization.is_empty() {
@@ -267,19 +267,19 @@ fn run_as(
 }
 
 /// Executes statements as admin; panics if one fails.
-fn run_as_admin(transport: &dyn Transport, text: &str) -> Value {
-    let reply = run_as(transport, &token_for("admin"), "db", text);
-    assert_eq!(reply.status, 200, "{text}: {}", reply.text());
+fn run_as_admin(transport: &dyn Transport, statement: &str) -> Value {
+    let reply = run_as(transport, &token_for("admin"), "db", statement);
+    assert_eq!(reply.status, 200, "{statement}: {}", reply.text());
     let results = reply.json();
     assert!(
         !reply.text().contains("\"error\""),
-        "{text}: {}",
+        "{statement}: {}",
         reply.text()
     );
     results
 }
 
-fn populate(client: &dyn Transport) {
+fn create_users_and_databases(client: &dyn Transport) {
     let create_admin = "CREATE USER admin WITH PASSWORD 'pw-admin' WITH ALL PRIVILEGES";
     assert_eq!(run_as(client, "", "", create_admin).status, 200);
     run_as_admin(client, "CREATE DATABASE db; CREATE DATABASE other");
@@ -298,38 +298,38 @@ fn populate(client: &dyn Transport) {
 
 #[test]
 fn only_admin_creation_is_allowed_before_first_admin() {
-    let sandbox = sandbox();
+    let sandbox = auth_sandbox();
     let node = sandbox.start();
-    for text in [
+    for statement in [
         "SHOW DATABASES",
         "CREATE DATABASE db",
         "CREATE USER a WITH PASSWORD 'b'",
     ] {
-        let reply = run_as(node.client(), "", "", text);
-        assert_eq!(reply.status, 403, "{text}");
+        let reply = run_as(node.client(), "", "", statement);
+        assert_eq!(reply.status, 403, "{statement}");
         assert!(
             reply.text().contains("create admin user first"),
-            "{text}: {}",
+            "{statement}: {}",
             reply.text()
         );
     }
-    populate(node.client());
+    create_users_and_databases(node.client());
     let second_admin = "CREATE USER other WITH PASSWORD 'x' WITH ALL PRIVILEGES";
     assert_eq!(run_as(node.client(), "", "", second_admin).status, 401);
 }
 
 #[test]
-fn routes_enforce_privileges_over_https_across_crash() {
-    let mut sandbox = sandbox();
+fn privileges_hold_over_https_and_after_crash() {
+    let mut sandbox = auth_sandbox();
     let authority = CertificateAuthority::new(sandbox.path(), "root");
     let pair = authority.issue(sandbox.path(), "node", FASTEST_KEY_KIND);
     sandbox.set("server", "tls_enabled", "true");
-    sandbox.set("server", "tls_cert_path", &quoted(&pair.certificate));
-    sandbox.set("server", "tls_key_path", &quoted(&pair.key));
+    sandbox.set("server", "tls_cert_path", &quote_path(&pair.certificate));
+    sandbox.set("server", "tls_key_path", &quote_path(&pair.key));
     let mut node = sandbox.start();
     let connect =
         |url: &str| HttpsClient::new(url.trim_start_matches("https://"), &authority, None);
-    populate(&connect(node.url()));
+    create_users_and_databases(&connect(node.url()));
     for round in ["before", "after"] {
         let transport = connect(node.url());
         check_routes(&transport, round);
@@ -362,7 +362,7 @@ fn check_routes(transport: &dyn Transport, round: &str) {
                 "{round} the crash: {method} {target} with {authorization:?}: {}",
                 reply.text()
             );
-            assert_eq!(reply.challenge, *expected == 401, "{method} {target}");
+            assert_eq!(reply.has_challenge, *expected == 401, "{method} {target}");
             if *expected == 401 || *expected == 403 {
                 let text = reply.json()["error"].as_str().map(str::to_string);
                 assert!(
@@ -375,14 +375,14 @@ fn check_routes(transport: &dyn Transport, round: &str) {
 }
 
 fn check_statements(transport: &dyn Transport, round: &str) {
-    for (text, allowed_users) in STATEMENTS {
+    for (statement, allowed_users) in STATEMENTS {
         for (user, _) in USERS {
             let letter = &user[..1];
             // As admin, this statement would drop a database that later checks need.
-            if user == "admin" && text.contains("DROP DATABASE") {
+            if user == "admin" && statement.contains("DROP DATABASE") {
                 continue;
             }
-            let reply = run_as(transport, &token_for(user), "db", text);
+            let reply = run_as(transport, &token_for(user), "db", statement);
             let expected = if allowed_users.contains(letter) {
                 200
             } else {
@@ -391,19 +391,23 @@ fn check_statements(transport: &dyn Transport, round: &str) {
             assert_eq!(
                 reply.status,
                 expected,
-                "{round} the crash: {user}: {text}: {}",
+                "{round} the crash: {user}: {statement}: {}",
                 reply.text()
             );
-            assert!(!reply.text().contains("sesame"), "{text}: {}", reply.text());
+            assert!(
+                !reply.text().contains("sesame"),
+                "{statement}: {}",
+                reply.text()
+            );
         }
     }
 }
 
 #[test]
 fn password_and_privilege_changes_apply_immediately() {
-    let sandbox = sandbox();
+    let sandbox = auth_sandbox();
     let node = sandbox.start();
-    populate(node.client());
+    create_users_and_databases(node.client());
     let client = node.client();
     let status =
         |authorization: &str| run_as(client, authorization, "db", "SELECT v FROM m").status;
@@ -423,11 +427,12 @@ fn password_and_privilege_changes_apply_immediately() {
 
 #[test]
 fn listings_are_filtered_by_privileges() {
-    let sandbox = sandbox();
+    let sandbox = auth_sandbox();
     let node = sandbox.start();
-    populate(node.client());
+    create_users_and_databases(node.client());
     let client = node.client();
-    let body = |user: &str, text: &str| run_as(client, &token_for(user), "db", text).text();
+    let body =
+        |user: &str, statement: &str| run_as(client, &token_for(user), "db", statement).text();
     for (user, is_visible) in [("nobody", false), ("reader", true), ("writer", true)] {
         let databases = body(user, "SHOW DATABASES");
         assert_eq!(
@@ -465,15 +470,18 @@ fn listings_are_filtered_by_privileges() {
 
 #[test]
 fn continuous_query_runs_with_owner_privileges() {
-    let sandbox = sandbox();
+    let sandbox = auth_sandbox();
     let node = sandbox.start();
-    populate(node.client());
+    create_users_and_databases(node.client());
     let client = node.client();
     let create = |user: &str, into: &str| {
-        let text = format!(
+        let statement = format!(
             "CREATE CONTINUOUS QUERY of_{user} ON db BEGIN SELECT count(v) INTO {into} FROM m GROUP BY time(1s) END"
         );
-        assert_eq!(run_as(client, &token_for(user), "db", &text).status, 200);
+        assert_eq!(
+            run_as(client, &token_for(user), "db", &statement).status,
+            200
+        );
     };
     run_as_admin(client, "GRANT ALL ON db TO reader");
     create("reader", "forbidden");
@@ -487,8 +495,8 @@ fn continuous_query_runs_with_owner_privileges() {
             let headers = [("Authorization", token_for("both"))];
             let headers: Vec<(&str, &str)> =
                 headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
-            let written = client.send("POST", "/write?db=db", &headers, "m v=1");
-            assert_eq!(written.expect("a response").status, 204);
+            let reply = client.send("POST", "/write?db=db", &headers, "m v=1");
+            assert_eq!(reply.expect("a response").status, 204);
             let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
             measurements.contains("allowed").then_some(())
         },
@@ -508,9 +516,9 @@ fn continuous_query_runs_with_owner_privileges() {
 fn forged_replication_header_is_rejected() {
     let replicated_header = ("X-Hyperbytedb-Replicated", "true");
     let writer = token_for("writer");
-    let sandbox = sandbox().with("cluster", "secret", "\"between us\"");
+    let sandbox = auth_sandbox().with("cluster", "secret", "\"between us\"");
     let node = sandbox.start();
-    populate(node.client());
+    create_users_and_databases(node.client());
     let write = |headers: &[(&str, &str)]| {
         let reply = node
             .client()
@@ -532,7 +540,7 @@ fn forged_replication_header_is_rejected() {
     // With neither a secret nor authentication, any client is accepted as a peer.
     let unsecured = Sandbox::new();
     let node = unsecured.start();
-    let _created = node.client().query("", "CREATE DATABASE db");
+    let _response = node.client().query("", "CREATE DATABASE db");
     let reply = node
         .client()
         .send("POST", "/write?db=db", &[replicated_header], "m v=1 1");

@@ -3,11 +3,12 @@
 use std::io::{Read, Write};
 use std::net::TcpStream;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
 
-const SWAP: &str = "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
+const SWAP_DATABASES: &str =
+    "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
 
 fn post(node: &Node, user: &str, target: &str, body: &str) -> Reply {
     let target = format!("{target}&u={user}&p=p");
@@ -18,7 +19,7 @@ fn run(node: &Node, statements: &str) -> String {
     let response = post(
         node,
         "root",
-        &format!("/query?q={}", encode(statements)),
+        &format!("/query?q={}", url_encode(statements)),
         "",
     )
     .text();
@@ -91,7 +92,7 @@ fn late_body_cannot_access_swapped_database() {
         ("/api/v2/delete?bucket=mine", delete_all),
     ]
     .map(|(target, body)| PendingRequest::begin(&node, &format!("{target}&u=guest&p=p"), body));
-    run(&node, SWAP);
+    run(&node, SWAP_DATABASES);
     for response in pending.map(PendingRequest::finish) {
         assert!(response.starts_with("HTTP/1.1 403"), "{response}");
     }
@@ -111,14 +112,14 @@ fn late_request_of_dropped_and_recreated_user_is_rejected() {
 }
 
 #[test]
-fn late_request_cannot_create_second_first_admin() {
+fn late_request_cannot_bootstrap_second_admin() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let create = |name| format!("CREATE USER {name} WITH PASSWORD 'p' WITH ALL PRIVILEGES");
     let pending = PendingRequest::begin(
         &node,
         "/query",
-        &format!("q={}", encode(&create("stranger"))),
+        &format!("q={}", url_encode(&create("stranger"))),
     );
     node.client().run(&create("root"));
     assert!(
@@ -143,9 +144,9 @@ fn queued_statement_cannot_access_swapped_database() {
             204
         );
     }
-    let pending = ["SELECT v FROM m", "DELETE FROM m"].map(|second| {
+    let pending = ["SELECT v FROM m", "DELETE FROM m"].map(|second_statement| {
         let mut stream = TcpStream::connect(node.address()).unwrap();
-        let statements = encode(&format!("SELECT v FROM large..a; {second}"));
+        let statements = url_encode(&format!("SELECT v FROM large..a; {second_statement}"));
         write!(
             stream,
             "GET /query?db=mine&u=guest&p=p&q={statements} HTTP/1.0\r\n\r\n"
@@ -154,7 +155,7 @@ fn queued_statement_cannot_access_swapped_database() {
         stream.read_exact(&mut [0; 1_000]).unwrap();
         stream
     });
-    run(&node, SWAP);
+    run(&node, SWAP_DATABASES);
     for stream in pending {
         let response = std::io::read_to_string(stream).unwrap();
         let end = &response[response.len() - 300..];
@@ -178,7 +179,7 @@ fn admin_may_drop_and_create_itself_in_one_request() {
 fn drop_user_warns_about_stopped_continuous_queries() {
     let sandbox = sandbox();
     let node = start(&sandbox);
-    let create = encode(
+    let create = url_encode(
         "CREATE CONTINUOUS QUERY hourly ON mine BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END",
     );
     assert!(
@@ -192,10 +193,10 @@ fn drop_user_warns_about_stopped_continuous_queries() {
         .command(&["query", "--url", &url, "DROP USER guest"])
         .output()
         .unwrap();
-    let messages = String::from_utf8(output.stderr).unwrap();
+    let stderr = String::from_utf8(output.stderr).unwrap();
     assert!(
-        output.status.success() && messages.contains("hourly ON mine"),
-        "{messages}"
+        output.status.success() && stderr.contains("hourly ON mine"),
+        "{stderr}"
     );
 }
 
@@ -205,7 +206,7 @@ fn recreating_dropped_users_continuous_query_fails() {
     let node = start(&sandbox);
     let create =
         "CREATE CONTINUOUS QUERY q ON mine BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END";
-    let send = |user| post(&node, user, &format!("/query?q={}", encode(create)), "").text();
+    let send = |user| post(&node, user, &format!("/query?q={}", url_encode(create)), "").text();
     assert!(!send("guest").contains("error"));
     run(&node, "DROP USER guest");
     assert!(send("root").contains("drop it first"));
@@ -221,7 +222,7 @@ fn dropped_admin_is_rejected_by_node_that_was_down() {
         node.start();
     }
     let send = |client: &Client, user: &str, statement: &str| {
-        let target = format!("/query?u={user}&p=p&q={}", encode(statement));
+        let target = format!("/query?u={user}&p=p&q={}", url_encode(statement));
         client.send("POST", &target, &[], "").unwrap()
     };
     let retry_until_ok = |client: &Client, user: &str, statement: &str| {

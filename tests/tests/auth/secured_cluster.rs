@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::{Cluster, tools, wait};
 
 /// Sends a request with curl and accepts any certificate.
@@ -39,11 +39,11 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     let mut cluster = Cluster::new(3);
     for (section, name, value) in [
         ("server", "tls_enabled", "true".to_string()),
-        ("server", "tls_cert_path", quoted(&certificate)),
-        ("server", "tls_key_path", quoted(&key)),
+        ("server", "tls_cert_path", quote_path(&certificate)),
+        ("server", "tls_key_path", quote_path(&key)),
         ("auth", "enabled", "true".to_string()),
         ("metrics", "require_auth", "true".to_string()),
-        ("cluster", "tls_ca_path", quoted(&certificate)),
+        ("cluster", "tls_ca_path", quote_path(&certificate)),
         ("cluster", "secret", "\"what-all-three-share\"".to_string()),
     ] {
         cluster.set(section, name, &value);
@@ -72,13 +72,13 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     assert!(request(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
     for index in 0..3 {
         wait::until("the grant reaches every node", RECOVERY_TIMEOUT, || {
-            let written = request(
+            let response = request(
                 index,
                 "u:u",
                 "/write?db=d",
                 &format!("m v={index} {}", index + 1),
             );
-            written.ends_with(" 204").then_some(())
+            response.ends_with(" 204").then_some(())
         });
         assert!(request(index, "u:no", "/write?db=d", "m v=1 1").ends_with(" 401"));
     }
@@ -123,7 +123,7 @@ fn openssl(arguments: &[&str], directory: &Path) {
 /// Returns the paths of a CA certificate, a certificate for 127.0.0.1 signed by it, and that certificate's key.
 fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
     let new_key = ["-newkey", "rsa:2048", "-nodes"];
-    let authority = [
+    let ca_args = [
         "-subj",
         "/CN=authority",
         "-keyout",
@@ -132,19 +132,19 @@ fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
         "ca.pem",
     ];
     openssl(
-        &[&["req", "-x509"], &new_key[..], &authority].concat(),
+        &[&["req", "-x509"], &new_key[..], &ca_args].concat(),
         directory,
     );
-    let node = [
+    let node_args = [
         "-subj", "/CN=node", "-keyout", "key.pem", "-out", "node.csr",
     ];
-    openssl(&[&["req"], &new_key[..], &node].concat(), directory);
+    openssl(&[&["req"], &new_key[..], &node_args].concat(), directory);
     fs::write(directory.join("names"), "subjectAltName=IP:127.0.0.1").unwrap();
-    let sign = [
+    let sign_args = [
         "x509", "-req", "-in", "node.csr", "-CA", "ca.pem", "-CAkey", "ca.key",
     ];
-    let output = ["-CAcreateserial", "-extfile", "names", "-out", "cert.pem"];
-    openssl(&[&sign[..], &output].concat(), directory);
+    let output_args = ["-CAcreateserial", "-extfile", "names", "-out", "cert.pem"];
+    openssl(&[&sign_args[..], &output_args].concat(), directory);
     ["ca.pem", "cert.pem", "key.pem"].map(|name| directory.join(name))
 }
 
@@ -156,10 +156,10 @@ fn nodes_authenticate_each_other_by_certificate() {
     let mut cluster = Cluster::new(3);
     for (section, name, value) in [
         ("server", "tls_enabled", "true".to_string()),
-        ("server", "tls_cert_path", quoted(&certificate)),
-        ("server", "tls_key_path", quoted(&key)),
-        ("server", "tls_client_ca_path", quoted(&authority)),
-        ("cluster", "tls_ca_path", quoted(&authority)),
+        ("server", "tls_cert_path", quote_path(&certificate)),
+        ("server", "tls_key_path", quote_path(&key)),
+        ("server", "tls_client_ca_path", quote_path(&authority)),
+        ("cluster", "tls_ca_path", quote_path(&authority)),
     ] {
         cluster.set(section, name, &value);
     }
@@ -177,12 +177,12 @@ fn nodes_authenticate_each_other_by_certificate() {
         let tls_flags = ["--cert", &cert_path, "--key", &key_path];
         curl(&[&tls_flags[..], arguments, &[&url]].concat())
     };
-    let await_points = |points: &str| {
+    let wait_for_points = |expected: &str| {
         for index in 0..3 {
             wait::until("the points are everywhere", RECOVERY_TIMEOUT, || {
                 let count = ["--data-urlencode", "q=SELECT count(v) FROM m"];
                 let response = request(index, "/query?db=d", &count);
-                response.contains(points).then_some(())
+                response.contains(expected).then_some(())
             });
         }
     };
@@ -191,7 +191,7 @@ fn nodes_authenticate_each_other_by_certificate() {
         response.ends_with(" 200").then_some(())
     });
     assert!(request(1, "/write?db=d", &["--data-binary", "m v=1 1"]).ends_with(" 204"));
-    await_points(",1]");
+    wait_for_points(",1]");
     // A client that pretends to be a node, but has no certificate.
     let url = format!("https://{}/write?db=d", addresses[0]);
     let forged = ["-H", "X-Hyperbytedb-Replicated: true"];
@@ -208,9 +208,9 @@ fn nodes_authenticate_each_other_by_certificate() {
     let nodes = cluster.nodes.iter();
     let replicators: Vec<String> = nodes.map(|node| node.replicator_address.clone()).collect();
     let before: Vec<_> = replicators.iter().map(expiry).collect();
-    let other = tempfile::tempdir().unwrap();
+    let new_ca_dir = tempfile::tempdir().unwrap();
     for (new, old) in
-        generate_certificates(other.path())
+        generate_certificates(new_ca_dir.path())
             .iter()
             .zip([&authority, &certificate, &key])
     {
@@ -227,9 +227,9 @@ fn nodes_authenticate_each_other_by_certificate() {
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
     wait::until("a node writes again", RECOVERY_TIMEOUT, || {
-        let written = request(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
-        written.ends_with(" 204").then_some(())
+        let response = request(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
+        response.ends_with(" 204").then_some(())
     });
     assert!(request(1, "/write?db=d", &["--data-binary", "m v=3 3"]).ends_with(" 204"));
-    await_points(",3]");
+    wait_for_points(",3]");
 }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use process_tests::https::{
     CertificateAuthority, CertifiedKey, FASTEST_KEY_KIND, HttpsClient, KEY_KINDS, generate_key,
 };
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::raw::RawConnection;
 use process_tests::{Node, Sandbox, tools, wait};
 
@@ -18,8 +18,8 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn enable_tls(sandbox: &mut Sandbox, certificate: &Path, key: &Path) {
     sandbox.set("server", "tls_enabled", "true");
-    sandbox.set("server", "tls_cert_path", &quoted(certificate));
-    sandbox.set("server", "tls_key_path", &quoted(key));
+    sandbox.set("server", "tls_cert_path", &quote_path(certificate));
+    sandbox.set("server", "tls_key_path", &quote_path(key));
 }
 
 fn start_with_certificate(pair: &CertifiedKey) -> (Sandbox, Node) {
@@ -65,8 +65,8 @@ fn all_key_types_and_chains_are_served() {
             "{name}"
         );
         let write = format!("{}/write?db=db", node.url());
-        let written = curl(&root, &["--http1.1", "--data-binary", "m v=1 1", &write]);
-        assert_eq!(written, " HTTP/1.1 204", "{name}");
+        let response = curl(&root, &["--http1.1", "--data-binary", "m v=1 1", &write]);
+        assert_eq!(response, " HTTP/1.1 204", "{name}");
         let query = format!("{}/query?db=db&q=SELECT+v+FROM+m", node.url());
         assert!(curl(&root, &[&query]).contains("[\"1970-01-01T00:00:00.000000001Z\",1]"));
         let output = Command::new("openssl")
@@ -103,8 +103,8 @@ fn unusable_tls_files_are_named_at_startup() {
     let directory = tempfile::tempdir().unwrap();
     let root = CertificateAuthority::new(directory.path(), "root");
     let good = root.issue(directory.path(), "good", FASTEST_KEY_KIND);
-    let other = directory.path().join("other.key");
-    generate_key(&other, FASTEST_KEY_KIND);
+    let other_key = directory.path().join("other.key");
+    generate_key(&other_key, FASTEST_KEY_KIND);
     let missing = directory.path().join("missing.pem");
     let empty = directory.path().join("empty.pem");
     fs::write(&empty, "").unwrap();
@@ -119,7 +119,7 @@ fn unusable_tls_files_are_named_at_startup() {
         (&garbage, &good.key, "garbage.pem: "),
         (
             &good.certificate,
-            &other,
+            &other_key,
             "other.key does not match the certificate",
         ),
         (
@@ -141,7 +141,7 @@ fn unusable_tls_files_are_named_at_startup() {
     }
     let mut sandbox = Sandbox::new();
     enable_tls(&mut sandbox, &good.certificate, &good.key);
-    sandbox.set("server", "tls_client_ca_path", &quoted(&empty));
+    sandbox.set("server", "tls_client_ca_path", &quote_path(&empty));
     let exit = sandbox.run_until_exit();
     assert!(
         exit.output.contains("empty.pem: no certificate found"),
@@ -179,8 +179,8 @@ fn send_steady_load(client: &HttpsClient, stop: &AtomicBool) -> u64 {
             assert_eq!(reply.status, 204);
             request_count += 1;
         }
-        let due = start + Duration::from_millis(request_count * 5);
-        std::thread::park_timeout(due.saturating_duration_since(Instant::now()));
+        let next_send = start + Duration::from_millis(request_count * 5);
+        std::thread::park_timeout(next_send.saturating_duration_since(Instant::now()));
     }
     request_count
 }
@@ -190,7 +190,7 @@ fn server_certificate(client: &HttpsClient) -> Vec<u8> {
 }
 
 #[test]
-fn certificate_reload_fails_no_request() {
+fn certificate_reload_drops_no_requests() {
     let directory = tempfile::tempdir().unwrap();
     let root = CertificateAuthority::new(directory.path(), "root");
     let [first, second, third] = ["first", "second", "third"]
@@ -255,7 +255,11 @@ fn client_certificate_is_optional() {
     let mut sandbox = Sandbox::new().with("logging", "level", "\"info,http_server=debug\"");
     let pair = root.issue(directory.path(), "server", FASTEST_KEY_KIND);
     enable_tls(&mut sandbox, &pair.certificate, &pair.key);
-    sandbox.set("server", "tls_client_ca_path", &quoted(&peers.certificate));
+    sandbox.set(
+        "server",
+        "tls_client_ca_path",
+        &quote_path(&peers.certificate),
+    );
     let node = sandbox.start();
     let ping = |client_cert: Option<&CertifiedKey>| -> std::io::Result<u16> {
         let (mut connection, _) = HttpsClient::new(node.address(), &root, client_cert).connect()?;

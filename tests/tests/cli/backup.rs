@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use process_tests::{Client, Node, S3Service, Sandbox, Writers, tools, wait};
+use process_tests::{Client, Node, S3Service, Sandbox, WriterPool, tools, wait};
 use serde_json::Value;
 
 fn run(sandbox: &Sandbox, arguments: &[&str]) -> Output {
@@ -68,12 +68,12 @@ fn backup_under_load_restores_identical_node() {
     let expected = query_results(node.client());
     node.client().run("CREATE DATABASE load");
     let urls = [node.url().to_string()];
-    let writers = Writers::start(2, &urls, "load", |writer, number| {
+    let writers = WriterPool::start(2, &urls, "load", |writer, number| {
         format!("m,w={writer} v={number} {number}")
     });
     writers.run_for(Duration::from_millis(200));
     let destination = sandbox.path().join("backups").display().to_string();
-    let before = writers.acknowledged() as u64;
+    let acknowledged = writers.acknowledged() as u64;
     let backup_args = [
         "backup",
         "--to",
@@ -108,8 +108,8 @@ fn backup_under_load_restores_identical_node() {
     );
     let first: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
     let second: Value = serde_json::from_str(&run_ok(&sandbox, &backup_args)).unwrap();
-    let written = writers.stop();
-    assert!(written.failures.is_empty(), "{:?}", written.failures);
+    let writes = writers.stop();
+    assert!(writes.failures.is_empty(), "{:?}", writes.failures);
     assert!(last_backup_time() > Some(1.6e9));
     // Only new files are copied.
     assert!(second["files_copied"].as_u64() < first["files_copied"].as_u64());
@@ -119,7 +119,7 @@ fn backup_under_load_restores_identical_node() {
 
     let other = Sandbox::new();
     let config = other.write_config().display().to_string();
-    let restore = [
+    let restore_args = [
         "restore",
         "--from",
         &destination,
@@ -128,15 +128,18 @@ fn backup_under_load_restores_identical_node() {
         "--config",
         &config,
     ];
-    run_ok(&other, &restore);
-    let rejected = run(&other, &restore);
+    run_ok(&other, &restore_args);
+    let rejected = run(&other, &restore_args);
     assert!(String::from_utf8_lossy(&rejected.stderr).contains("--force"));
     let restored = other.start();
     assert_eq!(query_results(restored.client()), expected);
     let users = restored.client().query("", "SHOW USERS").to_string();
     assert!(users.contains("\"u\""), "{users}");
     let rows = restored.client().rows("load", "SELECT count(v) FROM m");
-    assert!(rows[0][1].as_u64() >= Some(before), "{rows:?} of {before}");
+    assert!(
+        rows[0][1].as_u64() >= Some(acknowledged),
+        "{rows:?} of {acknowledged}"
+    );
 
     flip_byte(&sandbox.path().join("backups"));
     let verification = run(&sandbox, &["backup", "verify", &destination]);
@@ -237,8 +240,8 @@ fn s3_backup_restores_identical_node() {
         );
         assert!(verified.contains("all checksums match"), "{verified}");
         // Only the newest backup is kept.
-        let keep = [&backup_args[..], &["--keep", "1"]].concat();
-        let last: Value = serde_json::from_str(&run_ok(&sandbox, &keep)).unwrap();
+        let keep_args = [&backup_args[..], &["--keep", "1"]].concat();
+        let last: Value = serde_json::from_str(&run_ok(&sandbox, &keep_args)).unwrap();
         let listed = run_ok(
             &sandbox,
             &["backup", "list", destination, "--config", &config],
@@ -276,10 +279,10 @@ fn single_database_restores_into_running_node() {
     let rejected = run(&sandbox, &restore);
     assert!(String::from_utf8_lossy(&rejected.stderr).contains("--as"));
     run_ok(&sandbox, &[&restore[..], &["--as", "e"]].concat());
-    let other = QUERIES
+    let actual = QUERIES
         .map(|query| node.client().query("e", query))
         .to_vec();
-    assert_eq!(other, expected);
+    assert_eq!(actual, expected);
     node.client().run("DROP DATABASE d");
     run_ok(&sandbox, &restore);
     assert_eq!(query_results(node.client()), expected);
@@ -299,8 +302,8 @@ fn killed_import_resumes() {
     fs::write(&file, format!("# DML\n# CONTEXT-DATABASE: d\n{lines}")).unwrap();
     let path = file.display().to_string();
     let import = ["import", "--path", &path, "--url", node.url(), "--resume"];
-    let mut slow = sandbox.command(&[&import[..], &["--pps", "50000"]].concat());
-    let mut child = slow.spawn().unwrap();
+    let mut slow_import = sandbox.command(&[&import[..], &["--pps", "50000"]].concat());
+    let mut child = slow_import.spawn().unwrap();
     let progress = sandbox.path().join("lines.progress");
     wait::until("the first lines", Duration::from_secs(30), || {
         progress.exists().then_some(())
@@ -348,8 +351,8 @@ fn restore_into_running_node_directories_is_rejected() {
     node.client().write("d", "m,h=late v=1 1");
     node.kill();
     let node = sandbox.start();
-    let late = "SELECT v FROM m WHERE h = 'late'";
-    assert_eq!(node.client().rows("d", late).len(), 1);
+    let late_query = "SELECT v FROM m WHERE h = 'late'";
+    assert_eq!(node.client().rows("d", late_query).len(), 1);
     node.kill();
     run_ok(&sandbox, &restore);
     let node = sandbox.start();

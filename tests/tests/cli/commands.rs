@@ -78,28 +78,28 @@ fn ineffective_options_are_rejected() {
     let assert_exit = |arguments: &[&str], status, message: &str| {
         let mut command = sandbox.command(arguments);
         let output = command.args(["--url", node.url()]).output().unwrap();
-        let printed = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         assert_eq!(
             output.status.code(),
             Some(status),
-            "{arguments:?}: {printed}"
+            "{arguments:?}: {stderr}"
         );
-        assert!(printed.contains(message), "{arguments:?}: {printed}");
+        assert!(stderr.contains(message), "{arguments:?}: {stderr}");
     };
-    let lines = ["export", "--db", "d"];
-    let parquet = ["export", "--db", "d", "--parquet", "--to", "copy"];
-    for export in [&lines[..], &parquet] {
+    let line_export = ["export", "--db", "d"];
+    let parquet_export = ["export", "--db", "d", "--parquet", "--to", "copy"];
+    for export in [&line_export[..], &parquet_export] {
         assert_exit(export, 0, "");
         assert_exit(&[export, &["--measurement", "m"]].concat(), 0, "");
     }
     client.write("d", "m v=1 1");
-    let reversed = [
+    let reversed_range = [
         "--start",
         "2020-01-02T00:00:00Z",
         "--end",
         "2020-01-01T00:00:00Z",
     ];
-    for export in [&lines[..], &parquet] {
+    for export in [&line_export[..], &parquet_export] {
         assert_exit(&[export, &["--rp", "r"]].concat(), 0, "");
         assert_exit(&[export, &["--rp", "nope"]].concat(), 1, "not found: nope");
         assert_exit(
@@ -107,7 +107,7 @@ fn ineffective_options_are_rejected() {
             1,
             "not found: nope",
         );
-        assert_exit(&[export, &reversed].concat(), 1, "is after end");
+        assert_exit(&[export, &reversed_range].concat(), 1, "is after end");
     }
     for statement in [
         "SELECT v FROM m; DELETE FROM m",
@@ -167,7 +167,7 @@ fn help_and_errors_hide_url_passwords() {
         "http://u:a hunter2@127.0.0.1:port".to_string(),
         "u:hunter2@127.0.0.1:1".to_string(),
     ] {
-        let node = format!("http://{unused_address}");
+        let node_url = format!("http://{unused_address}");
         let runs: [(&str, &[&str]); 10] = [
             ("HYPERBYTEDB_URL", &["query", "--help"]),
             ("HYPERBYTEDB_URL", &["health", "--help"]),
@@ -175,10 +175,10 @@ fn help_and_errors_hide_url_passwords() {
             ("HYPERBYTEDB_URL", &["health"]),
             ("UNUSED", &["health", &url]),
             ("UNUSED", &[&url]),
-            ("UNUSED", &["doctor", "--against", &url, "--url", &node]),
+            ("UNUSED", &["doctor", "--against", &url, "--url", &node_url]),
             (
                 "UNUSED",
-                &["migrate", "plan", "--from", &url, "--url", &node],
+                &["migrate", "plan", "--from", &url, "--url", &node_url],
             ),
             ("HYPERBYTEDB__LOGGING__OTLP_ENDPOINT", &["config", "check"]),
             ("HYPERBYTEDB__STORAGE__S3__ENDPOINT", &["config", "check"]),
@@ -237,15 +237,15 @@ fn exit_codes_match_documentation() {
 /// Checks the output on a narrow terminal, on a wide one and in a pipe.
 #[test]
 fn tables_fit_terminal_width() {
-    if let Err(reason) = tools::program("script", "bsdutils") {
+    if let Err(reason) = tools::find_program("script", "bsdutils") {
         return tools::cannot_run("tables", &reason);
     }
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
-    let long = "x".repeat(90);
+    let long_value = "x".repeat(90);
     node.client()
-        .write("d", &format!("m,h=a s=\"{long}\",v=1.5 1"));
+        .write("d", &format!("m,h=a s=\"{long_value}\",v=1.5 1"));
     let program = process_tests::binary::hyperbytedb();
     let query = format!(
         "{} query --db d --url {} 'SELECT s, v FROM m'",
@@ -266,10 +266,13 @@ fn tables_fit_terminal_width() {
         "x".repeat(47)
     );
     assert_eq!(on_terminal(80), narrow);
-    let wide = format!("m \ntime{:28}s{:91}v\n{time}  {long}  1.5\n\n", "", "");
+    let wide = format!(
+        "m \ntime{:28}s{:91}v\n{time}  {long_value}  1.5\n\n",
+        "", ""
+    );
     assert_eq!(on_terminal(200), wide);
     let piped = tools::run(Command::new("sh").args(["-c", &query]));
-    assert_eq!(piped, format!("# m,\ntime,s,v\n{time},{long},1.5\n"));
+    assert_eq!(piped, format!("# m,\ntime,s,v\n{time},{long_value},1.5\n"));
 }
 
 #[test]

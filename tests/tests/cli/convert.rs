@@ -7,14 +7,14 @@ use process_tests::{Sandbox, tools};
 
 #[test]
 fn default_influxdb_config_converts_to_valid_config() {
-    let influxd = match tools::program("influxd", "influxdb") {
+    let influxd = match tools::find_program("influxd", "influxdb") {
         Ok(influxd) => influxd,
         Err(reason) => return tools::cannot_run("config convert", &reason),
     };
     let sandbox = Sandbox::new();
     let source = sandbox.path().join("influxdb.conf");
-    let printed = Command::new(influxd).arg("config").output();
-    fs::write(&source, printed.expect("influxd runs").stdout).expect("its configuration");
+    let output = Command::new(influxd).arg("config").output();
+    fs::write(&source, output.expect("influxd runs").stdout).expect("its configuration");
     let (source, target) = (source.to_string_lossy(), "converted.toml");
     let convert = ["config", "convert", &source, "--out", target];
     let converted = sandbox.command(&convert).output().expect("it runs");

@@ -6,7 +6,7 @@ use std::net::TcpListener;
 use std::process::Output;
 use std::time::{Duration, SystemTime};
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
@@ -30,7 +30,7 @@ fn populate(server: &Client, now: u64) {
 }
 
 /// Uses the older option names, which must keep working.
-fn doctor(
+fn run_doctor(
     sandbox: &Sandbox,
     influxdb_url: &str,
     node: &Node,
@@ -57,8 +57,8 @@ fn doctor(
 }
 
 /// The number of write requests that an InfluxDB has received.
-fn write_count(old: &Client) -> u64 {
-    let counters = old.get("/debug/vars").json();
+fn write_count(influxdb: &Client) -> u64 {
+    let counters = influxdb.get("/debug/vars").json();
     let counters = counters.as_object().expect("counters").values();
     let httpd = counters.filter(|counter| counter["name"] == "httpd");
     httpd
@@ -68,27 +68,27 @@ fn write_count(old: &Client) -> u64 {
 
 #[test]
 fn doctor_reports_whether_switching_is_safe() {
-    let old = match InfluxDb::start() {
-        Ok(old) => old,
+    let influxdb = match InfluxDb::start() {
+        Ok(influxdb) => influxdb,
         Err(reason) => return tools::cannot_run("hyperbytedb doctor", &reason),
     };
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
-    for server in [old.client(), node.client()] {
+    for server in [influxdb.client(), node.client()] {
         populate(server, now);
     }
-    let url = old.client().url();
-    let before = write_count(old.client());
-    let (status, text) = doctor(&sandbox, url, &node, &[]);
+    let url = influxdb.client().url();
+    let before = write_count(influxdb.client());
+    let (status, text) = run_doctor(&sandbox, url, &node, &[]);
     assert_eq!(status, Some(0), "{text}");
     assert!(text.contains("You can switch"), "{text}");
-    assert_eq!(write_count(old.client()), before);
+    assert_eq!(write_count(influxdb.client()), before);
 
-    let (status, text) = doctor(&sandbox, url, &node, &["--write-test"]);
+    let (status, text) = run_doctor(&sandbox, url, &node, &["--write-test"]);
     assert_eq!(status, Some(0), "{text}");
-    assert!(write_count(old.client()) > before);
-    for server in [old.client(), node.client()] {
+    assert!(write_count(influxdb.client()) > before);
+    for server in [influxdb.client(), node.client()] {
         assert_eq!(server.rows("", "SHOW DATABASES").len(), 2);
     }
 
@@ -96,12 +96,12 @@ fn doctor_reports_whether_switching_is_safe() {
         "telegraf",
         &format!("cpu,host=h1 busy=1i {}000000000\n", now - 205),
     );
-    let (status, text) = doctor(&sandbox, url, &node, &["--only", "grafana"]);
+    let (status, text) = run_doctor(&sandbox, url, &node, &["--only", "grafana"]);
     assert_eq!(status, Some(5), "{text}");
     assert!(text.contains("results[0].series[\"cpu\""), "{text}");
-    let (status, text) = doctor(&sandbox, node.url(), &node, &[]);
+    let (status, text) = run_doctor(&sandbox, node.url(), &node, &[]);
     assert!(status == Some(1) && text.contains("with --to"), "{text}");
-    let (status, text) = doctor(&sandbox, "http://127.0.0.1:1", &node, &[]);
+    let (status, text) = run_doctor(&sandbox, "http://127.0.0.1:1", &node, &[]);
     assert!(
         status == Some(4) && text.contains("http://127.0.0.1:1/ does not respond"),
         "{text}"
@@ -138,8 +138,8 @@ struct ServerPair {
 
 impl ServerPair {
     fn empty(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
-        let old = InfluxDb::start_with(influxdb_settings);
-        let influxdb = old
+        let started = InfluxDb::start_with(influxdb_settings);
+        let influxdb = started
             .map_err(|reason| tools::cannot_run("hyperbytedb doctor", &reason))
             .ok()?;
         let sandbox = Sandbox::new();
@@ -172,7 +172,7 @@ impl ServerPair {
 
     /// Runs doctor, and checks its exit status and parts of its output.
     fn assert_doctor(&self, arguments: &[&str], status: i32, parts: &[&str]) {
-        let (actual, text) = doctor(
+        let (actual, text) = run_doctor(
             &self.sandbox,
             self.influxdb.client().url(),
             &self.node,
@@ -198,7 +198,7 @@ fn access_log(database: &str, queries: &[&str]) -> String {
     let line = |query: &&str| {
         format!(
             "\"GET /query?db={database}&q={} HTTP/1.1\" 200\n",
-            encode(query)
+            url_encode(query)
         )
     };
     queries.iter().map(line).collect()
@@ -227,7 +227,7 @@ fn rejected_skipped_and_empty_queries_are_reported() {
     let Some(pair) = ServerPair::populated(&[]) else {
         return;
     };
-    let good = "SELECT max(idle) FROM cpu WHERE $timeFilter";
+    let valid_query = "SELECT max(idle) FROM cpu WHERE $timeFilter";
     let arguments = [
         "--only",
         "k6,curl",
@@ -238,7 +238,7 @@ fn rejected_skipped_and_empty_queries_are_reported() {
     ];
     pair.write_file("boards/README", "");
     pair.assert_doctor(&arguments, 3, &["no query of a dashboard was compared"]);
-    pair.write_file("boards/good.json", dashboard("Good", good));
+    pair.write_file("boards/good.json", dashboard("Good", valid_query));
     pair.assert_doctor(&arguments, 0, &["0 refused, 0 skipped."]);
     pair.write_file(
         "boards/a/empty.json",
@@ -344,7 +344,7 @@ fn rollup_with_fewer_tags_under_tsi1_is_harmless() {
 }
 
 #[test]
-fn denied_access_error_names_server_and_option() {
+fn access_denied_error_names_server_and_option() {
     let Some(mut pair) = ServerPair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
         return;
     };
@@ -358,14 +358,14 @@ fn denied_access_error_names_server_and_option() {
     pair.sandbox.set("auth", "enabled", "true");
     pair.node = pair.sandbox.start();
     pair.write_file("password", "secret\n");
-    let influxdb = format!("InfluxDB at {}/ rejected", pair.influxdb.client().url());
-    pair.assert_doctor(&[], 1, &[&influxdb, "--from-user", "INFLUX_PASSWORD"]);
+    let influxdb_error = format!("InfluxDB at {}/ rejected", pair.influxdb.client().url());
+    pair.assert_doctor(&[], 1, &[&influxdb_error, "--from-user", "INFLUX_PASSWORD"]);
     let mut arguments = vec!["--against-user", "root", "--from-password-file", "password"];
-    let node = format!("the node at {}/ rejected", pair.node.url());
+    let node_error = format!("the node at {}/ rejected", pair.node.url());
     pair.assert_doctor(
         &arguments,
         1,
-        &[&node, "with --user", "HYPERBYTEDB_PASSWORD"],
+        &[&node_error, "with --user", "HYPERBYTEDB_PASSWORD"],
     );
     arguments.extend(["--user", "guest", "--password-file", "password"]);
     pair.assert_doctor(
@@ -412,7 +412,7 @@ fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
     let target = json!({ "spec": { "query": { "kind": "DataQuery", "group": "influxdb", "spec": { "query": query } } } });
     let elements = json!({ "p": { "spec": { "title": "Peak", "data": { "spec": { "queries": [target] } } } } });
     let shared = json!({ "title": "Hosts", "panels": [{ "libraryPanel": { "uid": "l", "name": "Shared" } }] });
-    let moved = "dashboard api version not supported, use /apis/dashboard.grafana.app/v2/namespaces/1/dashboards/b instead";
+    let moved_message = "dashboard api version not supported, use /apis/dashboard.grafana.app/v2/namespaces/1/dashboards/b instead";
     let url = serve_grafana(vec![
         (
             "&page=1 ",
@@ -431,7 +431,11 @@ fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
             200,
             json!({ "result": { "uid": "l", "model": panel(query) } }),
         ),
-        ("/api/dashboards/uid/b", 406, json!({ "message": moved })),
+        (
+            "/api/dashboards/uid/b",
+            406,
+            json!({ "message": moved_message }),
+        ),
         (
             "/namespaces/1/dashboards/b",
             200,

@@ -5,7 +5,7 @@ use std::fs;
 use process_tests::{Sandbox, tools};
 
 /// A sandbox with these environment variables.
-fn with_variables(variables: &[&str]) -> Sandbox {
+fn sandbox_with_env(variables: &[&str]) -> Sandbox {
     let mut sandbox = Sandbox::new();
     let words = ["env"].iter().chain(variables);
     sandbox.launcher = words.map(|word| (*word).to_string()).collect();
@@ -14,7 +14,7 @@ fn with_variables(variables: &[&str]) -> Sandbox {
 
 #[test]
 fn influxdb_image_variables_create_database_and_users_once() {
-    let sandbox = with_variables(&[
+    let sandbox = sandbox_with_env(&[
         "INFLUXDB_HTTP_AUTH_ENABLED=true",
         "INFLUXDB_DB=d",
         "INFLUXDB_ADMIN_USER=root",
@@ -39,8 +39,8 @@ fn influxdb_image_variables_create_database_and_users_once() {
     assert_eq!(status(&format!("/write?db=d&u=w&p={password}")), 204);
     assert!(log.contains("INFLUXDB_NO_SUCH"), "{log}");
     assert!(!log.contains("secret"), "{log}");
-    let drop = "/query?u=root&p=secret&q=DROP%20DATABASE%20d";
-    assert_eq!(status(drop), 200);
+    let drop_request = "/query?u=root&p=secret&q=DROP%20DATABASE%20d";
+    assert_eq!(status(drop_request), 200);
     node.stop();
 
     // A dropped object is not created again.
@@ -56,20 +56,20 @@ fn influxdb_image_variables_create_database_and_users_once() {
 }
 
 /// A sandbox with an `influxdb.conf` and these variables.
-fn with_file(text: &str, variables: &[&str]) -> Sandbox {
-    let sandbox = with_variables(&[&["INFLUXDB_CONFIG_PATH=influxdb.conf"], variables].concat());
+fn sandbox_with_conf(text: &str, variables: &[&str]) -> Sandbox {
+    let sandbox = sandbox_with_env(&[&["INFLUXDB_CONFIG_PATH=influxdb.conf"], variables].concat());
     fs::write(sandbox.path().join("influxdb.conf"), text).expect("a file");
     sandbox
 }
 
-const AUTH: &str = "[http]\nauth-enabled = true\n";
+const AUTH_CONF: &str = "[http]\nauth-enabled = true\n";
 
 #[test]
 fn influxdb_conf_auth_applies_and_secrets_are_not_logged() {
     let text = "[meta]\ndir = '/nowhere'\n[HTTP]\nAuth-Enabled = true\nshared_secret = 'hunter2'\n\
                 [http.headers]\nX-Key = 'hunter2'\n";
     let admin = ["INFLUXDB_ADMIN_USER=root", "INFLUXDB_ADMIN_PASSWORD=x"];
-    let sandbox = with_file(text, &admin);
+    let sandbox = sandbox_with_conf(text, &admin);
     let node = sandbox.start();
     let status = |target: &str| node.client().get(target).status;
     assert_eq!(status("/query?q=SHOW+DATABASES"), 401);
@@ -87,7 +87,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
         "INFLUXDB_HTTP_AUTH_ENABLED=false",
         "INFLUXDB_HTTP_HTTPS_ENABLED=true",
     ];
-    let sandbox = with_file(text, &variables);
+    let sandbox = sandbox_with_conf(text, &variables);
     let output = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
     let lines: Vec<&str> = output.lines().filter(|line| line.contains('=')).collect();
     for line in [
@@ -103,17 +103,33 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
 
 #[test]
 fn unsupported_restrictions_fail_startup() {
-    let https = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
+    let https_conf = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
     let cases: [(&str, &[&str], &str); 12] = [
         ("", &["INFLUXDB_CONFIG_PATH=missing.conf"], "missing.conf"),
         ("[http]\nauth-enabled = tru", &[], "line 2"),
         ("[http]\nauth-enabled = 'yes'", &[], "auth.enabled"),
         ("[http]\nenabled = false", &[], "cannot be turned off"),
-        (AUTH, &["HYPERBYTEDB__AUTH__ENABLED=false"], "auth-enabled"),
-        (AUTH, &["INFLUXDB_HTTP_PING_AUTH_ENABLED=1"], "ping-auth"),
-        (https, &[], "both.pem"),
-        (https, &["INFLUXDB_TLS_MIN_VERSION=tls1.3"], "min-version"),
-        (https, &["HYPERBYTEDB__SERVER__TLS_ENABLED=false"], "https-"),
+        (
+            AUTH_CONF,
+            &["HYPERBYTEDB__AUTH__ENABLED=false"],
+            "auth-enabled",
+        ),
+        (
+            AUTH_CONF,
+            &["INFLUXDB_HTTP_PING_AUTH_ENABLED=1"],
+            "ping-auth",
+        ),
+        (https_conf, &[], "both.pem"),
+        (
+            https_conf,
+            &["INFLUXDB_TLS_MIN_VERSION=tls1.3"],
+            "min-version",
+        ),
+        (
+            https_conf,
+            &["HYPERBYTEDB__SERVER__TLS_ENABLED=false"],
+            "https-",
+        ),
         (
             "",
             &["DOCKER_INFLUXDB_INIT_PASSWORD=hunter2"],
@@ -123,7 +139,7 @@ fn unsupported_restrictions_fail_startup() {
         ("", &["INFLUXDB3_ADMIN_TOKEN_FILE=token"], "INFLUXDB3_"),
     ];
     for (text, variables, cause) in cases {
-        let exit = with_file(text, variables).run_until_exit();
+        let exit = sandbox_with_conf(text, variables).run_until_exit();
         let output = &exit.output;
         assert!(!exit.status.success(), "{output}");
         assert!(output.contains(cause), "{cause} is not in {output}");
@@ -136,14 +152,18 @@ fn unsupported_restrictions_fail_startup() {
 fn image_does_not_widen_influxdb_bind_address() {
     let dockerfile =
         fs::read_to_string(process_tests::tests_path("../Dockerfile")).expect("a file");
-    let image = [
+    let image_variables = [
         "INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf",
         "HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0",
     ];
-    assert!(image.iter().all(|variable| dockerfile.contains(variable)));
+    assert!(
+        image_variables
+            .iter()
+            .all(|variable| dockerfile.contains(variable))
+    );
     let is_valid = |address: &str| {
         let address = format!("INFLUXDB_HTTP_BIND_ADDRESS={address}");
-        let sandbox = with_file("", &[image[1], &address]);
+        let sandbox = sandbox_with_conf("", &[image_variables[1], &address]);
         let output = sandbox.command(&["config", "show"]).output();
         output.expect("it runs").status.success()
     };

@@ -95,8 +95,8 @@ fn later_line_overwrites_earlier_one() {
     fixture.client().run("DROP DATABASE d; CREATE DATABASE d");
     let path = fixture.write_file("twice", lines_with_overwrites(POINTS));
     let import = ["import", "--db", "d", "--path", &path, "--resume"];
-    let mut slow = fixture.command(&[&import[..], &["--pps", "40000"]].concat());
-    let mut child = slow.stdout(Stdio::null()).spawn().expect("it runs");
+    let mut slow_import = fixture.command(&[&import[..], &["--pps", "40000"]].concat());
+    let mut child = slow_import.stdout(Stdio::null()).spawn().expect("it runs");
     let progress = fixture.sandbox.path().join("twice.progress");
     wait::until("the first lines", Duration::from_secs(30), || {
         progress.exists().then_some(())
@@ -109,7 +109,7 @@ fn later_line_overwrites_earlier_one() {
 }
 
 #[test]
-fn export_import_creates_all_policies() {
+fn importing_export_creates_all_policies() {
     let fixture = ImportFixture::new();
     let export = "# INFLUXDB EXPORT: 1677-09-21T00:12:43Z - 2262-04-11T23:47:16Z\r\n# DDL\r\n\
         CREATE DATABASE e WITH NAME autogen\r\nCREATE DATABASE e WITH NAME year\r\n# DML\r\n\
@@ -129,9 +129,13 @@ fn export_import_creates_all_policies() {
         }
         fixture.client().run("DROP DATABASE e");
     }
-    let failing = "# DDL\nCREATE DATABASE e\nCREATE RETENTION POLICY p ON none DURATION 1d REPLICATION 1\n\
+    let failing_export = "# DDL\nCREATE DATABASE e\nCREATE RETENTION POLICY p ON none DURATION 1d REPLICATION 1\n\
         # DML\n# CONTEXT-DATABASE:e\nm v=1 1\n";
-    let output = fixture.run(&["import", "--path", &fixture.write_file("failing", failing)]);
+    let output = fixture.run(&[
+        "import",
+        "--path",
+        &fixture.write_file("failing", failing_export),
+    ]);
     assert_eq!(output.status, Some(3), "{output:?}");
     assert!(
         output.stderr.contains("line 3: ") && output.stderr.contains("none"),
@@ -177,7 +181,7 @@ fn line_protocol_imports_in_any_encoding() {
     let plain_path = fixture.write_file("plain", text);
     tools::run(Command::new("gzip").args(["--keep", &plain_path]));
     let compressed = fs::read(format!("{plain_path}.gz")).expect("gzip");
-    let latin: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
+    let latin1: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
     for (name, content, options) in [
         ("crlf", text.as_bytes().to_vec(), &[][..]),
         ("lf", text.replace('\r', "").into_bytes(), &[]),
@@ -185,7 +189,7 @@ fn line_protocol_imports_in_any_encoding() {
         ("utf-16", utf_16(text), &[]),
         ("packed", compressed, &[]),
         ("unfinished", text.trim_end().as_bytes().to_vec(), &[]),
-        ("latin", latin, &["--encoding", "cp1252"]),
+        ("latin", latin1, &["--encoding", "cp1252"]),
     ] {
         let path = fixture.write_file(name, content);
         let import = ["import", "--db", "d", "--path", &path];
@@ -310,14 +314,14 @@ fn truncated_file_imports_complete_lines() {
     assert_eq!(rows[0][2].as_f64(), Some(noise(written - 1) as f64));
 }
 
-const TABLE: &str = "Time,City,Temp,Note\n2026-01-31 12:00,K\u{f6}ln,1234.5,ok\n2026-01-31 13:00,K\u{f6}ln,,\n2026-01-31 14:00,K\u{f6}ln,0.5,\n";
+const SAMPLE_CSV: &str = "Time,City,Temp,Note\n2026-01-31 12:00,K\u{f6}ln,1234.5,ok\n2026-01-31 13:00,K\u{f6}ln,,\n2026-01-31 14:00,K\u{f6}ln,0.5,\n";
 
 #[test]
 fn csv_imports_in_any_encoding_and_dialect() {
     let fixture = ImportFixture::new();
     let german = "Wetter;;;\r\n;;;\r\nTime;City;Temp;Note\r\n31.01.2026 12:00;K\u{f6}ln;1.234,5;ok\r\n\
         31.01.2026 13:00;K\u{f6}ln;;\r\n31.01.2026 14:00;K\u{f6}ln;0,5;\r\n";
-    let latin: Vec<u8> = german.chars().map(|letter| letter as u8).collect();
+    let latin1: Vec<u8> = german.chars().map(|letter| letter as u8).collect();
     let options = [
         "--csv",
         "--measurement",
@@ -328,14 +332,14 @@ fn csv_imports_in_any_encoding_and_dialect() {
         "time",
     ];
     for (name, content, extra_options) in [
-        ("plain", TABLE.as_bytes().to_vec(), &[][..]),
+        ("plain", SAMPLE_CSV.as_bytes().to_vec(), &[][..]),
         (
             "marked",
-            format!("\u{feff}{}", TABLE.replace('\n', "\r\n")).into_bytes(),
+            format!("\u{feff}{}", SAMPLE_CSV.replace('\n', "\r\n")).into_bytes(),
             &[],
         ),
-        ("utf-16", utf_16(&TABLE.replace(',', "\t")), &[]),
-        ("german", latin, &["--encoding", "cp1252"]),
+        ("utf-16", utf_16(&SAMPLE_CSV.replace(',', "\t")), &[]),
+        ("german", latin1, &["--encoding", "cp1252"]),
     ] {
         let path = fixture.write_file(name, content);
         let output = fixture.import(&path, &[&options[..], extra_options].concat());
@@ -355,7 +359,7 @@ fn csv_imports_in_any_encoding_and_dialect() {
         fixture.client().run("DROP DATABASE d; CREATE DATABASE d");
     }
     // A pipe cannot be read twice.
-    let path = fixture.write_file("piped", TABLE);
+    let path = fixture.write_file("piped", SAMPLE_CSV);
     let mut piped =
         fixture.command(&[&["import", "--db", "d", "--path", "-"], &options[..]].concat());
     let piped = piped.stdin(fs::File::open(path).expect("a file")).output();
@@ -374,8 +378,8 @@ fn ambiguous_csv_writes_nothing_and_explains_why() {
         output.stderr.contains("\"date\"") && output.stderr.contains("--time-format"),
         "{output:?}"
     );
-    let dry = [&options[..], &["--time-format", "dmy", "--dry-run"]].concat();
-    let output = fixture.import(&path, &dry);
+    let dry_run_options = [&options[..], &["--time-format", "dmy", "--dry-run"]].concat();
+    let output = fixture.import(&path, &dry_run_options);
     assert_eq!(
         output.stdout,
         "m v=1 1769904000000000000\nm v=2 1775174400000000000\n"
@@ -416,7 +420,7 @@ fn query_csv_output_can_be_imported() {
 }
 
 #[test]
-fn csv_summary_counts_stored_values_and_loss_exits_3() {
+fn csv_summary_counts_values_and_data_loss_exits_with_3() {
     let fixture = ImportFixture::new();
     let rows = "time,a,b\n2026-01-31 12:00,1,\n2026-01-31 13:00,2,NaN\n2026-01-31 14:00,,\n\
         2026-01-31T12:00:00Z,1,5\n";
@@ -584,8 +588,8 @@ fn resumed_import_keeps_options_and_failures() {
         .collect();
     let path = fixture.write_file("m.csv", format!("time,v\n0 x,1\n{rows}"));
     let import = ["import", "--db", "d", "--path", &path, "--resume"];
-    let mut slow = fixture.command(&[&import[..], &["--pps", "100"]].concat());
-    let mut child = slow.stdout(Stdio::null()).spawn().expect("it runs");
+    let mut slow_import = fixture.command(&[&import[..], &["--pps", "100"]].concat());
+    let mut child = slow_import.stdout(Stdio::null()).spawn().expect("it runs");
     let progress = fixture.sandbox.path().join("m.csv.progress");
     wait::until("the first rows", Duration::from_secs(30), || {
         progress.exists().then_some(())

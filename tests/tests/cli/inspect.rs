@@ -6,7 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::random::SeededRng;
 use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
@@ -71,12 +71,12 @@ fn manual_compaction_is_visible_to_inspect() {
         (&json!("m"), &json!(12), &json!(12_000))
     );
     let catalog = inspect_json(&sandbox, "catalog");
-    let slots = |catalog: &Value| -> Vec<Value> {
+    let files_per_slot = |catalog: &Value| -> Vec<Value> {
         let measurement = &catalog["databases"][0]["policies"][0]["measurements"][0];
         let slots = measurement["slots"].as_array().cloned().unwrap_or_default();
         slots.iter().map(|slot| slot["files"].clone()).collect()
     };
-    assert_eq!(slots(&catalog), [4, 4, 4]);
+    assert_eq!(files_per_slot(&catalog), [4, 4, 4]);
     let request = json!({ "db": "db", "to": "1999-01-01T00:00:00Z", "wait_secs": 60 }).to_string();
     let compact = |body: &str| {
         let reply = client.send("POST", "/api/v1/compact", &[], body);
@@ -96,7 +96,10 @@ fn manual_compaction_is_visible_to_inspect() {
         (Some(0), "compaction complete: 3 files\n")
     );
     assert_eq!(compaction_debt(client), 0);
-    assert_eq!(slots(&inspect_json(&sandbox, "catalog")), [1, 1, 1]);
+    assert_eq!(
+        files_per_slot(&inspect_json(&sandbox, "catalog")),
+        [1, 1, 1]
+    );
     assert_eq!(
         client.rows("db", "SELECT sum(v), count(v) FROM m"),
         expected
@@ -133,9 +136,9 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
             format!("m,host=h{host} v={index} {time}")
         })
         .collect();
-    let mut random = SeededRng::new(7);
+    let mut rng = SeededRng::new(7);
     for index in (1..lines.len()).rev() {
-        lines.swap(index, random.below(index + 1));
+        lines.swap(index, rng.below(index + 1));
     }
     let compact = || {
         let body = "{\"db\": \"db\", \"wait_secs\": 40}";
@@ -143,9 +146,9 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
         assert_eq!(reply.expect("a reply").status, 200);
     };
     let file_count = || sandbox.data_files(".parquet").len();
-    for part in lines.chunks(900) {
+    for batch in lines.chunks(900) {
         let before = file_count();
-        client.write("db", &part.join("\n"));
+        client.write("db", &batch.join("\n"));
         wait::until("a flush", Duration::from_secs(30), || {
             (file_count() > before).then_some(())
         });
@@ -155,12 +158,12 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
     let query = "SELECT sum(v), count(v) FROM m GROUP BY host";
     let expected = client.query("db", query);
     compact();
-    let days = || {
+    let wait_for_daily_files = || {
         wait::until("a file a day", Duration::from_secs(30), || {
             (file_count() == 3).then(|| sandbox.data_files(".parquet"))
         })
     };
-    days();
+    wait_for_daily_files();
     assert_eq!(client.query("db", query), expected);
     let _deleted = client.query("db", "DELETE FROM m WHERE host = 'h7'");
     compact();
@@ -173,7 +176,7 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
             );
             text.contains("\"h7\"")
         };
-        (!days().iter().any(has_host)).then_some(())
+        (!wait_for_daily_files().iter().any(has_host)).then_some(())
     });
 }
 
@@ -214,13 +217,13 @@ fn command_connects_with_tls_and_admin_credentials() {
     let pair = authority.issue(sandbox.path(), "node", FASTEST_KEY_KIND);
     sandbox.set("auth", "enabled", "true");
     sandbox.set("server", "tls_enabled", "true");
-    sandbox.set("server", "tls_cert_path", &quoted(&pair.certificate));
-    sandbox.set("server", "tls_key_path", &quoted(&pair.key));
+    sandbox.set("server", "tls_cert_path", &quote_path(&pair.certificate));
+    sandbox.set("server", "tls_key_path", &quote_path(&pair.key));
     let node = sandbox.start();
-    let authorities = authority.certificate.to_string_lossy();
-    let compact = |user: &[&str], password: &str| {
+    let ca_path = authority.certificate.to_string_lossy();
+    let compact = |user_args: &[&str], password: &str| {
         let mut command = sandbox.command(&["compact", "--url", node.url()]);
-        command.args(["--ca", &authorities]).args(user);
+        command.args(["--ca", &ca_path]).args(user_args);
         command.env("HYPERBYTEDB_PASSWORD", password);
         let output = command.output().expect("the command runs");
         let text = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -7,25 +7,25 @@ use std::time::Duration;
 use process_tests::{Client, InfluxDb, Node, Sandbox, wait};
 use serde_json::Value;
 
-const DAY: i64 = 86_400_000_000_000;
+const DAY_NS: i64 = 86_400_000_000_000;
 /// A start time in the past, so that it is earlier than the clock of any test machine.
-const START: i64 = 1_499_990_400_000_000_000;
+const START_NS: i64 = 1_499_990_400_000_000_000;
 
 /// Fills an InfluxDB with all field types, names that need every kind of escape, overwritten and deleted points, and
 /// a field whose type changes between shards.
-fn populate(old: &Client) {
-    old.run("CREATE DATABASE home WITH DURATION INF SHARD DURATION 1d NAME \"for ever\"");
-    old.run("CREATE RETENTION POLICY years ON home DURATION 5200w REPLICATION 1");
-    old.run("CREATE DATABASE \"it's; \\\"odd\\\"\"");
-    old.run("CREATE USER reader WITH PASSWORD 'see me'; GRANT READ ON home TO reader");
-    old.run("CREATE USER boss WITH PASSWORD 'it\\'s me' WITH ALL PRIVILEGES");
-    old.run(
+fn populate(influxdb: &Client) {
+    influxdb.run("CREATE DATABASE home WITH DURATION INF SHARD DURATION 1d NAME \"for ever\"");
+    influxdb.run("CREATE RETENTION POLICY years ON home DURATION 5200w REPLICATION 1");
+    influxdb.run("CREATE DATABASE \"it's; \\\"odd\\\"\"");
+    influxdb.run("CREATE USER reader WITH PASSWORD 'see me'; GRANT READ ON home TO reader");
+    influxdb.run("CREATE USER boss WITH PASSWORD 'it\\'s me' WITH ALL PRIVILEGES");
+    influxdb.run(
         "CREATE CONTINUOUS QUERY hourly ON home BEGIN SELECT mean(f) INTO home.years.mean_m FROM m GROUP BY time(1h), * END",
     );
     for day in 0..5 {
         let lines: String = (0..4000)
             .map(|n| {
-                let time = START + day * DAY + n * 21_000_000_000;
+                let time = START_NS + day * DAY_NS + n * 21_000_000_000;
                 let changing = if day < 2 { "1i" } else { "1.5" };
                 format!(
                     "m,host=h{},unit=°C f={}.25,i={}i,b={},s=\"text \\\"{n}\\\"\" {time}\n\
@@ -37,35 +37,38 @@ fn populate(old: &Client) {
                 )
             })
             .collect();
-        old.write("home", &lines);
+        influxdb.write("home", &lines);
     }
-    old.write("home", "before f=1 -5000000000000000000\nbefore f=2 -1\n");
+    influxdb.write("home", "before f=1 -5000000000000000000\nbefore f=2 -1\n");
     let overwrites: String = (0..500)
         .map(|n| {
             format!(
                 "m,host=h0,unit=°C f=-1 {}\n",
-                START + n * 7 * 21_000_000_000
+                START_NS + n * 7 * 21_000_000_000
             )
         })
         .collect();
-    old.write("home", &overwrites);
-    let _deleted = old.query(
+    influxdb.write("home", &overwrites);
+    let _deleted = influxdb.query(
         "home",
-        &format!("DELETE FROM m WHERE host = 'h3' AND time < {}", START + DAY),
+        &format!(
+            "DELETE FROM m WHERE host = 'h3' AND time < {}",
+            START_NS + DAY_NS
+        ),
     );
-    let _dropped = old.query("home", "DROP SERIES FROM m WHERE host = 'h4'");
-    let reply = old.send(
+    let _dropped = influxdb.query("home", "DROP SERIES FROM m WHERE host = 'h4'");
+    let reply = influxdb.send(
         "POST",
         "/write?db=home&rp=years",
         &[],
         "yearly v=1 1500000000000000000",
     );
     assert_eq!(reply.expect("a write").status, 204);
-    old.write("it's; \"odd\"", "m v=1 1\n");
+    influxdb.write("it's; \"odd\"", "m v=1 1\n");
 }
 
 /// Statements that read the points.
-const POINTS: [&str; 8] = [
+const POINT_QUERIES: [&str; 8] = [
     "SELECT * FROM home.\"for ever\".m GROUP BY *",
     "SELECT * FROM home.\"for ever\".\"odd na,me\" GROUP BY *",
     "SELECT changing::integer FROM home.\"for ever\".\"odd na,me\"",
@@ -76,7 +79,7 @@ const POINTS: [&str; 8] = [
     "SHOW FIELD KEYS ON home",
 ];
 /// Statements that list users and grants.
-const USERS: [&str; 2] = ["SHOW GRANTS FOR reader", "SHOW USERS"];
+const USER_QUERIES: [&str; 2] = ["SHOW GRANTS FOR reader", "SHOW USERS"];
 
 fn query_all(server: &Client, statements: &[&str]) -> Vec<Value> {
     let statements = statements.iter();
@@ -96,11 +99,11 @@ fn assert_equal(statements: &[&str], expected: &[Value], actual: &[Value]) {
     };
     for ((statement, expected), actual) in statements.iter().zip(expected).zip(actual) {
         let (expected, actual) = (rows(expected), rows(actual));
-        let different = expected
+        let mismatch = expected
             .iter()
             .zip(&actual)
             .find(|(expected, actual)| expected != actual);
-        assert_eq!(different, None, "{statement}");
+        assert_eq!(mismatch, None, "{statement}");
         assert_eq!(expected.len(), actual.len(), "{statement}");
     }
 }
@@ -154,71 +157,83 @@ impl TargetNode {
     }
 }
 
-fn path(directory: &Path) -> &str {
+fn path_str(directory: &Path) -> &str {
     directory.to_str().expect("a path")
 }
 
 #[test]
 fn migrates_from_files_backups_and_running_server() {
-    let old = InfluxDb::start().unwrap();
-    populate(old.client());
-    let points = query_all(old.client(), &POINTS);
-    let users = query_all(old.client(), &USERS);
+    let influxdb = InfluxDb::start().unwrap();
+    populate(influxdb.client());
+    let points = query_all(influxdb.client(), &POINT_QUERIES);
+    let users = query_all(influxdb.client(), &USER_QUERIES);
     let backups = tempfile::tempdir().unwrap();
     let [portable, legacy] = ["portable", "legacy"].map(|name| backups.path().join(name));
-    old.back_up(&portable, None);
-    old.back_up(&legacy, Some("home"));
+    influxdb.back_up(&portable, None);
+    influxdb.back_up(&legacy, Some("home"));
 
-    let live = TargetNode::start();
-    let output = live.migrate("run", old.client().url());
+    let live_target = TargetNode::start();
+    let output = live_target.migrate("run", influxdb.client().url());
     assert_eq!(output.status, Some(3), "{}", output.text);
     assert!(
         output.text.contains("\"boss\" is missing"),
         "{}",
         output.text
     );
-    assert_equal(&POINTS, &points, &query_all(live.node.client(), &POINTS));
+    assert_equal(
+        &POINT_QUERIES,
+        &points,
+        &query_all(live_target.node.client(), &POINT_QUERIES),
+    );
 
-    let files = old.stop();
+    let files = influxdb.stop();
     for source in [files.path(), &portable, &legacy] {
         let target = TargetNode::start();
-        let output = target.migrate("plan", path(source));
+        let output = target.migrate("plan", path_str(source));
         assert_eq!(output.status, Some(0), "{}", output.text);
         assert!(output.text.contains("5200w"), "{}", output.text);
-        let output = target.migrate("run", path(source));
+        let output = target.migrate("run", path_str(source));
         let status = if source == legacy { 3 } else { 0 };
         assert_eq!(output.status, Some(status), "{}", output.text);
         assert!(output.text.contains("equal"), "{source:?}: {}", output.text);
         // A legacy backup contains only one database.
-        let count = if source == legacy { 5 } else { POINTS.len() };
-        let actual = query_all(target.node.client(), &POINTS[..count]);
-        assert_equal(&POINTS, &points, &actual);
-        assert_equal(&USERS, &users, &query_all(target.node.client(), &USERS));
+        let count = if source == legacy {
+            5
+        } else {
+            POINT_QUERIES.len()
+        };
+        let actual = query_all(target.node.client(), &POINT_QUERIES[..count]);
+        assert_equal(&POINT_QUERIES, &points, &actual);
+        assert_equal(
+            &USER_QUERIES,
+            &users,
+            &query_all(target.node.client(), &USER_QUERIES),
+        );
     }
     // The points of the running server equal those in its files.
-    let output = live.migrate("verify", path(files.path()));
+    let output = live_target.migrate("verify", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
 }
 
 #[test]
 fn passwords_survive_and_continuous_queries_wait_for_finish() {
-    let old = InfluxDb::start().unwrap();
-    populate(old.client());
-    let files = old.stop();
+    let influxdb = InfluxDb::start().unwrap();
+    populate(influxdb.client());
+    let files = influxdb.stop();
     let target = TargetNode::start();
-    let output = target.migrate("run", path(files.path()));
+    let output = target.migrate("run", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
-    let queries = || {
+    let continuous_query_count = || {
         target
             .node
             .client()
             .rows("", "SHOW CONTINUOUS QUERIES")
             .len()
     };
-    assert_eq!(queries(), 0);
+    assert_eq!(continuous_query_count(), 0);
     let output = target.migrate("finish", "");
     assert_eq!(output.status, Some(0), "{}", output.text);
-    assert_eq!(queries(), 1);
+    assert_eq!(continuous_query_count(), 1);
 
     target.node.stop();
     let mut sandbox = target.sandbox;
@@ -228,7 +243,7 @@ fn passwords_survive_and_continuous_queries_wait_for_finish() {
         let credentials = [("u", user), ("p", password)];
         let parameters: String = credentials
             .iter()
-            .map(|(name, value)| format!("&{name}={}", process_tests::client::encode(value)))
+            .map(|(name, value)| format!("&{name}={}", process_tests::client::url_encode(value)))
             .collect();
         let url_path = format!("/query?db=home&q=SHOW+MEASUREMENTS{parameters}");
         node.client().get(&url_path).status
@@ -243,19 +258,19 @@ fn passwords_survive_and_continuous_queries_wait_for_finish() {
 
 #[test]
 fn verify_names_series_with_missing_point() {
-    let old = InfluxDb::start().unwrap();
-    populate(old.client());
+    let influxdb = InfluxDb::start().unwrap();
+    populate(influxdb.client());
     // A second start writes the WAL to files.
-    let files = old.stop();
+    let files = influxdb.stop();
     let target = TargetNode::start();
-    let output = target.migrate("run", path(files.path()));
+    let output = target.migrate("run", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
     let delete = format!(
         "DELETE FROM m WHERE host = 'h5' AND time = {}",
-        START + 5 * 21_000_000_000
+        START_NS + 5 * 21_000_000_000
     );
     let _deleted = target.node.client().query("home", &delete);
-    let output = target.migrate("verify", path(files.path()));
+    let output = target.migrate("verify", path_str(files.path()));
     assert_eq!(output.status, Some(5), "{}", output.text);
     assert!(output.text.contains("host=h5"), "{}", output.text);
     assert!(!output.text.contains("host=h6"), "{}", output.text);
@@ -263,14 +278,14 @@ fn verify_names_series_with_missing_point() {
 
 #[test]
 fn interrupted_run_resumes() {
-    let old = InfluxDb::start().unwrap();
-    populate(old.client());
-    let points = query_all(old.client(), &POINTS);
-    let files = old.stop();
+    let influxdb = InfluxDb::start().unwrap();
+    populate(influxdb.client());
+    let points = query_all(influxdb.client(), &POINT_QUERIES);
+    let files = influxdb.stop();
     let target = TargetNode::start();
     for delay_ms in [20, 60, 100, 140] {
         let mut child = target
-            .command("run", path(files.path()))
+            .command("run", path_str(files.path()))
             .spawn()
             .expect("it runs");
         let _status = wait::within(Duration::from_millis(delay_ms), || child.try_wait().ok()?);
@@ -278,10 +293,14 @@ fn interrupted_run_resumes() {
         let _ignored = child.kill();
         child.wait().expect("it ends");
     }
-    let output = target.migrate("run", path(files.path()));
+    let output = target.migrate("run", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
-    assert_equal(&POINTS, &points, &query_all(target.node.client(), &POINTS));
-    let output = target.migrate("run", path(files.path()));
+    assert_equal(
+        &POINT_QUERIES,
+        &points,
+        &query_all(target.node.client(), &POINT_QUERIES),
+    );
+    let output = target.migrate("run", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
     assert!(
         output.text.contains("9 shards unchanged"),
@@ -292,15 +311,15 @@ fn interrupted_run_resumes() {
 
 #[test]
 fn run_that_would_undo_newer_data_is_rejected() {
-    let (old, other) = (InfluxDb::start().unwrap(), InfluxDb::start().unwrap());
-    for server in [&old, &other] {
+    let (influxdb, other) = (InfluxDb::start().unwrap(), InfluxDb::start().unwrap());
+    for server in [&influxdb, &other] {
         server.client().run("CREATE DATABASE d");
         server.client().write("d", "m v=1 1\nm v=2 2");
     }
-    let (files, other) = (old.stop(), other.stop());
+    let (files, other) = (influxdb.stop(), other.stop());
     let target = TargetNode::start();
     let client = target.node.client();
-    let expect = |output: CommandOutput, status, text: &str| {
+    let assert_output = |output: CommandOutput, status, text: &str| {
         assert_eq!(output.status, Some(status), "{}", output.text);
         assert!(output.text.contains(text), "{}", output.text);
     };
@@ -308,9 +327,9 @@ fn run_that_would_undo_newer_data_is_rejected() {
     client.run("CREATE DATABASE d");
     client.write("d", "m v=0 1");
     let _dropped = client.query("d", "DROP MEASUREMENT m");
-    expect(target.migrate("run", path(files.path())), 0, "equal");
-    expect(
-        target.migrate("run", path(other.path())),
+    assert_output(target.migrate("run", path_str(files.path())), 0, "equal");
+    assert_output(
+        target.migrate("run", path_str(other.path())),
         1,
         "another InfluxDB",
     );
@@ -319,7 +338,7 @@ fn run_that_would_undo_newer_data_is_rejected() {
         .text();
     assert!(rename.contains("being migrated"), "{rename}");
 
-    let copy = || {
+    let write_shadow_copy = || {
         // The user hyperbytedb_migration with the password x.
         let login = [("authorization", "Basic aHlwZXJieXRlZGJfbWlncmF0aW9uOng=")];
         client
@@ -327,40 +346,47 @@ fn run_that_would_undo_newer_data_is_rejected() {
             .unwrap()
             .status
     };
-    assert_eq!(copy(), 204);
-    expect(
+    assert_eq!(write_shadow_copy(), 204);
+    assert_output(
         target.migrate("finish", ""),
         1,
         "after the source of the last run",
     );
-    expect(target.migrate("run", path(files.path())), 0, "equal");
-    expect(target.migrate("finish", ""), 0, "migration finished");
-    assert_eq!(copy(), 409);
+    assert_output(target.migrate("run", path_str(files.path())), 0, "equal");
+    assert_output(target.migrate("finish", ""), 0, "migration finished");
+    assert_eq!(write_shadow_copy(), 409);
 
     let _deleted = client.query("d", "DELETE FROM m WHERE time = 1");
-    expect(target.migrate("run", path(files.path())), 1, "is finished");
+    assert_output(
+        target.migrate("run", path_str(files.path())),
+        1,
+        "is finished",
+    );
     assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
 }
 
 #[test]
 fn final_run_releases_dropped_fields_and_must_be_complete() {
-    let old = InfluxDb::start().unwrap();
-    old.client().run("CREATE DATABASE d");
-    old.client().write("d", "k v=1i,w=1 1\nz v=1 1");
+    let influxdb = InfluxDb::start().unwrap();
+    influxdb.client().run("CREATE DATABASE d");
+    influxdb.client().write("d", "k v=1i,w=1 1\nz v=1 1");
     let mut target = TargetNode::start();
-    assert_eq!(target.migrate("run", old.client().url()).status, Some(0));
-    let _dropped = old.client().query("d", "DROP MEASUREMENT k");
-    old.client().write("d", "k v=\"s\" 1");
+    assert_eq!(
+        target.migrate("run", influxdb.client().url()).status,
+        Some(0)
+    );
+    let _dropped = influxdb.client().query("d", "DROP MEASUREMENT k");
+    influxdb.client().write("d", "k v=\"s\" 1");
     let statements = ["SHOW FIELD KEYS ON d", "SELECT * FROM d..k"];
-    let expected = query_all(old.client(), &statements);
-    let files = old.stop();
+    let expected = query_all(influxdb.client(), &statements);
+    let files = influxdb.stop();
 
-    let mut partial = target.command("run", path(files.path()));
+    let mut partial = target.command("run", path_str(files.path()));
     let partial = partial.args(["--start", "1970-01-02T00:00:00Z"]).output();
     assert!(partial.unwrap().status.success());
     assert_eq!(target.migrate("finish", "").status, Some(1));
     for step in ["run", "finish"] {
-        let output = target.migrate(step, path(files.path()));
+        let output = target.migrate(step, path_str(files.path()));
         assert_eq!(output.status, Some(0), "{}", output.text);
         assert_eq!(query_all(target.node.client(), &statements), expected);
         target.node.stop();

@@ -10,7 +10,7 @@
 mod change;
 mod generate;
 mod ledger;
-mod planted;
+mod planted_faults;
 mod scenario;
 mod session;
 mod state;
@@ -38,5 +38,5 @@ fn migration_under_random_changes_matches_ledger() {
 
 #[test]
 fn verify_names_each_planted_fault() {
-    for_each_seed("PLANTED_SEEDS", 2, planted::run);
+    for_each_seed("PLANTED_SEEDS", 2, planted_faults::run);
 }

@@ -1,6 +1,6 @@
 //! Chronograf: its host page, its data explorer, its annotations.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
 
@@ -8,7 +8,10 @@ use crate::replay::{assert_written, results, send};
 
 /// Sends all parameters in the URL, an empty `rp`, and an empty body labelled as JSON.
 fn send_query(client: &Client, database: &str, statements: &str) -> Vec<Value> {
-    let target = format!("/query?db={database}&epoch=ms&rp=&q={}", encode(statements));
+    let target = format!(
+        "/query?db={database}&epoch=ms&rp=&q={}",
+        url_encode(statements)
+    );
     results(&send(
         client,
         "POST",

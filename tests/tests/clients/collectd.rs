@@ -9,7 +9,7 @@ use serde_json::Value;
 
 #[test]
 fn udp_plugin_writes_points() {
-    let program = match tools::program("collectd", "collectd-core") {
+    let program = match tools::find_program("collectd", "collectd-core") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("collectd", &reason),
     };

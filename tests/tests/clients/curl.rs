@@ -84,13 +84,13 @@ fn curl_creates_writes_and_queries() {
     assert_eq!(csv, "name,tags,time,v\nload,,1700000060000000000,1\n");
     let statements = sandbox.path().join("queries.txt");
     fs::write(&statements, "SHOW DATABASES; SHOW MEASUREMENTS ON cron").unwrap();
-    let both = curl(&[
+    let response = curl(&[
         "-F",
         &format!("q=<{}", statements.display()),
         &url("/query"),
     ]);
     assert!(
-        both.contains("[[\"cron\"]]") && both.contains("[[\"load\"]]"),
-        "{both}"
+        response.contains("[[\"cron\"]]") && response.contains("[[\"load\"]]"),
+        "{response}"
     );
 }

@@ -1,12 +1,12 @@
 //! Grafana's InfluxQL data source. `tests/compat` covers the results of its queries.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Node, Sandbox};
 use serde_json::json;
 
-use crate::replay::{FORM, assert_error, results, rows, send};
+use crate::replay::{FORM_CONTENT_TYPE, assert_error, results, rows, send};
 
-const PANEL: &str = "SELECT mean(\"usage\") FROM \"cpu\" WHERE (\"host\"::tag =~ /^a$/) AND time >= 1700000000000ms and time <= 1700000060000ms GROUP BY time(30s), \"host\"::tag fill(null)";
+const PANEL_QUERY: &str = "SELECT mean(\"usage\") FROM \"cpu\" WHERE (\"host\"::tag =~ /^a$/) AND time >= 1700000000000ms and time <= 1700000060000ms GROUP BY time(30s), \"host\"::tag fill(null)";
 
 fn start_with_data(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
@@ -20,7 +20,7 @@ fn start_with_data(sandbox: &Sandbox) -> Node {
 }
 
 fn get(client: &Client, parameters: &str, query: &str) -> process_tests::Reply {
-    let target = format!("/query?{parameters}&q={}", encode(query));
+    let target = format!("/query?{parameters}&q={}", url_encode(query));
     send(
         client,
         "GET",
@@ -70,18 +70,18 @@ fn panel_response_orders_columns_before_values() {
     let sandbox = Sandbox::new();
     let node = start_with_data(&sandbox);
     let client = node.client();
-    let response = get(client, "db=graf&epoch=ms", PANEL);
+    let response = get(client, "db=graf&epoch=ms", PANEL_QUERY);
     assert_eq!(
         response.text(),
         "{\"results\":[{\"statement_id\":0,\"series\":[{\"name\":\"cpu\",\"tags\":{\"host\":\"a\"},\"columns\":[\"time\",\"mean\"],\"values\":[[1699999980000,1],[1700000010000,null],[1700000040000,2]]}]}]}\n"
     );
     // POST requests have the statement in a form and other parameters in the URL.
-    let form = format!("q={}", encode(PANEL));
+    let form = format!("q={}", url_encode(PANEL_QUERY));
     let posted = send(
         client,
         "POST",
         "/query?db=graf&epoch=ms",
-        &[FORM],
+        &[FORM_CONTENT_TYPE],
         form.as_str(),
     );
     assert_eq!(posted.body, response.body);
@@ -89,13 +89,13 @@ fn panel_response_orders_columns_before_values() {
         client,
         "POST",
         "/query?chunked=true&db=graf&epoch=ms",
-        &[FORM],
+        &[FORM_CONTENT_TYPE],
         form.as_str(),
     );
     assert_eq!(chunked.body, response.body);
     // In browser access mode, old versions send credentials as parameters and several statements at once.
-    let both = format!("{PANEL};{PANEL}");
-    let reply = get(client, "u=root&p=root&db=graf&epoch=ms", &both);
+    let two_statements = format!("{PANEL_QUERY};{PANEL_QUERY}");
+    let reply = get(client, "u=root&p=root&db=graf&epoch=ms", &two_statements);
     assert_eq!(results(&reply).len(), 2);
     // In old versions, alerts request times in seconds.
     let reply = get(client, "db=graf&epoch=s", "SELECT last(\"usage\") FROM cpu");

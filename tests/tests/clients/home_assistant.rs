@@ -5,7 +5,7 @@ use std::process::Command;
 use process_tests::{Sandbox, tools};
 
 use crate::replay::{assert_written, send};
-use crate::script;
+use crate::script_path;
 
 /// The integration tests its connection with an empty write, and then writes one measurement per unit.
 #[test]
@@ -18,8 +18,8 @@ fn integration_connects_writes_and_reads() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE home_assistant");
     let mut command = Command::new(python);
-    let printed = tools::run(command.args([script("home_assistant.py").as_str(), node.port()]));
-    assert!(printed.ends_with("all good\n"), "{printed}");
+    let output = tools::run(command.args([script_path("home_assistant.py").as_str(), node.port()]));
+    assert!(output.ends_with("all good\n"), "{output}");
     // These names become part of file names.
     node.stop();
     let node = sandbox.start();

@@ -19,10 +19,10 @@ fn influx(node: &Node, arguments: &[&str]) -> Option<String> {
 fn cli_creates_inserts_and_selects() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let Some(printed) = influx(&node, &["-execute", "CREATE DATABASE cli"]) else {
+    let Some(output) = influx(&node, &["-execute", "CREATE DATABASE cli"]) else {
         return;
     };
-    assert_eq!(printed, "");
+    assert_eq!(output, "");
     for insert in [
         "INSERT weather,city=Z\\ rich,site=a temperature=3.5,ok=true,note=\"it \\\"rains\\\"\" 1600000000000000000",
         "INSERT weather,city=Oslo temperature=-1,count=9223372036854775807i 1600000001000000000",
@@ -30,12 +30,12 @@ fn cli_creates_inserts_and_selects() {
         influx(&node, &["-database", "cli", "-execute", insert]);
     }
     let select = "SELECT * FROM weather";
-    let printed = influx(
+    let output = influx(
         &node,
         &["-database", "cli", "-format", "csv", "-execute", select],
     );
     assert_eq!(
-        printed.as_deref(),
+        output.as_deref(),
         Some(
             "name,time,city,count,note,ok,site,temperature\n\
              weather,1600000000000000000,Z rich,,\"it \"\"rains\"\"\",true,a,3.5\n\
@@ -43,19 +43,19 @@ fn cli_creates_inserts_and_selects() {
         )
     );
     let show = "SHOW DATABASES; SHOW TAG VALUES ON cli WITH KEY = city";
-    let printed = influx(&node, &["-format", "json", "-execute", show]).unwrap();
+    let output = influx(&node, &["-format", "json", "-execute", show]).unwrap();
     assert!(
-        printed.contains("\"cli\"") && printed.contains("\"Oslo\""),
-        "{printed}"
+        output.contains("\"cli\"") && output.contains("\"Oslo\""),
+        "{output}"
     );
     // The client requests chunked responses.
     let mean = "SELECT mean(temperature) FROM weather WHERE time >= 1600000000s AND time < 1600000002s GROUP BY time(1s)";
-    let printed = influx(
+    let output = influx(
         &node,
         &["-database", "cli", "-format", "csv", "-execute", mean],
     );
     assert_eq!(
-        printed.as_deref(),
+        output.as_deref(),
         Some("name,time,mean\nweather,1600000000000000000,3.5\nweather,1600000001000000000,-1\n")
     );
 }
@@ -85,10 +85,10 @@ fn cli_imports_dump() {
     let file = sandbox.path().join("dump.txt");
     fs::write(&file, dump).unwrap();
     let file = file.to_string_lossy();
-    let Some(printed) = influx(&node, &["-import", "-path", &file, "-precision", "s"]) else {
+    let Some(output) = influx(&node, &["-import", "-path", &file, "-precision", "s"]) else {
         return;
     };
-    assert!(printed.contains("Failed 0 inserts"), "{printed}");
+    assert!(output.contains("Failed 0 inserts"), "{output}");
     let client = node.client();
     let rows = client.rows(
         "imported",

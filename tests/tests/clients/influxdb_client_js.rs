@@ -4,11 +4,11 @@ use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script;
+use crate::script_path;
 
 #[test]
 fn library_writes_and_flux_error_suggests_influxql() {
-    let home = match tools::npm(&["@influxdata/influxdb-client@1.35.0"]) {
+    let install_dir = match tools::npm_install(&["@influxdata/influxdb-client@1.35.0"]) {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library of 2.x", &reason),
     };
@@ -17,10 +17,10 @@ fn library_writes_and_flux_error_suggests_influxql() {
     node.client().run("CREATE DATABASE v2");
     let mut command = Command::new("node");
     command
-        .env("NODE_PATH", home.join("node_modules"))
-        .args([script("influxdb_client.js").as_str(), node.url()]);
-    let printed = tools::run(&mut command);
-    assert!(printed.ends_with("all good\n"), "{printed}");
+        .env("NODE_PATH", install_dir.join("node_modules"))
+        .args([script_path("influxdb_client.js").as_str(), node.url()]);
+    let output = tools::run(&mut command);
+    assert!(output.ends_with("all good\n"), "{output}");
     let rows = node
         .client()
         .rows("v2", "SELECT count(v) FROM m GROUP BY host");

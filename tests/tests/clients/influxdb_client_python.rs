@@ -4,7 +4,7 @@ use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script;
+use crate::script_path;
 
 #[test]
 fn library_writes_deletes_and_flux_error_suggests_influxql() {
@@ -17,9 +17,11 @@ fn library_writes_deletes_and_flux_error_suggests_influxql() {
     node.client()
         .run("CREATE DATABASE v2; CREATE RETENTION POLICY week ON v2 DURATION 5200w REPLICATION 1");
     let mut command = Command::new(python);
-    let printed =
-        tools::run(command.args([script("influxdb_client_python.py").as_str(), node.url()]));
-    assert!(printed.ends_with("all good\n"), "{printed}");
+    let output = tools::run(command.args([
+        script_path("influxdb_client_python.py").as_str(),
+        node.url(),
+    ]));
+    assert!(output.ends_with("all good\n"), "{output}");
     let count = |from: &str| {
         node.client()
             .rows("v2", &format!("SELECT count(v) FROM {from}"))

@@ -3,7 +3,9 @@
 use process_tests::Sandbox;
 use serde_json::json;
 
-use crate::replay::{FORM, assert_empty_result, assert_error, assert_written, results, rows, send};
+use crate::replay::{
+    FORM_CONTENT_TYPE, assert_empty_result, assert_error, assert_written, results, rows, send,
+};
 
 /// The library uses MessagePack only with version 1.4 or later.
 #[test]
@@ -23,11 +25,17 @@ fn library_pings_writes_and_queries() {
     assert!(numbers[0] == 1 && numbers[1] >= 4, "{version}");
 
     let create = "q=CREATE%20DATABASE%20%22java%22";
-    assert_empty_result(&send(client, "POST", "/query", &[FORM, agent], create));
-    let text = ("Content-Type", "text/plain; charset=utf-8");
+    assert_empty_result(&send(
+        client,
+        "POST",
+        "/query",
+        &[FORM_CONTENT_TYPE, agent],
+        create,
+    ));
+    let content_type = ("Content-Type", "text/plain; charset=utf-8");
     let target = "/write?db=java&rp=autogen&precision=n&consistency=one";
     let lines = "cpu,atag=test1 idle=90i,system=5.0 1600000000000000000\n";
-    assert_written(&send(client, "POST", target, &[text, agent], lines));
+    assert_written(&send(client, "POST", target, &[content_type, agent], lines));
 
     let select = "/query?db=java&epoch=ns&q=SELECT%20%2A%20FROM%20cpu";
     let response = send(client, "GET", select, &[agent], ());
@@ -48,17 +56,23 @@ fn library_pings_writes_and_queries() {
         "{:?}",
         msgpack.text()
     );
-    let bound = "q=SELECT%20idle%20FROM%20cpu%20WHERE%20atag%20%3D%20%24t&params=%7B%22t%22%3A%22test1%22%7D";
-    let response = send(client, "POST", "/query?db=java&epoch=ms", &[FORM], bound);
+    let parameterized_form = "q=SELECT%20idle%20FROM%20cpu%20WHERE%20atag%20%3D%20%24t&params=%7B%22t%22%3A%22test1%22%7D";
+    let response = send(
+        client,
+        "POST",
+        "/query?db=java&epoch=ms",
+        &[FORM_CONTENT_TYPE],
+        parameterized_form,
+    );
     assert_eq!(rows(&response), [json!([1_600_000_000_000_i64, 90])]);
-    let drop = send(
+    let drop_reply = send(
         client,
         "POST",
         "/query",
-        &[FORM],
+        &[FORM_CONTENT_TYPE],
         "q=DROP%20DATABASE%20%22java%22",
     );
-    assert_eq!(results(&drop).len(), 1);
+    assert_eq!(results(&drop_reply).len(), 1);
 }
 
 /// The library matches on the error message to decide whether to retry a batch.
@@ -71,7 +85,7 @@ fn error_texts_match_library_retry_rules() {
         "CREATE DATABASE java; CREATE RETENTION POLICY hour ON java DURATION 1h REPLICATION 1",
     );
     client.write("java", "m v=1 1");
-    for (target, body, status, text) in [
+    for (target, body, status, message) in [
         ("/write?db=nodb", "m v=1", 404, "database not found"),
         ("/write?db=java", "m v=1i 2", 400, "field type conflict"),
         ("/write?db=java", "nonsense", 400, "unable to parse"),
@@ -87,7 +101,7 @@ fn error_texts_match_library_retry_rules() {
             .as_str()
             .unwrap_or_default()
             .to_string();
-        assert!(error.contains(text), "{error}");
+        assert!(error.contains(message), "{error}");
         assert_error(&reply, status, &error);
     }
 }

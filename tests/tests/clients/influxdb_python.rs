@@ -4,7 +4,7 @@ use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script;
+use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
@@ -14,7 +14,8 @@ fn library_smoke_test_passes() {
     };
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let printed =
-        tools::run(Command::new(python).args([script("influxdb_python.py").as_str(), node.port()]));
-    assert!(printed.ends_with("all good\n"), "{printed}");
+    let output = tools::run(
+        Command::new(python).args([script_path("influxdb_python.py").as_str(), node.port()]),
+    );
+    assert!(output.ends_with("all good\n"), "{output}");
 }

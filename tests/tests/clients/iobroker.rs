@@ -1,6 +1,6 @@
 //! ioBroker: its InfluxDB adapter in 1.x mode.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Sandbox};
 use serde_json::json;
 
@@ -9,7 +9,7 @@ use crate::replay::{assert_written, results, rows, send};
 fn query(client: &Client, statement: &str) -> process_tests::Reply {
     let target = format!(
         "/query?db=iobroker&epoch=&q={}&rp=&params=%7B%7D",
-        encode(statement)
+        url_encode(statement)
     );
     send(client, "GET", &target, &[], ())
 }
@@ -19,7 +19,7 @@ fn adapter_sets_retention_and_stores_states() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
-    let create = format!("/query?q={}", encode("create database \"iobroker\""));
+    let create = format!("/query?q={}", url_encode("create database \"iobroker\""));
     assert_eq!(results(&send(client, "POST", &create, &[], "")).len(), 1);
     // The adapter parses durations with a pattern for hours, minutes and seconds.
     let policies = rows(&query(client, "show retention policies on \"iobroker\""));
@@ -32,7 +32,7 @@ fn adapter_sets_retention_and_stores_states() {
         results(&send(
             client,
             "POST",
-            &format!("/query?q={}", encode(alter)),
+            &format!("/query?q={}", url_encode(alter)),
             &[],
             ""
         ))

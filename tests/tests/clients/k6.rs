@@ -3,7 +3,7 @@
 use process_tests::Sandbox;
 use serde_json::json;
 
-use crate::replay::{FORM, assert_empty_result, assert_written, send};
+use crate::replay::{FORM_CONTENT_TYPE, assert_empty_result, assert_written, send};
 
 /// k6 chooses the API by the version in `/health`; the prefix `1.` selects the v1 API.
 #[test]
@@ -27,7 +27,7 @@ fn output_detects_v1_creates_database_and_writes() {
         client,
         "POST",
         "/query",
-        &[FORM],
+        &[FORM_CONTENT_TYPE],
         "q=CREATE+DATABASE+k6",
     ));
     let lines = "http_req_duration,expected_response=true,method=GET,status=200,url=http://test.k6.io value=104.6 1700000000000000000\n";

@@ -1,13 +1,13 @@
 //! Kapacitor, which subscribes to writes.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
 
 use crate::replay::{results, rows, send};
 
 fn query(client: &Client, statement: &str) -> process_tests::Reply {
-    let target = format!("/query?db=&q={}&params=null", encode(statement));
+    let target = format!("/query?db=&q={}&params=null", url_encode(statement));
     send(
         client,
         "POST",
@@ -54,8 +54,11 @@ fn subscription_is_created_listed_and_dropped() {
             "values": [["autogen", name, "ANY", ["http://127.0.0.1:9092", "udp://127.0.0.1:9100"]]],
         }])
     );
-    let drop = format!("DROP SUBSCRIPTION \"{name}\" ON \"telegraf\".\"autogen\"");
-    assert_eq!(results(&query(client, &drop)), [json!({"statement_id": 0})]);
+    let drop_statement = format!("DROP SUBSCRIPTION \"{name}\" ON \"telegraf\".\"autogen\"");
+    assert_eq!(
+        results(&query(client, &drop_statement)),
+        [json!({"statement_id": 0})]
+    );
     assert!(
         results(&query(client, "SHOW SUBSCRIPTIONS"))[0]
             .get("series")

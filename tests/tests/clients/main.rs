@@ -26,7 +26,7 @@ mod telegraf;
 mod vmctl;
 
 /// The path of a script next to these tests.
-fn script(name: &str) -> String {
+fn script_path(name: &str) -> String {
     process_tests::tests_path(&format!("tests/clients/programs/{name}"))
         .to_string_lossy()
         .into_owned()

@@ -4,11 +4,11 @@ use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script;
+use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let home = match tools::npm(&["influx@5.12.0"]) {
+    let install_dir = match tools::npm_install(&["influx@5.12.0"]) {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library", &reason),
     };
@@ -16,8 +16,8 @@ fn library_smoke_test_passes() {
     let node = sandbox.start();
     let mut command = Command::new("node");
     command
-        .env("NODE_PATH", home.join("node_modules"))
-        .args([script("node_influx.js").as_str(), node.port()]);
-    let printed = tools::run(&mut command);
-    assert!(printed.ends_with("all good\n"), "{printed}");
+        .env("NODE_PATH", install_dir.join("node_modules"))
+        .args([script_path("node_influx.js").as_str(), node.port()]);
+    let output = tools::run(&mut command);
+    assert!(output.ends_with("all good\n"), "{output}");
 }

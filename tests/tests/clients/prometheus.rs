@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Sandbox, tools, wait};
 use serde_json::json;
 
@@ -12,7 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn remote_write_and_read_round_trip() {
-    let program = match tools::program("prometheus", "prometheus") {
+    let program = match tools::find_program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
     };
@@ -58,7 +58,10 @@ fn remote_write_and_read_round_trip() {
     );
     // These points exist only in this server, so Prometheus must use remote read.
     let prometheus = Client::new(&format!("http://{address}"));
-    let target = format!("/api/v1/query?query={}", encode("older{job=~\"else.*\"}"));
+    let target = format!(
+        "/api/v1/query?query={}",
+        url_encode("older{job=~\"else.*\"}")
+    );
     let value = wait::until("a response from Prometheus", TIMEOUT, || {
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         let sample = reply.json()["data"]["result"][0]["value"][1].clone();

@@ -23,8 +23,8 @@ fn metric_server_writes_over_http() {
     assert_eq!(health.status, 200);
     assert_eq!(health.json()["status"], json!("pass"));
     let target = "/api/v2/write?org=proxmox&bucket=proxmox";
-    let missing = send(client, "POST", target, &[token], LINES);
-    assert_error(&missing, 404, "database not found: \"proxmox\"");
+    let rejection = send(client, "POST", target, &[token], LINES);
+    assert_error(&rejection, 404, "database not found: \"proxmox\"");
     client.run("CREATE DATABASE proxmox");
     assert_written(&send(client, "POST", target, &[token], LINES));
     let rows = client.rows(

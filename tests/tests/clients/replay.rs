@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use ureq::AsSendBody;
 
 /// The content type of a form.
-pub const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
+pub const FORM_CONTENT_TYPE: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 
 /// Sends a request and checks the headers that every response needs: the version that clients check, the build, and
 /// the request id in both of its headers.
@@ -39,11 +39,11 @@ pub fn assert_written(reply: &Reply) {
 }
 
 /// Checks an error: its status, and its message both in the JSON body and in a header.
-pub fn assert_error(reply: &Reply, status: u16, text: &str) {
+pub fn assert_error(reply: &Reply, status: u16, message: &str) {
     assert_eq!(reply.status, status, "{}", reply.text());
     assert_eq!(reply.header("Content-Type"), "application/json");
-    assert_eq!(reply.json(), json!({ "error": text }));
-    assert_eq!(reply.header("X-Influxdb-Error"), text);
+    assert_eq!(reply.json(), json!({ "error": message }));
+    assert_eq!(reply.header("X-Influxdb-Error"), message);
 }
 
 /// The results of a successful query.

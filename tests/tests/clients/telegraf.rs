@@ -8,7 +8,7 @@ use process_tests::{Client, Reply, Sandbox};
 use serde_json::{Value, json};
 use ureq::SendBody;
 
-use crate::replay::{FORM, assert_empty_result, assert_error, assert_written, send};
+use crate::replay::{FORM_CONTENT_TYPE, assert_empty_result, assert_error, assert_written, send};
 
 /// A body as the output plugin sends it: gzip, with unknown length.
 fn gzip_body(text: &str) -> SendBody<'static> {
@@ -34,7 +34,13 @@ fn output_creates_database_and_writes() {
     let client = node.client();
     let create = "q=CREATE+DATABASE+%22telegraf%22";
     for _ in 0..2 {
-        assert_empty_result(&send(client, "POST", "/query", &[FORM], create));
+        assert_empty_result(&send(
+            client,
+            "POST",
+            "/query",
+            &[FORM_CONTENT_TYPE],
+            create,
+        ));
     }
     let lines = "cpu,cpu=cpu0,host=a\\ b usage_idle=98.5,usage_user=1 1700000000000000000\n\
                  mem,host=a\\ b free=123i,total=456i 1700000000000000000\n";
@@ -62,8 +68,8 @@ fn errors_match_output_plugin_expectations() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
-    let missing = write(client, "/write?db=telegraf", "m v=1\n");
-    assert_error(&missing, 404, "database not found: \"telegraf\"");
+    let rejection = write(client, "/write?db=telegraf", "m v=1\n");
+    assert_error(&rejection, 404, "database not found: \"telegraf\"");
     client.run("CREATE DATABASE telegraf; CREATE RETENTION POLICY hour ON telegraf DURATION 1h REPLICATION 1");
     assert_written(&write(
         client,
@@ -85,9 +91,9 @@ fn errors_match_output_plugin_expectations() {
         400,
         "unable to parse 'm v=': missing field value",
     );
-    let old = write(client, "/write?db=telegraf&rp=hour", "m v=1 1000000000\n");
+    let expired = write(client, "/write?db=telegraf&rp=hour", "m v=1 1000000000\n");
     assert_error(
-        &old,
+        &expired,
         400,
         "partial write: points beyond retention policy dropped=1",
     );
@@ -116,8 +122,8 @@ fn v2_output_writes() {
     }
     assert_eq!(client.rows("telegraf", "SELECT v FROM year.cpu").len(), 2);
     let target = "/api/v2/write?bucket=nowhere&org=influxdata";
-    let missing = send(client, "POST", target, &headers, gzip_body("m v=1\n"));
-    assert_error(&missing, 404, "database not found: \"nowhere\"");
+    let rejection = send(client, "POST", target, &headers, gzip_body("m v=1\n"));
+    assert_error(&rejection, 404, "database not found: \"nowhere\"");
 }
 
 /// The input plugin expects an object of objects. Apart from five special keys, each entry must describe a point.

@@ -3,14 +3,14 @@
 use std::process::Command;
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Sandbox, tools, wait};
 use serde_json::json;
 
 #[test]
 fn vmctl_migrates_all_points() {
-    let programs = tools::program("victoria-metrics", "victoria-metrics")
-        .and_then(|server| Ok((server, tools::program("vmctl", "victoria-metrics")?)));
+    let programs = tools::find_program("victoria-metrics", "victoria-metrics")
+        .and_then(|server| Ok((server, tools::find_program("vmctl", "victoria-metrics")?)));
     let (server, vmctl) = match programs {
         Ok(programs) => programs,
         Err(reason) => return tools::cannot_run("vmctl", &reason),
@@ -59,7 +59,7 @@ fn vmctl_migrates_all_points() {
     ]));
     let target = format!(
         "/api/v1/export?match%5B%5D={}",
-        encode("cpu_usage{host=\"h 1\"}")
+        url_encode("cpu_usage{host=\"h 1\"}")
     );
     let exported = wait::until("the points", Duration::from_secs(20), || {
         let reply = victoria.send("GET", &target, &[], ()).ok()?;

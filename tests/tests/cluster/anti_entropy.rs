@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS, wipe};
 use process_tests::random::SeededRng;
-use process_tests::{Cluster, Writers, tools, wait};
+use process_tests::{Cluster, WriterPool, tools, wait};
 use serde_json::Value;
 
-fn has_rows(count: u64) -> impl Fn(&Value) -> bool {
+fn has_count(count: u64) -> impl Fn(&Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
 }
 
@@ -32,15 +32,15 @@ fn truncate_wals(cluster: &Cluster) {
         serde_json::from_slice(&output.stdout).ok()
     };
     let nodes = &cluster.nodes[..2];
-    let last = |node: &ClusterNode| wal_info(node)?["last"].as_u64();
-    let before: Vec<u64> = nodes.iter().filter_map(last).collect();
-    assert_eq!(before.len(), 2, "the writes are in the WALs");
+    let last_position = |node: &ClusterNode| wal_info(node)?["last"].as_u64();
+    let last_positions: Vec<u64> = nodes.iter().filter_map(last_position).collect();
+    assert_eq!(last_positions.len(), 2, "the writes are in the WALs");
     cluster.create_database("noise");
-    let mut random = SeededRng::new(1);
+    let mut rng = SeededRng::new(1);
     for batch in 0..8 {
         let line = |row: i64| {
             let text: String = (0..50)
-                .map(|_| format!("{:x}", random.between(0, u64::MAX - 1)))
+                .map(|_| format!("{:x}", rng.between(0, u64::MAX - 1)))
                 .collect();
             format!("m s=\"{text}\" {}", batch * 8_000 + row)
         };
@@ -48,11 +48,15 @@ fn truncate_wals(cluster: &Cluster) {
         cluster.client(0).write("noise", &lines.join("\n"));
     }
     wait::until("the WALs are truncated", RECOVERY_TIMEOUT, || {
-        let is_truncated = |(node, before): (&ClusterNode, &u64)| {
+        let is_truncated = |(node, last_position): (&ClusterNode, &u64)| {
             let first = wal_info(node).map(|wal| wal["first"].as_u64());
-            first.is_some_and(|first| first.is_none_or(|first| first > *before))
+            first.is_some_and(|first| first.is_none_or(|first| first > *last_position))
         };
-        nodes.iter().zip(&before).all(is_truncated).then_some(())
+        nodes
+            .iter()
+            .zip(&last_positions)
+            .all(is_truncated)
+            .then_some(())
     });
     cluster.change_schema(0, "noise", "DROP DATABASE noise");
 }
@@ -73,12 +77,12 @@ fn wiped_node_resyncs_under_load() {
         .collect();
     cluster.client(0).write("d", &lines.join("\n"));
     cluster.client(1).write("d", "gone v=1 1");
-    cluster.wait_converged("d", "SELECT count(v) FROM old", has_rows(50_000));
+    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(50_000));
     cluster.change_schema(1, "d", "DELETE FROM old WHERE h = 'h7'");
     cluster.change_schema(2, "d", "DROP MEASUREMENT gone");
     truncate_wals(&cluster);
     let urls = cluster.urls()[..2].to_vec();
-    let writers = Writers::start(2, &urls, "d", |writer, number| {
+    let writers = WriterPool::start(2, &urls, "d", |writer, number| {
         format!("m,w={writer} v={number} {number}")
     });
     writers.run_for(Duration::from_secs(1));
@@ -87,15 +91,15 @@ fn wiped_node_resyncs_under_load() {
     writers.run_for(Duration::from_secs(1));
     cluster.nodes[2].start();
     writers.run_for(Duration::from_secs(2));
-    let written = writers.stop();
-    cluster.wait_converged("d", "SELECT count(v) FROM old", has_rows(49_000));
+    let writes = writers.stop();
+    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(49_000));
     for index in 0..3 {
         cluster.wait_in_sync(index);
     }
     for query in ["SELECT * FROM old", "SELECT * FROM gone", "SHOW SERIES"] {
         cluster.wait_converged("d", query, |_| true);
     }
-    cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
+    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
 }
 
 #[test]
@@ -105,7 +109,7 @@ fn gap_without_hints_is_repaired_from_files() {
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
     cluster.nodes[1].kill();
     for time in 2..=100 {
         cluster.client(0).write("d", &format!("m v={time} {time}"));
@@ -113,7 +117,7 @@ fn gap_without_hints_is_repaired_from_files() {
     // Entries that are no longer retained for a peer become a gap after a timeout.
     std::thread::sleep(Duration::from_secs(4));
     cluster.nodes[1].start();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(100));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(100));
     cluster.wait_in_sync(1);
 }
 
@@ -126,7 +130,7 @@ fn wiped_node_never_returns_partial_results() {
     let lines: Vec<String> = (0..20_000).map(|row| format!("m v={row} {row}")).collect();
     cluster.client(2).write("d", &lines.join("\n"));
     let query = "SELECT count(v) FROM m";
-    cluster.wait_converged("d", query, has_rows(20_000));
+    cluster.wait_converged("d", query, has_count(20_000));
     for wipe_replicator in [true, false] {
         let wiped = &mut cluster.nodes[2];
         wiped.kill_database();
@@ -146,7 +150,7 @@ fn wiped_node_never_returns_partial_results() {
             let is_success = reply.status == 200 && response["results"][0]["error"].is_null();
             is_success.then_some(response)
         });
-        assert!(has_rows(20_000)(&response), "{response}");
+        assert!(has_count(20_000)(&response), "{response}");
         cluster.wait_in_sync(2);
     }
 }
@@ -159,31 +163,31 @@ fn node_restored_from_snapshot_converges_with_peers() {
     cluster.create_database("d");
     cluster.client(2).write("d", "m v=1 1");
     let query = "SELECT count(v) FROM m";
-    cluster.wait_converged("d", query, has_rows(1));
+    cluster.wait_converged("d", query, has_count(1));
     let home = cluster.nodes[2].sandbox.path().to_path_buf();
-    let copy = home.join("copy");
+    let snapshot_dir = home.join("copy");
     cluster.nodes[2].kill();
-    fs::create_dir(&copy).unwrap();
-    for part in STATE_DIRS {
+    fs::create_dir(&snapshot_dir).unwrap();
+    for subdir in STATE_DIRS {
         let mut cp = Command::new("cp");
-        tools::run(cp.arg("-a").arg(home.join(part)).arg(&copy));
+        tools::run(cp.arg("-a").arg(home.join(subdir)).arg(&snapshot_dir));
     }
     cluster.nodes[2].start();
     for time in 2..=50 {
         cluster.client(2).write("d", &format!("m v={time} {time}"));
     }
-    cluster.wait_converged("d", query, has_rows(50));
+    cluster.wait_converged("d", query, has_count(50));
     cluster.nodes[2].kill();
     wipe(&home, &STATE_DIRS);
-    for part in STATE_DIRS {
-        fs::rename(copy.join(part), home.join(part)).unwrap();
+    for subdir in STATE_DIRS {
+        fs::rename(snapshot_dir.join(subdir), home.join(subdir)).unwrap();
     }
     cluster.nodes[2].start_database();
     for time in 51..=60 {
         cluster.client(2).write("d", &format!("m v={time} {time}"));
     }
     cluster.nodes[2].start_replicator();
-    cluster.wait_converged("d", query, has_rows(60));
+    cluster.wait_converged("d", query, has_count(60));
     for index in 0..3 {
         cluster.wait_in_sync(index);
     }
@@ -198,11 +202,11 @@ fn node_that_lost_only_wal_recovers_from_peer() {
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1\nm v=2 2");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
     cluster.nodes[1].kill();
     wipe(cluster.nodes[1].sandbox.path(), &["wal"]);
     cluster.nodes[1].start();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
     let log = cluster.nodes[1].sandbox.log();
     assert!(log.contains("does not belong to the catalog"), "{log}");
 }
@@ -223,7 +227,7 @@ fn lost_file_and_flipped_bit_are_repaired() {
         .collect();
     cluster.client(0).write("d", &lines.join("\n"));
     let query = "SELECT count(v), sum(v), sum(w) FROM m GROUP BY h";
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(20_000));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(20_000));
     let expected = cluster.client(0).query("d", query);
     for index in 0..3 {
         wait::until("the points are in a file", RECOVERY_TIMEOUT, || {
@@ -247,7 +251,7 @@ fn lost_file_and_flipped_bit_are_repaired() {
             file.seek(offset).unwrap();
             file.write_all(&[byte[0] ^ 4]).unwrap();
         } else {
-            fs::remove_file(&file).unwrap()
+            fs::remove_file(&file).unwrap();
         }
         cluster.nodes[index].start();
     }
@@ -267,10 +271,10 @@ fn tombstones_are_purged_without_resurrecting_points() {
     let mut cluster = eager_sync_cluster(3).start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m,h=a v=1 1\nm,h=b v=2 2");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
     cluster.change_schema(1, "d", "DELETE FROM m WHERE h = 'a'");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
-    let purged = |cluster: &Cluster, index: usize| {
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
+    let is_purged = |cluster: &Cluster, index: usize| {
         let text = cluster.client(index).get("/metrics").text();
         let line = text
             .lines()
@@ -281,11 +285,11 @@ fn tombstones_are_purged_without_resurrecting_points() {
     wait::until("all tombstones are purged", RECOVERY_TIMEOUT * 3, || {
         cluster.client(0).write("d", "n v=1");
         std::thread::sleep(Duration::from_millis(200));
-        (0..3).all(|index| purged(&cluster, index)).then_some(())
+        (0..3).all(|index| is_purged(&cluster, index)).then_some(())
     });
     cluster.nodes[2].kill();
     wipe(cluster.nodes[2].sandbox.path(), &STATE_DIRS);
     cluster.nodes[2].start();
     cluster.wait_in_sync(2);
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
 }

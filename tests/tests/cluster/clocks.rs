@@ -7,21 +7,21 @@ use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 
 /// Three nodes, the third of which has its own clock.
-fn cluster() -> (Cluster, FakeClock) {
+fn cluster_with_fake_clock() -> (Cluster, FakeClock) {
     let mut cluster = Cluster::new(3);
     let clock = FakeClock::install(&mut cluster.nodes[2].sandbox);
     (cluster, clock)
 }
 
 /// How far the third node's clock is ahead in milliseconds, as seen by the first node.
-fn ahead_ms(cluster: &Cluster) -> Option<i64> {
-    let page = cluster.client(0).get("/cluster/metrics").json();
-    let peers = page["peers"].as_array()?.iter();
+fn clock_offset_ms(cluster: &Cluster) -> Option<i64> {
+    let metrics = cluster.client(0).get("/cluster/metrics").json();
+    let peers = metrics["peers"].as_array()?.iter();
     let mut third = peers.filter(|peer| peer["addr"] == cluster.nodes[2].address.as_str());
     third.next()?["clock_offset_ms"].as_i64()
 }
 
-fn value(cluster: &Cluster, index: usize) -> Option<i64> {
+fn read_value(cluster: &Cluster, index: usize) -> Option<i64> {
     let rows = cluster.client(index).rows("d", "SELECT v FROM g");
     rows.first()?[1].as_i64()
 }
@@ -30,27 +30,27 @@ fn value(cluster: &Cluster, index: usize) -> Option<i64> {
 fn assert_later_write_wins(cluster: &Cluster, round: i64) {
     cluster.client(2).write("d", &format!("g v={round}i 1000"));
     wait::until("the value is everywhere", RECOVERY_TIMEOUT, || {
-        let has_value = |index| value(cluster, index) == Some(round);
+        let has_value = |index| read_value(cluster, index) == Some(round);
         (0..3).all(has_value).then_some(())
     });
     cluster
         .client(0)
         .write("d", &format!("g v={}i 1000", round + 1));
     wait::until("the later value is everywhere", RECOVERY_TIMEOUT, || {
-        let has_value = |index| value(cluster, index) == Some(round + 1);
+        let has_value = |index| read_value(cluster, index) == Some(round + 1);
         (0..3).all(has_value).then_some(())
     });
 }
 
 #[test]
 fn later_write_wins_after_clock_jump() {
-    let (cluster, clock) = cluster();
+    let (cluster, clock) = cluster_with_fake_clock();
     let cluster = cluster.start_all();
     cluster.create_database("d");
     for (shift, round) in [(3600, 10), (-3600, 20), (0, 30)] {
         clock.set(shift);
         wait::until("the clock has jumped", RECOVERY_TIMEOUT, || {
-            (ahead_ms(&cluster)?.abs_diff(shift * 1000) < 60_000).then_some(())
+            (clock_offset_ms(&cluster)?.abs_diff(shift * 1000) < 60_000).then_some(())
         });
         assert_later_write_wins(&cluster, round);
         // The risk is highest right after the jump.
@@ -59,14 +59,14 @@ fn later_write_wins_after_clock_jump() {
     cluster.change_schema(2, "d", "DELETE FROM g");
     for index in 0..3 {
         wait::until("the delete is applied", RECOVERY_TIMEOUT, || {
-            value(&cluster, index).is_none().then_some(())
+            read_value(&cluster, index).is_none().then_some(())
         });
     }
 }
 
 #[test]
 fn later_write_wins_after_start_with_skewed_clock() {
-    let (cluster, clock) = cluster();
+    let (cluster, clock) = cluster_with_fake_clock();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     for (shift, round) in [(3600, 10), (-3600, 20)] {

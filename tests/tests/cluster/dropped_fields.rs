@@ -5,7 +5,7 @@ use std::time::Duration;
 use process_tests::{Client, Cluster, Sandbox, wait};
 use serde_json::{Value, json};
 
-const DROP: &str = "ALTER MEASUREMENT m DROP FIELD f";
+const DROP_FIELD: &str = "ALTER MEASUREMENT m DROP FIELD f";
 
 /// Executes a statement that returns no rows.
 fn execute(client: &Client, statement: &str) {
@@ -14,7 +14,7 @@ fn execute(client: &Client, statement: &str) {
     assert_eq!(response, expected, "{statement}");
 }
 
-fn check(executor: &str) {
+fn check_drop_field(executor: &str) {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
         "query",
         "executor",
@@ -26,10 +26,10 @@ fn check(executor: &str) {
     client.write("d", "m,h=a f=1,g=1i 1\nm,h=a f=2 2\nm,h=b f=3 3");
     wait::until("all points are in a file", Duration::from_secs(30), || {
         let text = client.get("/metrics").text();
-        let is_written = text.contains("\nhyperbytedb_parquet_files 1\n");
-        (is_written && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
+        let is_flushed = text.contains("\nhyperbytedb_parquet_files 1\n");
+        (is_flushed && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
     });
-    execute(client, DROP);
+    execute(client, DROP_FIELD);
     for restart in [false, true] {
         if restart {
             node.stop();
@@ -51,18 +51,18 @@ fn check(executor: &str) {
     }
     let client = node.client();
     client.write("d", "m,h=a f=\"text\" 1");
-    let both = [[json!(1), json!("text"), json!(1), json!("a")]];
-    assert_eq!(client.rows("d", "SELECT * FROM m"), both);
+    let expected = [[json!(1), json!("text"), json!(1), json!("a")]];
+    assert_eq!(client.rows("d", "SELECT * FROM m"), expected);
 }
 
 #[test]
 fn dropped_field_is_hidden_and_type_is_released() {
-    check("direct");
+    check_drop_field("direct");
 }
 
 #[test]
 fn dropped_field_is_hidden_from_clickhouse() {
-    check("clickhouse");
+    check_drop_field("clickhouse");
 }
 
 #[test]
@@ -101,21 +101,21 @@ fn disconnected_node_does_not_resurrect_dropped_field() {
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m,n=0 f=1,g=1 1");
-    let has_rows = |count: u64| {
+    let has_count = |count: u64| {
         move |response: &Value| {
             response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
         }
     };
-    cluster.wait_converged("d", "SELECT count(f) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(f) FROM m", has_count(1));
     cluster.nodes[2].kill_replicator();
     // This write precedes the drop, but reaches the other nodes after it.
     cluster
         .client(2)
         .write("d", "m,n=2 f=2,g=2 2\nm,n=only f=3 3");
-    cluster.change_schema(0, "d", DROP);
+    cluster.change_schema(0, "d", DROP_FIELD);
     cluster.client(1).write("d", "m,n=1 f=\"text\",g=3 4");
     cluster.nodes[2].start_replicator();
-    cluster.wait_converged("d", "SELECT count(g) FROM m", has_rows(3));
+    cluster.wait_converged("d", "SELECT count(g) FROM m", has_count(3));
     cluster.wait_converged("d", "SELECT f FROM m", |response| {
         response["results"][0]["series"][0]["values"] == json!([[4, "text"]])
     });

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use process_tests::clock::FakeClock;
 use process_tests::cluster::{STATE_DIRS, wipe};
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
-use process_tests::https::SelfSigned;
+use process_tests::https::SelfSignedCert;
 use process_tests::network::Network;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Client, Cluster, Writers, setting};
+use process_tests::{Client, Cluster, WriterPool, setting};
 
 const NODES: usize = 3;
 /// Series that exist from the start, some of which are deleted.
@@ -25,9 +25,9 @@ fn fault_duration() -> Duration {
 }
 
 /// All connections between nodes, with a proxy for each direction.
-struct Links(Vec<(usize, usize, FaultProxy)>);
+struct ProxyLinks(Vec<(usize, usize, FaultProxy)>);
 
-impl Links {
+impl ProxyLinks {
     fn new(network: &Network, cluster: &Cluster) -> Self {
         let mut links = Vec::new();
         for (to, node) in cluster.nodes.iter().enumerate() {
@@ -67,15 +67,15 @@ impl Links {
 /// Injects a random fault and returns its description. A killed or paused process is running again on return; other
 /// faults persist.
 fn inject_fault(
-    random: &mut SeededRng,
+    rng: &mut SeededRng,
     cluster: &mut Cluster,
-    links: &Links,
+    links: &ProxyLinks,
     clocks: &[FakeClock],
 ) -> String {
-    let (index, other) = (random.below(NODES), random.below(NODES - 1));
+    let (index, other) = (rng.below(NODES), rng.below(NODES - 1));
     let other = (index + 1 + other) % NODES;
     let node = &mut cluster.nodes[index];
-    match random.below(11) {
+    match rng.below(11) {
         0 => {
             node.kill_database();
             node.start_database();
@@ -93,14 +93,14 @@ fn inject_fault(
         }
         3 => {
             // This can exceed the election timeout of the others.
-            let is_database = random.below(2) == 0;
+            let is_database = rng.below(2) == 0;
             for signal in ["STOP", "CONT"] {
                 match &node.database {
                     Some(database) if is_database => database.signal(signal),
                     _ => node.signal_replicator(signal),
                 }
                 if signal == "STOP" {
-                    std::thread::sleep(Duration::from_millis(random.between(1_000, 4_000)));
+                    std::thread::sleep(Duration::from_millis(rng.between(1_000, 4_000)));
                 }
             }
             format!("a process of {index} was paused")
@@ -133,7 +133,7 @@ fn inject_fault(
             "all links have intercontinental latency".to_string()
         }
         8 => {
-            let seconds = [-3_600, -5, 0, 5, 3_600][random.below(5)];
+            let seconds = [-3_600, -5, 0, 5, 3_600][rng.below(5)];
             clocks[index].set(seconds);
             format!("the clock of {index} is {seconds} s ahead")
         }
@@ -153,12 +153,12 @@ fn inject_fault(
 /// Changes the schema and deletes series through random nodes until `stopping` is set. Returns the series whose
 /// deletion was acknowledged, and those whose deletion was attempted.
 fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet<usize>; 2] {
-    let mut random = SeededRng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
     let (mut deleted, mut attempted) = (BTreeSet::new(), BTreeSet::new());
     while !stopping.load(Ordering::SeqCst) {
-        let (series, name) = (random.below(INITIAL_SERIES), random.below(4));
-        let statement = match random.below(5) {
+        let (series, name) = (rng.below(INITIAL_SERIES), rng.below(4));
+        let statement = match rng.below(5) {
             0 => format!("CREATE DATABASE x{name}"),
             1 => format!("DROP DATABASE x{name}"),
             2 => format!("CREATE RETENTION POLICY p ON x{name} DURATION 7d REPLICATION 1"),
@@ -167,10 +167,10 @@ fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet
                 format!("DELETE FROM old WHERE s = '{series}'")
             }
         };
-        let reply = clients[random.below(clients.len())].try_query("d", &statement);
-        let is_done =
+        let reply = clients[rng.below(clients.len())].try_query("d", &statement);
+        let is_acknowledged =
             reply.is_ok_and(|reply| reply.status == 200 && !reply.text().contains("error"));
-        if is_done && statement.starts_with("DELETE") {
+        if is_acknowledged && statement.starts_with("DELETE") {
             deleted.insert(series);
         }
     }
@@ -183,24 +183,24 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
         return;
     };
     let seed = seed();
-    let mut random = SeededRng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let mut cluster = Cluster::on_hosts(&network);
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "2");
     let directory = tempfile::tempdir().unwrap();
-    let certificate = SelfSigned::new(directory.path());
+    let certificate = SelfSignedCert::new(directory.path());
     cluster.enable_tls(&certificate);
     let nodes = cluster.nodes.iter_mut();
     let clocks: Vec<FakeClock> = nodes
         .map(|node| FakeClock::install(&mut node.sandbox))
         .collect();
-    let links = Links::new(&network, &cluster);
+    let links = ProxyLinks::new(&network, &cluster);
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
-    let old: Vec<String> = (0..INITIAL_SERIES)
+    let initial_lines: Vec<String> = (0..INITIAL_SERIES)
         .map(|series| format!("old,s={series} v={series} 1"))
         .collect();
-    cluster.client(0).write("d", &old.join("\n"));
+    cluster.client(0).write("d", &initial_lines.join("\n"));
     let has_all = |response: &serde_json::Value| {
         response
             .to_string()
@@ -209,11 +209,11 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
     cluster.wait_converged("d", "SELECT count(v) FROM old", has_all);
 
     // Data that exists only on a lost disk is lost. Therefore, the node that loses its disk receives no writes.
-    let wiped = random.below(NODES);
+    let wiped = rng.below(NODES);
     let mut urls = cluster.urls();
     let all_urls = urls.clone();
     urls.remove(wiped);
-    let writers = Writers::start(4, &urls, "d", |writer, number| {
+    let writers = WriterPool::start(4, &urls, "d", |writer, number| {
         format!("m,w={writer} v={number} {number}\nsame f{writer}={number} 1")
     });
     let stopping = AtomicBool::new(false);
@@ -222,7 +222,7 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
         let schema_thread = scope.spawn(|| change_schema(&all_urls, seed, &stopping));
         let wipe_time = Instant::now() + fault_duration() / 2;
         let mut is_wiped = false;
-        let renewal = RENEWAL_INTERVAL.min(fault_duration() / 3);
+        let renewal_interval = RENEWAL_INTERVAL.min(fault_duration() / 3);
         let mut last_renewal = Instant::now();
         while Instant::now() < deadline {
             if !is_wiped && Instant::now() > wipe_time {
@@ -233,26 +233,26 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
                 node.start();
                 is_wiped = true;
             }
-            if last_renewal.elapsed() > renewal {
+            if last_renewal.elapsed() > renewal_interval {
                 certificate.renew();
                 last_renewal = Instant::now();
                 eprintln!("all have a new certificate");
             }
-            let description = inject_fault(&mut random, &mut cluster, &links, &clocks);
+            let description = inject_fault(&mut rng, &mut cluster, &links, &clocks);
             eprintln!("{description}");
-            std::thread::sleep(Duration::from_millis(random.between(0, 1_500)));
+            std::thread::sleep(Duration::from_millis(rng.between(0, 1_500)));
         }
         links.heal();
         stopping.store(true, Ordering::SeqCst);
         schema_thread.join().unwrap()
     });
-    let written = writers.stop();
+    let writes = writers.stop();
     eprintln!(
         "{} writes, {} deletes",
-        written.acknowledged.len(),
+        writes.acknowledged.len(),
         deleted.len()
     );
-    assert!(written.acknowledged.len() > 20, "{written:?}");
+    assert!(writes.acknowledged.len() > 20, "{writes:?}");
 
     cluster.wait_for_leader();
     cluster.wait_in_sync(wiped);
@@ -265,7 +265,7 @@ fn random_faults_lose_no_write_and_undo_no_delete() {
     ] {
         cluster.wait_converged("d", query, |_| true);
     }
-    cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
+    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
     let rows = cluster.client(wiped).rows("d", "SELECT v FROM old");
     assert_only_deleted_series_are_gone(&rows, &deleted, &attempted);
 }

@@ -4,10 +4,10 @@
 #![allow(clippy::unwrap_used)]
 
 mod anti_entropy;
+mod bootstrap;
 mod clocks;
 mod dropped_fields;
 mod faults;
-mod founding;
 mod old_names;
 mod partition;
 mod renames;

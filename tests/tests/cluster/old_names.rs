@@ -13,7 +13,7 @@ const EXPORT: &str = "# DDL\nCREATE DATABASE d WITH NAME autogen\nCREATE DATABAS
                       # CONTEXT-RETENTION-POLICY:year\nother v=2 5\n";
 
 /// The last column of all series of a result.
-fn values(client: &Client, database: &str, statement: &str) -> Value {
+fn last_column(client: &Client, database: &str, statement: &str) -> Value {
     let response = client.query(database, statement);
     let series = response["results"][0]["series"]
         .as_array()
@@ -60,10 +60,10 @@ fn import_into_old_database_name_is_rejected_until_released() {
     let client = node.client();
     client.run("ALTER DATABASE d RENAME TO keep");
     for (content, options) in [(EXPORT, &[][..]), ("m v=1 5\n", &["--db", "d"])] {
-        let (status, messages) = import(&sandbox, &node, content, options);
+        let (status, stderr) = import(&sandbox, &node, content, options);
         assert!(
-            status == 1 && messages.contains("was renamed"),
-            "{status}: {messages}"
+            status == 1 && stderr.contains("was renamed"),
+            "{status}: {stderr}"
         );
     }
     for target in [
@@ -79,8 +79,11 @@ fn import_into_old_database_name_is_rejected_until_released() {
     }
     client.run("DROP DATABASE d");
     assert_eq!(import(&sandbox, &node, EXPORT, &[]).0, 0);
-    assert_eq!(values(client, "d", "SELECT v FROM m"), json!([1]));
-    assert_eq!(values(client, "keep", "SELECT v FROM /.*/"), json!([9]));
+    assert_eq!(last_column(client, "d", "SELECT v FROM m"), json!([1]));
+    assert_eq!(
+        last_column(client, "keep", "SELECT v FROM /.*/"),
+        json!([9])
+    );
 }
 
 #[test]
@@ -88,13 +91,13 @@ fn import_rejects_only_lines_with_old_measurement_name() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     node.client().run("ALTER MEASUREMENT m ON d RENAME TO keep");
-    let (status, messages) = import(&sandbox, &node, EXPORT, &[]);
+    let (status, stderr) = import(&sandbox, &node, EXPORT, &[]);
     assert!(
-        status == 3 && messages.contains("1 line was rejected"),
-        "{status}: {messages}"
+        status == 3 && stderr.contains("1 line was rejected"),
+        "{status}: {stderr}"
     );
     assert_eq!(
-        values(node.client(), "d", "SELECT v FROM keep, m, other"),
+        last_column(node.client(), "d", "SELECT v FROM keep, m, other"),
         json!([9, 1])
     );
 }
@@ -109,17 +112,17 @@ fn import_with_db_redirects_export_but_never_merges() {
         (0, String::new())
     );
     assert_eq!(
-        values(client, "copy", "SELECT v FROM m, year.other"),
+        last_column(client, "copy", "SELECT v FROM m, year.other"),
         json!([1, 2])
     );
     let two_databases = format!("{EXPORT}# CONTEXT-DATABASE:e\nm v=7 5\n");
-    let (status, messages) = import(&sandbox, &node, &two_databases, &["--db", "copy"]);
+    let (status, stderr) = import(&sandbox, &node, &two_databases, &["--db", "copy"]);
     assert!(
-        status == 1 && messages.contains("merge"),
-        "{status}: {messages}"
+        status == 1 && stderr.contains("merge"),
+        "{status}: {stderr}"
     );
-    assert_eq!(values(client, "copy", "SELECT v FROM m"), json!([1]));
-    assert_eq!(values(client, "d", "SELECT v FROM /.*/"), json!([9]));
+    assert_eq!(last_column(client, "copy", "SELECT v FROM m"), json!([1]));
+    assert_eq!(last_column(client, "d", "SELECT v FROM /.*/"), json!([9]));
     assert_eq!(client.rows("d", "SHOW RETENTION POLICIES").len(), 1);
 }
 
@@ -138,7 +141,7 @@ fn continuous_query_does_not_overwrite_renamed_target() {
         backfills.contains("was renamed").then_some(())
     });
     assert_eq!(
-        values(client, "rollup", "SELECT max FROM /.*/"),
+        last_column(client, "rollup", "SELECT max FROM /.*/"),
         json!([9, 2])
     );
 }
@@ -149,18 +152,18 @@ fn last_line_wins_across_old_and_new_names() {
     let node = start(&sandbox);
     let client = node.client();
     client.run("ALTER MEASUREMENT m ON d RENAME TO n; ALTER MEASUREMENT n ON d RENAME TO o");
-    let mut random = SeededRng::new(43);
+    let mut rng = SeededRng::new(43);
     let mut expected = BTreeMap::from([(("", 5), 9)]);
     for round in 0..10 {
         let mut lines = String::new();
         for value in round * 100..round * 100 + 40 {
-            let name = ["m", "n", "o"][random.below(3)];
-            let (tags, time) = (["", ",h=a"][random.below(2)], random.below(6));
+            let name = ["m", "n", "o"][rng.below(3)];
+            let (tags, time) = (["", ",h=a"][rng.below(2)], rng.below(6));
             lines.push_str(&format!("{name}{tags} v={value} {time}\n"));
             expected.insert((tags, time), value);
         }
         client.write("d", &lines);
-        let stored = values(client, "d", "SELECT v FROM o GROUP BY *");
+        let stored = last_column(client, "d", "SELECT v FROM o GROUP BY *");
         assert_eq!(stored, json!(Vec::from_iter(expected.values())), "{lines}");
     }
 }
@@ -179,11 +182,11 @@ fn old_name_forwards_to_replacement_of_its_target() {
     let node = sandbox.start();
     node.client().write("d", "m v=3 3");
     assert_eq!(
-        values(node.client(), "d", "SHOW MEASUREMENTS"),
+        last_column(node.client(), "d", "SHOW MEASUREMENTS"),
         json!(["b"])
     );
     assert_eq!(
-        values(node.client(), "d", "SELECT v FROM b"),
+        last_column(node.client(), "d", "SELECT v FROM b"),
         json!([1, 2, 3])
     );
 }
@@ -211,13 +214,16 @@ fn no_op_deletes_and_write_blocking_alters_are_rejected() {
         assert!(error.contains(reason), "{error}");
     }
     let delete_body = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z","predicate":"_measurement=\"m\""}"#;
-    let deleted = client
+    let reply = client
         .send("POST", "/api/v2/delete?bucket=e", &[], delete_body)
         .unwrap();
-    assert!(deleted.text().contains("was renamed"), "{}", deleted.text());
+    assert!(reply.text().contains("was renamed"), "{}", reply.text());
     client.run("ALTER MEASUREMENT n ON e RENAME TO \"a b,c\"");
     client.write("e", "a\\ b\\,c v=1 6");
-    assert_eq!(values(client, "e", "SELECT v FROM /.*/"), json!([9, 1]));
+    assert_eq!(
+        last_column(client, "e", "SELECT v FROM /.*/"),
+        json!([9, 1])
+    );
 }
 
 #[test]
@@ -242,11 +248,11 @@ fn overwritten_value_of_old_type_stays_hidden_after_recovery() {
     let node = sandbox.start();
     for _before_and_after_compaction in 0..2 {
         assert_eq!(
-            values(node.client(), "d", "SELECT v FROM m"),
+            last_column(node.client(), "d", "SELECT v FROM m"),
             json!([1, 2, 7])
         );
         assert_eq!(
-            values(node.client(), "d", "SELECT sum(v) FROM m"),
+            last_column(node.client(), "d", "SELECT sum(v) FROM m"),
             json!([10])
         );
         let mut compact = sandbox.command(&["compact", "--wait", "--url", node.url()]);
@@ -280,11 +286,11 @@ fn restarted_node_applies_rename_before_accepting_writes() {
     // A point in the wrong measurement becomes visible only after the node has applied the rename.
     cluster.change_schema(2, "", "CREATE DATABASE later");
     assert_eq!(
-        values(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),
+        last_column(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),
         json!([2])
     );
     assert_eq!(
-        values(cluster.client(2), "d", "SHOW MEASUREMENTS"),
+        last_column(cluster.client(2), "d", "SHOW MEASUREMENTS"),
         json!(["n"])
     );
 }

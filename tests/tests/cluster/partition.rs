@@ -6,7 +6,7 @@ use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::network::Network;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Client, Cluster, Writers, setting, wait};
+use process_tests::{Client, Cluster, WriterPool, setting, wait};
 
 /// The duration of each fault: `PARTITION_SECONDS`, or a short default.
 fn fault_duration() -> Duration {
@@ -24,7 +24,7 @@ fn partitioned_or_paused_nodes_converge() {
     cluster.wait_converged("d", "SELECT v FROM old", |response| {
         response.to_string().contains("[2,2")
     });
-    let writers = Writers::start(3, &cluster.urls(), "d", |writer, number| {
+    let writers = WriterPool::start(3, &cluster.urls(), "d", |writer, number| {
         format!("m,w={writer} v={number} {number}")
     });
 
@@ -56,21 +56,21 @@ fn partitioned_or_paused_nodes_converge() {
     network.heal();
 
     // A database is paused, and later continues as if nothing had happened.
-    let stopped = cluster.nodes[leader].database.as_ref().unwrap();
-    stopped.signal("STOP");
+    let paused = cluster.nodes[leader].database.as_ref().unwrap();
+    paused.signal("STOP");
     writers.run_for(fault_duration() * 2);
-    stopped.signal("CONT");
+    paused.signal("CONT");
 
-    let written = writers.stop();
+    let writes = writers.stop();
     cluster.wait_converged("", "SHOW DATABASES", |response| {
         let databases = response.to_string();
         databases.contains("\"e\"") && !databases.contains("\"f\"")
     });
-    let count = written.acknowledged.len() as u64;
+    let count = writes.acknowledged.len() as u64;
     cluster.wait_converged("d", "SELECT count(v) FROM m", |response| {
         response["results"][0]["series"][0]["values"][0][1].as_u64() >= Some(count)
     });
-    cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
+    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
     cluster.wait_converged("d", "SELECT v FROM old", |response| {
         response["results"][0]["series"][0]["values"] == serde_json::json!([[2, 2]])
     });
@@ -84,20 +84,20 @@ fn schema_changes_have_one_order_under_partitions() {
     };
     let cluster = Cluster::on_hosts(&network).start_all();
     cluster.create_database("d");
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let deadline = Instant::now() + fault_duration() * 2;
     std::thread::scope(|scope| {
         for (index, url) in cluster.urls().into_iter().enumerate() {
             scope.spawn(move || {
                 let client = Client::new(&url);
-                for turn in 0.. {
+                for round in 0.. {
                     // All changes affect the same few names, so that each order has a different result.
-                    let name = turn % 5;
-                    let statement = match (turn + index) % 3 {
+                    let name = round % 5;
+                    let statement = match (round + index) % 3 {
                         0 => format!("CREATE DATABASE x{name}"),
                         1 => format!("DROP DATABASE x{name}"),
                         _ => format!(
-                            "CREATE RETENTION POLICY p{turn} ON x{name} DURATION {}h REPLICATION 1 DEFAULT",
+                            "CREATE RETENTION POLICY p{round} ON x{name} DURATION {}h REPLICATION 1 DEFAULT",
                             index + 1
                         ),
                     };
@@ -109,9 +109,9 @@ fn schema_changes_have_one_order_under_partitions() {
             });
         }
         while Instant::now() < deadline {
-            network.drop_packets(random.below(3), random.below(3));
+            network.drop_packets(rng.below(3), rng.below(3));
             std::thread::sleep(Duration::from_millis(500));
-            if random.below(2) == 0 {
+            if rng.below(2) == 0 {
                 network.heal();
             }
         }
@@ -155,9 +155,9 @@ fn down_or_slow_peer_does_not_delay_others() {
         cluster.start_all()
     };
     let urls = [cluster.urls().swap_remove(0)];
-    let mut measurements = Vec::new();
+    let mut results = Vec::new();
     for name in ["well", "down", "slow"] {
-        cluster.create_database_at(0, name);
+        cluster.create_database_via(0, name);
         match name {
             "down" => cluster.nodes[2].kill(),
             "slow" => {
@@ -166,30 +166,26 @@ fn down_or_slow_peer_does_not_delay_others() {
             }
             _ => {}
         }
-        let writers = Writers::start(2, &urls, name, |writer, number| {
+        let writers = WriterPool::start(2, &urls, name, |writer, number| {
             format!("m,w={writer} v={number} {number}")
         });
         writers.run_for(fault_duration());
-        let written = writers.stop();
-        assert!(
-            written.failures.is_empty(),
-            "{name}: {:?}",
-            written.failures
-        );
+        let writes = writers.stop();
+        assert!(writes.failures.is_empty(), "{name}: {:?}", writes.failures);
         let start = Instant::now();
-        let count = written.acknowledged.len() as u64;
+        let count = writes.acknowledged.len() as u64;
         wait::until("the second node has all points", RECOVERY_TIMEOUT, || {
             let rows = cluster.client(1).rows(name, "SELECT count(v) FROM m");
             (rows.first()?[1].as_u64()? == count).then_some(())
         });
-        measurements.push((name, count, written.percentile(99), start.elapsed()));
+        results.push((name, count, writes.percentile(99), start.elapsed()));
     }
-    eprintln!("database, writes, p99, lag of the second node: {measurements:?}");
-    for (name, _, _, lag) in &measurements {
+    eprintln!("database, writes, p99, lag of the second node: {results:?}");
+    for (name, _, _, lag) in &results {
         assert!(*lag < Duration::from_secs(2), "{name}: {lag:?}");
     }
     proxy.heal();
-    for (name, count, ..) in measurements {
+    for (name, count, ..) in results {
         cluster.wait_converged(name, "SELECT count(v) FROM m", |response| {
             response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
         });

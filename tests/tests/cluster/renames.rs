@@ -4,7 +4,7 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -99,8 +99,8 @@ fn conflicting_renames_and_writes_are_rejected() {
     client.run("CREATE DATABASE f");
     client.write("f", "m v=9 1");
     client.run("CREATE CONTINUOUS QUERY q ON e BEGIN SELECT max(v) INTO f.autogen.:MEASUREMENT FROM more GROUP BY time(1h) END");
-    let days = client.get("/api/v1/export?db=e&measurement=m&format=days");
-    assert!(days.text().contains("was renamed"), "{}", days.text());
+    let reply = client.get("/api/v1/export?db=e&measurement=m&format=days");
+    assert!(reply.text().contains("was renamed"), "{}", reply.text());
     for (statement, reason) in [
         ("ALTER DATABASE e RENAME TO f", "already exists"),
         ("ALTER DATABASE e RENAME TO \"a/b\"", "invalid name"),
@@ -134,7 +134,7 @@ fn privileges_follow_renamed_database() {
             .unwrap()
     };
     let run = |statements: &str| {
-        let response = post("root", &format!("/query?q={}", encode(statements)), "").text();
+        let response = post("root", &format!("/query?q={}", url_encode(statements)), "").text();
         assert!(!response.contains("error"), "{response}");
     };
     let write = |user, database: &str| post(user, &format!("/write?db={database}"), "m v=1");
@@ -228,16 +228,16 @@ fn backups_keep_new_names() {
     let node = start_with_renames(&sandbox);
     let _deleted = node.client().query("e", "DELETE FROM n WHERE h = 'a'");
     let backup_dir = sandbox.path().join("backups").display().to_string();
-    let failure = |arguments: &[&str]| {
+    let error_output = |arguments: &[&str]| {
         let output = sandbox.command(arguments).output().unwrap();
         (!output.status.success()).then(|| String::from_utf8(output.stderr).unwrap())
     };
     assert_eq!(
-        failure(&["backup", "--to", &backup_dir, "--url", node.url()]),
+        error_output(&["backup", "--to", &backup_dir, "--url", node.url()]),
         None
     );
     let restore_as = |name| {
-        failure(&[
+        error_output(&[
             "restore",
             "--from",
             &backup_dir,
@@ -258,7 +258,7 @@ fn backups_keep_new_names() {
     node.kill();
     let config = sandbox.write_config().display().to_string();
     assert_eq!(
-        failure(&[
+        error_output(&[
             "restore",
             "--from",
             &backup_dir,

@@ -9,12 +9,12 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use process_tests::cluster::{Cluster, RECOVERY_TIMEOUT};
 use process_tests::disk::SmallDisk;
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Writers, setting, tools, wait};
+use process_tests::{WriterPool, setting, tools, wait};
 use serde_json::json;
 
-fn has_rows(count: u64) -> impl Fn(&serde_json::Value) -> bool {
+fn has_count(count: u64) -> impl Fn(&serde_json::Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
 }
 
@@ -29,14 +29,14 @@ fn writes_and_deletes_replicate_to_all_nodes() {
             &format!("m,node={index} v={index},s=\"text\" {}", index + 1),
         );
     }
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(3));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(3));
     cluster
         .client(2)
         .run("CREATE RETENTION POLICY week ON d DURATION 7d REPLICATION 1");
     let delete = "DELETE FROM m WHERE node = '0'";
     let response = cluster.client(0).query("d", delete);
     assert!(response["results"][0]["error"].is_null(), "{response}");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
     cluster.wait_converged("d", "SHOW RETENTION POLICIES", |response| {
         response["results"][0]["series"][0]["values"]
             .as_array()
@@ -56,8 +56,10 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     let mut watcher = cluster.nodes[0].sandbox.command(&watch_args);
     let mut watcher = watcher.stdout(Stdio::piped()).spawn().unwrap();
     let lines = BufReader::new(watcher.stdout.take().unwrap()).lines();
-    let is_leader_line =
-        |line: &io::Result<String>| line.as_ref().is_ok_and(|l| l.ends_with(" is the leader"));
+    let is_leader_line = |line: &io::Result<String>| {
+        line.as_ref()
+            .is_ok_and(|line| line.ends_with(" is the leader"))
+    };
     assert_eq!(lines.filter(is_leader_line).take(2).count(), 2);
     // The watcher exits because its output pipe is closed.
     assert!(watcher.wait().unwrap().success());
@@ -81,8 +83,8 @@ fn stale_reads_and_lost_updates_occur_as_documented() {
     cluster.wait_converged("d", QUERY, |response| value(response) == Some(0.0));
 
     // Two nodes write to the same point before either write replicates. Each reads its own value, and one is lost.
-    let replicators = &cluster.nodes[..2];
-    for node in replicators {
+    let paused_nodes = &cluster.nodes[..2];
+    for node in paused_nodes {
         node.signal_replicator("STOP");
     }
     for index in 0..2 {
@@ -95,7 +97,7 @@ fn stale_reads_and_lost_updates_occur_as_documented() {
         [read(0), read(1), read(2)],
         [Some(1.0), Some(2.0), Some(0.0)]
     );
-    let status = [
+    let status_args = [
         "cluster",
         "status",
         "--wait-equal",
@@ -103,9 +105,13 @@ fn stale_reads_and_lost_updates_occur_as_documented() {
         "--url",
         &cluster.urls()[2],
     ];
-    let status = cluster.nodes[2].sandbox.command(&status).output().unwrap();
-    assert_eq!(status.status.code(), Some(5), "nodes differ");
-    for node in replicators {
+    let output = cluster.nodes[2]
+        .sandbox
+        .command(&status_args)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(5), "nodes differ");
+    for node in paused_nodes {
         node.signal_replicator("CONT");
     }
     cluster.wait_converged("d", QUERY, |response| value(response) > Some(0.0));
@@ -116,23 +122,23 @@ fn restarted_node_catches_up() {
     let mut cluster = Cluster::start(3);
     cluster.client(0).run("CREATE DATABASE d");
     cluster.client(0).write("d", "m v=1 1\nold v=1 1");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
     cluster.nodes[2].kill();
     for time in 2..=200 {
         cluster
             .client(time % 2)
             .write("d", &format!("m v={time} {time}"));
     }
-    let deleted = cluster.client(1).query("d", "DROP MEASUREMENT old");
-    assert!(deleted["results"][0]["error"].is_null(), "{deleted}");
+    let response = cluster.client(1).query("d", "DROP MEASUREMENT old");
+    assert!(response["results"][0]["error"].is_null(), "{response}");
     cluster.client(0).run("CREATE DATABASE e");
     cluster.client(0).write("e", "m v=1 1");
     cluster.nodes[2].start();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(200));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(200));
     cluster.wait_converged("d", "SHOW MEASUREMENTS", |response| {
         !response.to_string().contains("old")
     });
-    cluster.wait_converged("e", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("e", "SELECT count(v) FROM m", has_count(1));
 }
 
 #[test]
@@ -151,33 +157,33 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
     assert!(start.elapsed() < Duration::from_secs(13));
     assert!(!rejection.header("retry-after").is_empty());
     // The database may exist elsewhere, and agents drop a batch on 404.
-    let unknown = cluster.client(0).try_write("unknown", "m v=1 1").unwrap();
-    assert_eq!(unknown.status, 503, "{}", unknown.text());
+    let unknown_db_reply = cluster.client(0).try_write("unknown", "m v=1 1").unwrap();
+    assert_eq!(unknown_db_reply.status, 503, "{}", unknown_db_reply.text());
     cluster.client(0).write("d", "m v=1 1");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
-    let quorum = cluster
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
+    let reply = cluster
         .client(0)
         .send("POST", "/write?db=d&consistency=quorum", &[], "m v=2 2")
         .unwrap();
-    assert_eq!(quorum.status, 503);
-    assert!(
-        quorum.text().contains("outcome unknown"),
-        "{}",
-        quorum.text()
-    );
+    assert_eq!(reply.status, 503);
+    assert!(reply.text().contains("outcome unknown"), "{}", reply.text());
     // Unreachable peers are logged, but not on every attempt.
-    let lines = cluster.nodes[0].replicator_log().lines().count() - lines_before;
-    assert!(lines < 100, "{lines} lines in {:?}", start.elapsed());
+    let line_count = cluster.nodes[0].replicator_log().lines().count() - lines_before;
+    assert!(
+        line_count < 100,
+        "{line_count} lines in {:?}",
+        start.elapsed()
+    );
     cluster.nodes[1].start();
     cluster.nodes[2].start();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
-    let quorum = wait::until("a write on two nodes", RECOVERY_TIMEOUT, || {
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
+    let reply = wait::until("a write on two nodes", RECOVERY_TIMEOUT, || {
         let reply = cluster
             .client(0)
             .send("POST", "/write?db=d&consistency=all", &[], "m v=3 3");
         reply.ok().filter(|reply| reply.status == 204)
     });
-    assert_eq!(quorum.status, 204);
+    assert_eq!(reply.status, 204);
 }
 
 /// Points written to a recreated database must not be dropped with the old one, whichever nodes drop and create it.
@@ -185,12 +191,14 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
 fn write_after_remote_database_recreation_survives() {
     let cluster = Cluster::start(3);
     cluster.create_database("d");
-    for turn in 1..=10 {
+    for round in 1..=10 {
         cluster.client(2).run("DROP DATABASE d");
         cluster.client(2).run("CREATE DATABASE d");
-        cluster.client(0).write("d", &format!("m v={turn} {turn}"));
+        cluster
+            .client(0)
+            .write("d", &format!("m v={round} {round}"));
         cluster.wait_converged("d", "SELECT v FROM m", |response| {
-            response["results"][0]["series"][0]["values"] == json!([[turn, turn]])
+            response["results"][0]["series"][0]["values"] == json!([[round, round]])
         });
     }
 }
@@ -213,7 +221,7 @@ fn without_replicator_node_accepts_writes_but_not_ddl() {
     cluster.client(0).write("d", "m v=1 1");
     cluster.nodes[0].start_replicator();
     cluster.change_schema(0, "", "CREATE DATABASE e");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
 }
 
 #[test]
@@ -251,7 +259,7 @@ fn full_hint_disk_loses_no_write() {
         Ok(disk) => disk,
         Err(reason) => return tools::skip("a full disk below the hints", &reason),
     };
-    let hints = quoted(&mount_point.join("hints"));
+    let hints = quote_path(&mount_point.join("hints"));
     cluster.nodes[0]
         .sandbox
         .set("cluster", "replication_log_dir", &hints);
@@ -272,7 +280,7 @@ fn full_hint_disk_loses_no_write() {
             .then_some(())
     });
     cluster.nodes[1].start();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(200));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(200));
     // Stop the node before its disk is unmounted.
     cluster.nodes[0].kill();
     drop(disk);
@@ -280,18 +288,18 @@ fn full_hint_disk_loses_no_write() {
 
 #[test]
 fn processes_that_are_killed_lose_no_acknowledged_write() {
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let seconds = repetitions("CLUSTER_SECONDS", 10) as u64;
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");
-    let writers = Writers::start(4, &cluster.urls(), "d", |writer, number| {
+    let writers = WriterPool::start(4, &cluster.urls(), "d", |writer, number| {
         format!("m,w={writer} v={number} {number}\nsame f{writer}={number} 1")
     });
     let deadline = Instant::now() + Duration::from_secs(seconds);
     while Instant::now() < deadline {
-        let index = random.below(3);
+        let index = rng.below(3);
         let node = &mut cluster.nodes[index];
-        match random.below(3) {
+        match rng.below(3) {
             0 => {
                 node.kill_database();
                 node.start_database();
@@ -306,14 +314,14 @@ fn processes_that_are_killed_lose_no_acknowledged_write() {
             }
         }
     }
-    let written = writers.stop();
-    assert!(written.acknowledged.len() > 20, "{written:?}");
+    let writes = writers.stop();
+    assert!(writes.acknowledged.len() > 20, "{writes:?}");
     for query in ["SELECT count(v) FROM m", "SELECT * FROM same"] {
         cluster.wait_converged("d", query, |response| {
             response["results"][0]["series"][0]["values"].is_array()
         });
     }
-    cluster.assert_contains("d", "SELECT v FROM m", &written.acknowledged);
+    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
 }
 
 #[test]
@@ -332,12 +340,12 @@ fn oversized_batch_replicates() {
     }
     let lines = lines.finish().unwrap();
     let gzip = [("Content-Encoding", "gzip")];
-    let written = cluster
+    let reply = cluster
         .client(0)
         .send("POST", "/write?db=d", &gzip, lines.as_slice());
-    assert_eq!(written.unwrap().status, 204);
+    assert_eq!(reply.unwrap().status, 204);
     cluster.client(0).write("d", "m v=1 -1");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(rows + 1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(rows + 1));
 }
 
 /// The number of repetitions: from an environment variable, or a small default.
@@ -348,9 +356,9 @@ fn repetitions(variable: &str, default: usize) -> usize {
 #[test]
 fn write_sees_database_just_created_on_other_node() {
     let cluster = Cluster::start(3);
-    for turn in 0..repetitions("CLUSTER_CREATES", 100) {
-        let name = format!("d{turn}");
-        let (creator, writer) = (turn % 3, (turn + 1) % 3);
+    for round in 0..repetitions("CLUSTER_CREATES", 100) {
+        let name = format!("d{round}");
+        let (creator, writer) = (round % 3, (round + 1) % 3);
         cluster
             .client(creator)
             .run(&format!("CREATE DATABASE {name}"));
@@ -368,27 +376,27 @@ fn repeated_replicator_kills_lose_no_write() {
     let urls = [cluster.urls().swap_remove(0)];
     cluster.create_database("calm");
     let half_period = Duration::from_millis(250);
-    let baseline = Writers::start(4, &urls, "calm", lines);
+    let baseline = WriterPool::start(4, &urls, "calm", lines);
     baseline.run_for(half_period * 2 * kills as u32);
     let baseline = baseline.stop();
-    let writers = Writers::start(4, &urls, "d", lines);
+    let writers = WriterPool::start(4, &urls, "d", lines);
     for _ in 0..kills {
         cluster.nodes[0].kill_replicator();
         writers.run_for(half_period);
         cluster.nodes[0].start_replicator();
         writers.run_for(half_period);
     }
-    let written = writers.stop();
-    assert!(written.failures.is_empty(), "{:?}", written.failures);
+    let writes = writers.stop();
+    assert!(writes.failures.is_empty(), "{:?}", writes.failures);
     eprintln!(
         "{kills} kills: p99 {:?}, undisturbed {:?}; {} writes, undisturbed {}",
-        written.percentile(99),
+        writes.percentile(99),
         baseline.percentile(99),
-        written.acknowledged.len(),
+        writes.acknowledged.len(),
         baseline.acknowledged.len(),
     );
-    let count = written.acknowledged.len() as u64;
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(count));
+    let count = writes.acknowledged.len() as u64;
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(count));
 }
 
 #[test]
@@ -436,5 +444,5 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
         find_runner(&cluster)
     });
     assert_ne!(first, second);
-    cluster.wait_converged("d", "SELECT sum(count) FROM sums", has_rows(80));
+    cluster.wait_converged("d", "SELECT sum(count) FROM sums", has_count(80));
 }

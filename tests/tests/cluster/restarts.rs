@@ -7,10 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::{Client, Cluster, setting, wait};
 
-fn has_rows(count: u64) -> impl Fn(&serde_json::Value) -> bool {
+fn has_count(count: u64) -> impl Fn(&serde_json::Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
 }
 
@@ -29,15 +29,15 @@ fn nodes_start_in_any_order() {
         cluster.nodes[first].start_database();
         cluster.nodes[second].start();
         cluster.wait_for_leader();
-        cluster.create_database_at(first, "d");
+        cluster.create_database_via(first, "d");
         cluster.client(second).write("d", "m v=1 1");
         thread::sleep(start_delay());
         cluster.nodes[last].start();
         cluster.client(first).write("d", "m v=2 2");
-        cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(2));
+        cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
         cluster.change_schema(last, "", "CREATE DATABASE e");
         cluster.client(last).write("e", "m v=1 1");
-        cluster.wait_converged("e", "SELECT count(v) FROM m", has_rows(1));
+        cluster.wait_converged("e", "SELECT count(v) FROM m", has_count(1));
     }
 }
 
@@ -58,7 +58,7 @@ fn mismatched_peer_lists_block_bootstrap_and_are_logged() {
             .any(|line| line.contains("peers") && line.contains(missing.as_str()))
             .then_some(())
     });
-    assert_eq!(cluster.nodes[0].leader(), None);
+    assert_eq!(cluster.nodes[0].leader_id(), None);
     // With the corrected configuration, they form the cluster.
     let others = format!(
         "\"{}, {}\"",
@@ -75,11 +75,11 @@ fn replicator_logs_socket_path_of_missing_database() {
     let mut cluster = Cluster::new(2);
     let node = &mut cluster.nodes[0];
     node.start_database();
-    let elsewhere = node.sandbox.path().join("elsewhere");
+    let wrong_dir = node.sandbox.path().join("elsewhere");
     node.sandbox
-        .set("cluster", "socket_dir", &quoted(&elsewhere));
+        .set("cluster", "socket_dir", &quote_path(&wrong_dir));
     node.start_replicator();
-    let socket = elsewhere.join("database.sock").display().to_string();
+    let socket = wrong_dir.join("database.sock").display().to_string();
     wait::until("the socket path is logged", RECOVERY_TIMEOUT, || {
         node.replicator_log().contains(&socket).then_some(())
     });
@@ -124,7 +124,7 @@ fn wiped_replicator_rejoins_as_new_member() {
     let directory = cluster.nodes[wiped].sandbox.path().join("replicator");
     fs::remove_dir_all(directory).unwrap();
     cluster.nodes[wiped].start_replicator();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(1));
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
     cluster.change_schema(wiped, "", "CREATE DATABASE e");
     // The node must replace its old membership. Until it does, one more failure leaves two of three members missing.
     let third = &cluster.nodes[(wiped + 2) % 3].replicator_address;
@@ -145,12 +145,12 @@ fn wiped_replicator_rejoins_as_new_member() {
 /// Simulates a client that knows all nodes. When a write fails, it tries the next node, and one of them must accept the
 /// write.
 #[test]
-fn rolling_restart_fails_no_write_with_client_failover() {
+fn rolling_restart_with_client_failover_drops_no_writes() {
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");
     let urls = cluster.urls();
     let stopping = AtomicBool::new(false);
-    let (written, longest) = thread::scope(|scope| {
+    let (write_count, longest) = thread::scope(|scope| {
         let writer = scope.spawn(|| {
             let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
             let (mut number, mut index, mut longest) = (0_u64, 0, Duration::ZERO);
@@ -159,8 +159,8 @@ fn rolling_restart_fails_no_write_with_client_failover() {
                 let start = Instant::now();
                 let line = format!("m v={number} {number}");
                 let is_written = (0..clients.len()).any(|_| {
-                    let sent = clients[index % clients.len()].try_write("d", &line);
-                    let is_written = sent.is_ok_and(|reply| reply.status == 204);
+                    let reply = clients[index % clients.len()].try_write("d", &line);
+                    let is_written = reply.is_ok_and(|reply| reply.status == 204);
                     index += usize::from(!is_written);
                     is_written
                 });
@@ -174,11 +174,11 @@ fn rolling_restart_fails_no_write_with_client_failover() {
             node.kill_replicator();
             node.start();
             // The next node is restarted once this one leads or follows again.
-            wait::until("it knows a leader", RECOVERY_TIMEOUT, || node.leader());
+            wait::until("it knows a leader", RECOVERY_TIMEOUT, || node.leader_id());
         }
         stopping.store(true, Ordering::SeqCst);
         writer.join().unwrap()
     });
-    eprintln!("{written} writes, the longest took {longest:?}");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_rows(written));
+    eprintln!("{write_count} writes, the longest took {longest:?}");
+    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(write_count));
 }

@@ -5,9 +5,9 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use process_tests::compose::Services;
-use process_tests::compose::docker::Containers;
-use process_tests::compose::processes::Processes;
+use process_tests::compose::ServiceRunner;
+use process_tests::compose::docker::DockerRunner;
+use process_tests::compose::processes::ProcessRunner;
 use process_tests::manual::page_blocks;
 use process_tests::{tools, wait};
 use serde_json::Value;
@@ -22,7 +22,7 @@ const MAX_REPLICATOR_IMAGE_MB: u64 = 120;
 static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 /// Databases and replicators. Grafana's image is only available from a registry.
-const NODES: [&str; 6] = [
+const NODE_SERVICES: [&str; 6] = [
     "node1",
     "replicator1",
     "node2",
@@ -38,7 +38,7 @@ struct Deployment<S> {
     authority: Option<tempfile::NamedTempFile>,
 }
 
-impl<S: Services> Deployment<S> {
+impl<S: ServiceRunner> Deployment<S> {
     /// Starts a profile without any state. Prints how long the cluster took to form.
     fn start(services: S, profile: &str, extra_services: &[&str]) -> Self {
         let mut deployment = Self {
@@ -53,13 +53,13 @@ impl<S: Services> Deployment<S> {
         }
         deployment
             .services
-            .start(&[extra_services, &NODES[..]].concat());
+            .start(&[extra_services, &NODE_SERVICES[..]].concat());
         if profile == "tls" {
             let ca_file = tempfile::NamedTempFile::new().unwrap();
             let authority = wait::until("certificates", TIMEOUT, || {
                 let file = "/var/lib/hyperbytedb-tls/authority.pem";
-                let read = deployment.services.exec("node1", &["cat", file]).output();
-                read.ok().filter(|read| read.status.success())
+                let output = deployment.services.exec("node1", &["cat", file]).output();
+                output.ok().filter(|output| output.status.success())
             });
             std::fs::write(&ca_file, authority.stdout).unwrap();
             deployment.authority = Some(ca_file);
@@ -104,9 +104,9 @@ impl<S: Services> Deployment<S> {
     fn wait_for_missing_ca_error(&self) {
         wait::until("Prometheus lacks the CA certificate", TIMEOUT, || {
             let metrics = self.curl(&["http://localhost:9090/metrics"])?;
-            let failed = "prometheus_target_scrape_pools_failed_total ";
-            let failed = metrics.lines().find_map(|line| line.strip_prefix(failed))?;
-            (failed != "0").then_some(())
+            let prefix = "prometheus_target_scrape_pools_failed_total ";
+            let failure_count = metrics.lines().find_map(|line| line.strip_prefix(prefix))?;
+            (failure_count != "0").then_some(())
         });
     }
 
@@ -187,29 +187,29 @@ impl<S: Services> Deployment<S> {
 
 /// Checks everything that the documentation promises about `docker-compose.yml`, in each profile. `inspect` runs
 /// extra checks on the running services.
-fn run_all<S: Services>(services: S, inspect: impl FnOnce(&S)) {
+fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
     let mut plain = Deployment::start(services, "", &["prometheus"]);
     plain.check_restarts();
     inspect(&plain.services);
     let stop_start = Instant::now();
     plain.services.stop();
     eprintln!("stopped in {:?}", stop_start.elapsed());
-    let bucket = Deployment::start(plain.services, "s3", &["s3"]);
-    bucket.check_s3();
-    Deployment::start(bucket.services, "tls", &["certificates"]).check_tls();
+    let with_s3 = Deployment::start(plain.services, "s3", &["s3"]);
+    with_s3.check_s3();
+    Deployment::start(with_s3.services, "tls", &["certificates"]).check_tls();
 }
 
 #[test]
 fn compose_services_survive_restarts_as_containers() {
     let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
-    let containers = match Containers::new() {
+    let containers = match DockerRunner::new() {
         Ok(containers) => containers,
         Err(reason) => return tools::skip("containers", &reason),
     };
-    let replicator = containers.image_size("hyperbytedb-replicator");
-    let database = containers.image_size("hyperbytedb");
-    eprintln!("images: {database} and {replicator} MB");
-    assert!(replicator < MAX_REPLICATOR_IMAGE_MB);
+    let replicator_mb = containers.image_size("hyperbytedb-replicator");
+    let database_mb = containers.image_size("hyperbytedb");
+    eprintln!("images: {database_mb} and {replicator_mb} MB");
+    assert!(replicator_mb < MAX_REPLICATOR_IMAGE_MB);
     // A single node, as in the manual.
     let blocks = page_blocks("docs/install.md");
     let block = blocks
@@ -222,7 +222,7 @@ fn compose_services_survive_restarts_as_containers() {
     ));
     assert!(output.contains("ready for queries and writes"), "{output}");
     run_all(containers, |containers| {
-        eprintln!("{}", containers.memory());
+        eprintln!("{}", containers.memory_usage());
         let node = containers.inspect("node1");
         assert_eq!(node["HostConfig"]["ReadonlyRootfs"], true);
         assert_eq!(node["Config"]["User"], "1500:1500");
@@ -232,7 +232,7 @@ fn compose_services_survive_restarts_as_containers() {
 #[test]
 fn compose_services_survive_restarts_as_processes() {
     let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(processes) = Processes::new("processes of docker-compose.yml") {
+    if let Some(processes) = ProcessRunner::new("processes of docker-compose.yml") {
         run_all(processes, |_| {});
     }
 }

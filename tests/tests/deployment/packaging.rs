@@ -6,7 +6,7 @@ use std::process::Command;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
-use process_tests::{Machines, dist, tools};
+use process_tests::{MachineGroup, dist, tools};
 
 fn script(name: &str) -> Command {
     Command::new(process_tests::tests_path(&format!("../scripts/{name}")))
@@ -20,7 +20,7 @@ fn build_dist() -> (PathBuf, MutexGuard<'static, ()>) {
 }
 
 /// The packages in a directory.
-fn packages(dist_dir: &Path) -> Vec<PathBuf> {
+fn find_packages(dist_dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dist_dir).unwrap();
     let files = entries.map(|entry| entry.unwrap().path());
     files
@@ -34,16 +34,21 @@ fn tarball_is_reproducible_and_relocatable() {
     let pack = || {
         let output = tools::run(script("tarball").env("LEVEL", "1"));
         let file = dist_dir.parent().unwrap().join(output.trim());
-        let sum = tools::run(Command::new("sha256sum").arg(&file));
-        (file, sum)
+        let checksum = tools::run(Command::new("sha256sum").arg(&file));
+        (file, checksum)
     };
-    let (file, sum) = pack();
-    assert_eq!(pack().1, sum);
-    let home = tempfile::tempdir().unwrap();
-    let unpack = ["--strip-components=1", "--directory"];
+    let (file, checksum) = pack();
+    assert_eq!(pack().1, checksum);
+    let temp_dir = tempfile::tempdir().unwrap();
+    let unpack_args = ["--strip-components=1", "--directory"];
     let mut tar = Command::new("tar");
-    tools::run(tar.args(unpack).arg(home.path()).arg("-xf").arg(&file));
-    let mut unpacked = Command::new(home.path().join("hyperbytedb"));
+    tools::run(
+        tar.args(unpack_args)
+            .arg(temp_dir.path())
+            .arg("-xf")
+            .arg(&file),
+    );
+    let mut unpacked = Command::new(temp_dir.path().join("hyperbytedb"));
     let output = tools::run(unpacked.arg("version"));
     assert_eq!(
         output,
@@ -75,24 +80,24 @@ fn run_in_chroot(root: &Path, command: &str) -> String {
 }
 
 /// Creates a signed repository with the packages.
-fn publish() {
+fn publish_repository() {
     let keys = tempfile::tempdir().unwrap();
     let generate = ["--batch", "--passphrase", "", "--quick-generate-key"];
     let mut gpg = Command::new("gpg");
     gpg.env("GNUPGHOME", keys.path()).args(generate);
     tools::run(gpg.args(["packages@localhost", "ed25519", "sign", "never"]));
-    let signed = [("REPOSITORY_KEY", "packages@localhost")];
+    let signing_env = [("REPOSITORY_KEY", "packages@localhost")];
     tools::run(
         script("repository")
-            .envs(signed)
+            .envs(signing_env)
             .env("GNUPGHOME", keys.path()),
     );
 }
 
 /// `docs/install.md`: installs the packages from a web server.
 fn install_from_repository(dist_dir: &Path, root: &Path) {
-    publish();
-    let machine = Machines::boot(root, 1);
+    publish_repository();
+    let machine = MachineGroup::boot(root, 1);
     let serve = format!(
         "cd {}; python3 -m http.server 80 >/dev/null 2>&1 &",
         dist_dir.join("repository").display()
@@ -130,17 +135,17 @@ fn copy_packages(package_files: &[PathBuf], root: &Path) {
     for package in package_files {
         let name = package.file_name().unwrap();
         let is_database = name.to_string_lossy().starts_with("hyperbytedb_");
-        let new = if is_database { "new" } else { "" };
-        std::fs::copy(package, to.join(new).join(name)).unwrap();
+        let subdir = if is_database { "new" } else { "" };
+        std::fs::copy(package, to.join(subdir).join(name)).unwrap();
     }
-    let older = "cd root; dpkg-deb --raw-extract new/*.deb x; \
+    let repack_script = "cd root; dpkg-deb --raw-extract new/*.deb x; \
                  sed -i \"s/^Version: .*/Version: 0.0.1/\" x/DEBIAN/control; \
                  dpkg-deb -Znone --build x hyperbytedb_0.0.1.deb; rm -r x";
-    run_in_chroot(root, older);
+    run_in_chroot(root, repack_script);
 }
 
 /// `docs/install.md`: installs, upgrades, downgrades and removes the packages.
-fn install(root: &Path) {
+fn check_package_lifecycle(root: &Path) {
     let blocks = page_blocks("docs/install.md");
     let blocks: Vec<&CodeBlock> = blocks
         .iter()
@@ -149,7 +154,7 @@ fn install(root: &Path) {
     let [install_block, expected_output, upgrade, downgrade, remove] = blocks[..] else {
         panic!("{blocks:#?}");
     };
-    let machine = Machines::boot(root, 1);
+    let machine = MachineGroup::boot(root, 1);
     machine.run_blocks([install_block, expected_output]);
     let assert_version = |expected: &str| {
         let output = machine.run(1, "dpkg-query --show --showformat='${Version}' hyperbytedb");
@@ -163,8 +168,8 @@ fn install(root: &Path) {
     );
     machine.run_blocks([upgrade]);
     assert_version("new");
-    let configured = machine.run(1, "tail -n 1 /etc/hyperbytedb/node.toml");
-    assert_eq!(configured, "# mine\n");
+    let last_config_line = machine.run(1, "tail -n 1 /etc/hyperbytedb/node.toml");
+    assert_eq!(last_config_line, "# mine\n");
     machine.run_blocks([downgrade]);
     assert_version("old");
     // Small machines can do without the library. When a program is removed, its service stops and its data stays.
@@ -190,7 +195,7 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
     let units = process_tests::tests_path("../deploy/systemd");
     let mut copy = Command::new("cp");
     tools::run(copy.arg("-r").arg(units).arg(&unpacked));
-    let machine = Machines::boot(root, 1);
+    let machine = MachineGroup::boot(root, 1);
     let blocks = page_blocks("docs/install.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh service"));
     let commands = format!("cd unpacked; {}\nhyperbytedb health", block.unwrap().text);
@@ -200,16 +205,16 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
 
 /// `docs/clustering.md`, including the load balancer in front of the nodes.
 fn check_cluster_setup(root: &Path) {
-    let machines = Machines::boot(root, 4);
+    let machines = MachineGroup::boot(root, 4);
     let blocks = page_blocks("docs/clustering.md");
-    let proxy = blocks
+    let proxy_index = blocks
         .iter()
         .position(|block| block.is_tagged("haproxy"))
         .unwrap();
-    machines.run_blocks(&blocks[..proxy]);
+    machines.run_blocks(&blocks[..proxy_index]);
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("haproxy.cfg");
-    std::fs::write(&file, &blocks[proxy].text).unwrap();
+    std::fs::write(&file, &blocks[proxy_index].text).unwrap();
     let _killed = machines.run(2, "systemctl kill --signal=KILL hyperbytedb");
     // HAProxy is stopped together with the machines.
     let script = format!(
@@ -224,7 +229,7 @@ fn check_cluster_setup(root: &Path) {
     let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _output = machines.run(1, backup);
-    machines.run_blocks(&blocks[proxy..]);
+    machines.run_blocks(&blocks[proxy_index..]);
     // The last blocks formed a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
@@ -243,24 +248,24 @@ fn packages_and_services_match_manual() {
         ("systemd-nspawn", "systemd-container"),
         ("haproxy", "haproxy"),
     ] {
-        if let Err(reason) = tools::program(program, package) {
+        if let Err(reason) = tools::find_program(program, package) {
             return tools::cannot_run("the packages", &reason);
         }
     }
     let (dist_dir, _guard) = build_dist();
     // Left over from an earlier version.
-    for old in packages(&dist_dir) {
+    for old in find_packages(&dist_dir) {
         std::fs::remove_file(old).unwrap();
     }
     tools::run(&mut script("package"));
-    let package_files = packages(&dist_dir);
+    let package_files = find_packages(&dist_dir);
     assert_eq!(package_files.len(), 3, "{package_files:?}");
-    let home = tempfile::tempdir().unwrap();
-    let root = home.path();
+    let temp_dir = tempfile::tempdir().unwrap();
+    let root = temp_dir.path();
     bootstrap_debian(root);
     install_from_tarball(&dist_dir, root);
     copy_packages(&package_files, root);
-    install(root);
+    check_package_lifecycle(root);
 
     install_from_repository(&dist_dir, root);
     let install_all = "cd root; rm hyperbytedb_*; mv new/* .; \
@@ -273,7 +278,7 @@ fn packages_and_services_match_manual() {
     );
     assert_eq!(output.lines().count(), 3, "{output}");
     for name in ["docs/security.md", "docs/backup.md"] {
-        let machine = Machines::boot(root, 1);
+        let machine = MachineGroup::boot(root, 1);
         let setup = "systemctl enable --now hyperbytedb; hyperbytedb query 'CREATE DATABASE home'; \
                      echo 'weather,city=Oslo temperature=3.5' | hyperbytedb write --db home";
         let _output = machine.run(1, setup);
@@ -284,17 +289,17 @@ fn packages_and_services_match_manual() {
 
 #[test]
 fn systemd_units_are_valid() {
-    let analyze = match tools::program("systemd-analyze", "systemd") {
+    let analyze = match tools::find_program("systemd-analyze", "systemd") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("units", &reason),
     };
-    let home = tempfile::tempdir().unwrap();
+    let temp_dir = tempfile::tempdir().unwrap();
     for name in ["hyperbytedb.service", "hyperbytedb-replicator.service"] {
         let unit = process_tests::tests_path(&format!("../deploy/systemd/{name}"));
         let text = std::fs::read_to_string(unit).unwrap();
         // The programs are not installed here.
         let text = text.replace("ExecStart=/usr/bin/hyperbytedb", "ExecStart=/bin/true ");
-        let path = home.path().join(name);
+        let path = temp_dir.path().join(name);
         std::fs::write(&path, text).unwrap();
         let output = tools::run(Command::new(&analyze).arg("verify").arg(&path));
         assert!(!output.contains(name), "{output}");

@@ -6,12 +6,12 @@ use process_tests::manual::{CodeBlock, IsolatedShell, page_blocks};
 use process_tests::tools;
 
 /// The command that runs the program in a block; `None` if the block is not a program.
-fn command(
+fn example_command(
     block: &CodeBlock,
     number: usize,
     directory: &std::path::Path,
 ) -> Option<Result<String, String>> {
-    let (language, package) = (block.words.first()?, block.words.get(1)?.as_str());
+    let (language, package) = (block.tags.first()?, block.tags.get(1)?.as_str());
     let write = |extension: &str| {
         let file = directory.join(format!("example-{number}.{extension}"));
         fs::write(&file, &block.text).unwrap();
@@ -25,10 +25,15 @@ fn command(
         }
         "javascript" => {
             let file = write("js");
-            let home = tools::npm(&[package]);
-            home.map(|home| format!("NODE_PATH={}/node_modules node {file}", home.display()))
+            let install_dir = tools::npm_install(&[package]);
+            install_dir.map(|install_dir| {
+                format!(
+                    "NODE_PATH={}/node_modules node {file}",
+                    install_dir.display()
+                )
+            })
         }
-        "go" => tools::go(&write("go")).map(|program| program.display().to_string()),
+        "go" => tools::build_go(&write("go")).map(|program| program.display().to_string()),
         _ => return None,
     })
 }
@@ -40,7 +45,8 @@ fn library_examples_work() {
     };
     let blocks = page_blocks("docs/clients.md");
     let programs = blocks.iter().enumerate();
-    let programs = programs.filter_map(|(number, block)| command(block, number, shell.path()));
+    let programs =
+        programs.filter_map(|(number, block)| example_command(block, number, shell.path()));
     let commands: Result<Vec<String>, String> = programs.collect();
     let commands = match commands {
         Ok(commands) => commands,

@@ -153,13 +153,13 @@ fn documents() -> Vec<PathBuf> {
     let root = process_tests::tests_path("..");
     let mut files = Vec::new();
     collect_files(&root.join("docs"), &[".md"], &mut files);
-    let top = [
+    let top_level = [
         "README.md",
         "ARCHITECTURE.md",
         "CONTRIBUTING.md",
         "SECURITY.md",
     ];
-    files.extend(top.map(|name| root.join(name)));
+    files.extend(top_level.map(|name| root.join(name)));
     files
 }
 

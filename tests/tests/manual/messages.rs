@@ -9,7 +9,7 @@ use process_tests::node::find_files;
 const LIBRARY_MESSAGES: [&str; 1] = ["invalid peer certificate"];
 
 /// The source code of all programs, with multi-line strings joined.
-fn sources() -> String {
+fn read_all_sources() -> String {
     let mut text = String::new();
     for name in [
         "hyperbytedb",
@@ -19,13 +19,13 @@ fn sources() -> String {
         "observability",
     ] {
         for file in find_files(&process_tests::tests_path("..").join(name), ".rs") {
-            text.push_str(&source(&file));
+            text.push_str(&read_source(&file));
         }
     }
     text
 }
 
-fn source(file: &Path) -> String {
+fn read_source(file: &Path) -> String {
     let text = fs::read_to_string(file).unwrap();
     let mut lines = text.split("\\\n");
     let first = lines.next().unwrap_or_default().to_string();
@@ -35,7 +35,7 @@ fn source(file: &Path) -> String {
 #[test]
 fn quoted_messages_exist_in_sources() {
     let page = fs::read_to_string(process_tests::tests_path("../docs/troubleshooting.md")).unwrap();
-    let sources = sources();
+    let sources = read_all_sources();
     let mut message_count = 0;
     let mut missing = Vec::new();
     for table in page.split("\n| Message |").skip(1) {

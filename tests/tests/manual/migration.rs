@@ -4,7 +4,7 @@ use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
 /// Starts an InfluxDB with points and a continuous query.
-const PREPARE: &str = "
+const SETUP_SCRIPT: &str = "
     mkdir old
     cat >old.conf <<END
 reporting-disabled = true
@@ -28,13 +28,13 @@ END
     old /query --data-urlencode 'q=CREATE CONTINUOUS QUERY c ON telegraf BEGIN SELECT max(v) INTO n FROM m GROUP BY time(1d) END' >/dev/null
     seq 100 | sed 's/.*/m v=& &/' | old '/write?db=telegraf' --data-binary @-";
 /// Prints the final state.
-const CHECK: &str = "
+const CHECK_SCRIPT: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
 #[test]
 fn migration_guide_works() {
-    if let Err(reason) = tools::program("influxd", "influxdb") {
+    if let Err(reason) = tools::find_program("influxd", "influxdb") {
         return tools::cannot_run("the migration guide", &reason);
     }
     let Some(shell) = IsolatedShell::new("the migration guide") else {
@@ -58,8 +58,15 @@ fn migration_guide_works() {
     assert!(steps.len() >= 3, "{steps:#?}");
     // Points written after the first step arrive as shadow copies, or are migrated by the last step.
     let (first, rest) = steps.split_at(1);
-    let later = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
-    let script = [PREPARE, &first.concat(), later, &rest.concat(), CHECK].join("\n");
+    let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
+    let script = [
+        SETUP_SCRIPT,
+        &first.concat(),
+        late_write,
+        &rest.concat(),
+        CHECK_SCRIPT,
+    ]
+    .join("\n");
     let output = shell.run_with_node(&script);
     assert!(output.contains("equal"), "{output}");
     assert!(output.contains(",101\n"), "{output}");

@@ -6,7 +6,7 @@ use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
 /// Creates a certificate for the page's host name, and a write that nginx refuses with its default settings.
-const PREPARE: &str = "
+const SETUP_SCRIPT: &str = "
     openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=example -keyout key.pem -out cert.pem \
         -addext subjectAltName=DNS:influx.example.com 2>/dev/null
     hyperbytedb query 'CREATE DATABASE d'
@@ -19,8 +19,8 @@ const REQUESTS: &str = "
     $curl 'https://influx.example.com/query?db=d' --data-urlencode 'q=SELECT count(v) FROM cpu'";
 
 /// Starts a proxy with the configuration from the page, and sends requests to the node through it.
-fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start: &str) {
-    if let Err(reason) = tools::program(name, name) {
+fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command: &str) {
+    if let Err(reason) = tools::find_program(name, name) {
         return tools::cannot_run(name, &reason);
     }
     let Some(shell) = IsolatedShell::new(name) else {
@@ -29,7 +29,7 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start: &str) {
     let blocks = page_blocks("docs/security.md");
     let block = blocks.iter().find(|block| block.is_tagged(name)).unwrap();
     fs::write(shell.path().join("proxy.conf"), adapt_config(&block.text)).unwrap();
-    let output = shell.run_with_node(&format!("{PREPARE}\n{start}\n{REQUESTS}"));
+    let output = shell.run_with_node(&format!("{SETUP_SCRIPT}\n{start_command}\n{REQUESTS}"));
     assert!(output.contains(",200000]"), "{output}");
 }
 
@@ -39,8 +39,9 @@ fn nginx_config_passes_large_writes() {
         let server = server.replace("/etc/nginx/", "");
         format!("events {{}}\npid nginx.pid;\nhttp {{\naccess_log off;\n{server}}}\n")
     };
-    let start = "nginx -p \"$PWD\" -c \"$PWD/proxy.conf\" -g 'error_log error.log; user root;'";
-    check_proxy("nginx", adapt_config, start);
+    let start_command =
+        "nginx -p \"$PWD\" -c \"$PWD/proxy.conf\" -g 'error_log error.log; user root;'";
+    check_proxy("nginx", adapt_config, start_command);
 }
 
 #[test]
@@ -52,6 +53,7 @@ fn caddy_config_passes_large_writes() {
             " {\n    tls cert.pem key.pem\n    reverse",
         )
     };
-    let start = "HOME=$PWD caddy run --config proxy.conf --adapter caddyfile >caddy.log 2>&1 &";
-    check_proxy("caddy", adapt_config, start);
+    let start_command =
+        "HOME=$PWD caddy run --config proxy.conf --adapter caddyfile >caddy.log 2>&1 &";
+    check_proxy("caddy", adapt_config, start_command);
 }

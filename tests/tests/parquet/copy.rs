@@ -8,7 +8,7 @@ use process_tests::s3_service::S3Service;
 use process_tests::{Node, Sandbox, tools};
 use serde_json::{Value, json};
 
-use super::engines::Engine;
+use super::engines::QueryEngine;
 
 pub const DAY_US: i64 = 86_400_000_000;
 /// Noon of 2020-01-01 and of 2020-02-01, in microseconds.
@@ -64,7 +64,7 @@ impl ExportedNode {
     /// Runs an export that is killed just before it renames its `nth` file, if it writes that many.
     pub fn export_until_killed(&self, nth: u64) {
         let export = self.command(&[]);
-        let strace = tools::program("strace", "strace").expect("strace");
+        let strace = tools::find_program("strace", "strace").expect("strace");
         let inject = format!("inject=/^rename:signal=KILL:when={nth}");
         let mut command = self
             .sandbox
@@ -85,7 +85,7 @@ impl ExportedNode {
 
     /// Asserts that every engine reads these rows of `m`, and that its files agree on column types.
     pub fn assert_rows(&self, expected: &Value) {
-        let mut engines = Engine::all();
+        let mut engines = QueryEngine::all();
         engines[0].assert_types_agree(&self.directory("m"));
         for engine in &mut engines {
             let rows = json!(engine.read_copy(&self.directory("m")));
@@ -114,12 +114,12 @@ pub fn now_us() -> i64 {
 
 #[test]
 fn widened_field_is_rewritten_outside_export_range() {
-    let copy = ExportedNode::start();
-    copy.write("m v=1i", JANUARY);
-    copy.export(&[]);
-    copy.write("m v=2.5,w=true", FEBRUARY);
-    copy.export(&["--start", "2020-02-01T00:00:00Z"]);
-    copy.assert_rows(&json!([
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1i", JANUARY);
+    fixture.export(&[]);
+    fixture.write("m v=2.5,w=true", FEBRUARY);
+    fixture.export(&["--start", "2020-02-01T00:00:00Z"]);
+    fixture.assert_rows(&json!([
         {"time": JANUARY, "v": 1},
         {"time": FEBRUARY, "v": 2.5, "w": true},
     ]));
@@ -127,96 +127,97 @@ fn widened_field_is_rewritten_outside_export_range() {
 
 #[test]
 fn new_field_does_not_rewrite_earlier_files() {
-    let copy = ExportedNode::start();
-    copy.write("m v=1", JANUARY);
-    copy.export(&[]);
-    copy.write("m,host=a v=2,w=3", FEBRUARY);
-    assert!(copy.export(&[]).starts_with("1 file, "));
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1", JANUARY);
+    fixture.export(&[]);
+    fixture.write("m,host=a v=2,w=3", FEBRUARY);
+    assert!(fixture.export(&[]).starts_with("1 file, "));
 }
 
 #[test]
 fn columns_named_like_directory_keys_survive() {
-    let copy = ExportedNode::start();
-    copy.write(
+    let fixture = ExportedNode::start();
+    fixture.write(
         "m,date=a,DB=b,measurement=c,tag_date=d rp=1,Date=2,Time=3",
         JANUARY,
     );
-    copy.export(&[]);
-    copy.assert_rows(&json!([{
+    fixture.export(&[]);
+    fixture.assert_rows(&json!([{
         "time": JANUARY, "tag_date_": "a", "tag_DB": "b", "tag_measurement": "c", "tag_date": "d",
         "field_rp": 1, "field_Date": 2, "field_Time": 3,
     }]));
     // A single-file export has no partition directories, so its columns keep their names.
-    let single = "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet";
-    let path = copy.sandbox.path().join("single.parquet");
-    fs::write(&path, copy.node.client().get(single).body).unwrap();
-    let rows = Engine::duckdb().query(&format!("SELECT date FROM '{}'", path.display()));
+    let single_file_url = "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet";
+    let path = fixture.sandbox.path().join("single.parquet");
+    fs::write(&path, fixture.node.client().get(single_file_url).body).unwrap();
+    let rows = QueryEngine::duckdb().query(&format!("SELECT date FROM '{}'", path.display()));
     assert_eq!(json!(rows), json!([{"date": "a"}]));
 }
 
 #[test]
 fn duckdb_distinguishes_fields_differing_only_in_case() {
-    let copy = ExportedNode::start();
-    copy.write("m v=1", JANUARY);
-    copy.export(&[]);
-    copy.write("m V=2,v=3", FEBRUARY);
-    copy.export(&[]);
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1", JANUARY);
+    fixture.export(&[]);
+    fixture.write("m V=2,v=3", FEBRUARY);
+    fixture.export(&[]);
     let expected = json!([{"time": JANUARY, "v_1": 1.0}, {"time": FEBRUARY, "V": 2.0, "v_1": 3.0}]);
     for packages in tools::DUCKDB_ENVIRONMENTS {
-        let mut duckdb = Engine::start("DuckDB", packages, None);
-        assert_eq!(json!(duckdb.read_copy(&copy.directory("m"))), expected);
+        let mut duckdb = QueryEngine::start("DuckDB", packages, None);
+        assert_eq!(json!(duckdb.read_copy(&fixture.directory("m"))), expected);
     }
 }
 
 #[test]
-fn export_killed_after_type_change_is_repaired_on_revert() {
-    let copy = ExportedNode::start();
-    copy.write("m v=1i", JANUARY);
-    copy.write("m v=2i", FEBRUARY);
-    copy.export(&[]);
-    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE string");
-    copy.export_until_killed(3);
-    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE integer");
-    copy.export(&[]);
-    copy.assert_rows(&json!([{"time": JANUARY, "v": 1}, {"time": FEBRUARY, "v": 2}]));
+fn reverting_type_change_repairs_killed_export() {
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1i", JANUARY);
+    fixture.write("m v=2i", FEBRUARY);
+    fixture.export(&[]);
+    fixture.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE string");
+    fixture.export_until_killed(3);
+    fixture.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE integer");
+    fixture.export(&[]);
+    fixture.assert_rows(&json!([{"time": JANUARY, "v": 1}, {"time": FEBRUARY, "v": 2}]));
 }
 
 #[test]
 fn killed_export_leaves_no_visible_partial_file() {
-    let copy = ExportedNode::start();
-    copy.write("m v=1", JANUARY);
-    copy.export(&[]);
-    copy.write("m v=2", JANUARY);
-    copy.export_until_killed(2);
-    let entries = fs::read_dir(copy.directory("m").join("date=2020-01-01")).unwrap();
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1", JANUARY);
+    fixture.export(&[]);
+    fixture.write("m v=2", JANUARY);
+    fixture.export_until_killed(2);
+    let entries = fs::read_dir(fixture.directory("m").join("date=2020-01-01")).unwrap();
     let mut names: Vec<_> = entries.map(|entry| entry.unwrap().file_name()).collect();
     names.sort();
     assert_eq!(names, [".points.parquet.part", "points.parquet"]);
-    copy.assert_rows(&json!([{"time": JANUARY, "v": 1}]));
+    fixture.assert_rows(&json!([{"time": JANUARY, "v": 1}]));
 }
 
 #[test]
 fn microsecond_export_fails_on_expired_nanosecond_day() {
-    let copy = ExportedNode::start();
-    copy.node
+    let fixture = ExportedNode::start();
+    fixture
+        .node
         .client()
         .write("db", &format!("m v=1 {JANUARY}001"));
-    copy.write("m v=2", now_us());
-    copy.export(&["--timestamps", "ns"]);
-    copy.set_retention_days(30);
-    let output = copy.command(&[]).output().unwrap();
+    fixture.write("m v=2", now_us());
+    fixture.export(&["--timestamps", "ns"]);
+    fixture.set_retention_days(30);
+    let output = fixture.command(&[]).output().unwrap();
     let message = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(3), "{message}");
     assert!(message.contains("date=2020-01-01") && message.contains("--timestamps ns"));
-    copy.export(&["--timestamps", "ns"]);
-    Engine::duckdb().assert_types_agree(&copy.directory("m"));
+    fixture.export(&["--timestamps", "ns"]);
+    QueryEngine::duckdb().assert_types_agree(&fixture.directory("m"));
 }
 
 #[test]
 fn expired_day_in_bucket_is_converted_once() {
     let bucket = S3Service::s3s().expect("a bucket");
-    let copy = ExportedNode::start_in(bucket.configure(Sandbox::new()));
-    let config = copy.sandbox.write_config();
+    let fixture = ExportedNode::start_in(bucket.configure(Sandbox::new()));
+    let config = fixture.sandbox.write_config();
     let export = || {
         let export = [
             "export",
@@ -226,23 +227,23 @@ fn expired_day_in_bucket_is_converted_once() {
             "--to",
             "s3://files/copy",
         ];
-        let mut command = copy.sandbox.command(&export);
+        let mut command = fixture.sandbox.command(&export);
         tools::run(
             command
-                .args(["--url", copy.node.url(), "--config"])
+                .args(["--url", fixture.node.url(), "--config"])
                 .arg(&config),
         )
     };
-    copy.write("a:b v=1i", JANUARY);
+    fixture.write("a:b v=1i", JANUARY);
     export();
-    copy.write("a:b v=2.5", now_us());
-    copy.set_retention_days(30);
+    fixture.write("a:b v=2.5", now_us());
+    fixture.set_retention_days(30);
     assert!(export().starts_with("2 files, "));
     assert_eq!(export(), "0 files, 0 B\n");
     let key = "copy/db=db/rp=autogen/measurement=a%3Ab/date=2020-01-01/points.parquet";
-    let path = copy.sandbox.path().join("january.parquet");
+    let path = fixture.sandbox.path().join("january.parquet");
     fs::write(&path, bucket.read(key)).unwrap();
-    let rows = Engine::duckdb().query(&format!("SELECT v FROM '{}'", path.display()));
+    let rows = QueryEngine::duckdb().query(&format!("SELECT v FROM '{}'", path.display()));
     assert_eq!(json!(rows), json!([{"v": 1.0}]));
 }
 
@@ -250,12 +251,12 @@ fn expired_day_in_bucket_is_converted_once() {
 /// again after `m,date=c v=2.5` in February.
 #[test]
 fn expired_days_of_earlier_version_are_repaired_without_loss() {
-    let copy = ExportedNode::start();
-    let fixture = process_tests::tests_path("tests/parquet/old_copy");
-    let location = copy.sandbox.path().join("copy");
-    tools::run(Command::new("cp").arg("-r").arg(fixture).arg(&location));
+    let fixture = ExportedNode::start();
+    let old_copy = process_tests::tests_path("tests/parquet/old_copy");
+    let location = fixture.sandbox.path().join("copy");
+    tools::run(Command::new("cp").arg("-r").arg(old_copy).arg(&location));
     // Makes this node's database the one that was exported.
-    let listing = copy
+    let listing = fixture
         .node
         .client()
         .get("/api/v1/export?db=db&format=days")
@@ -266,14 +267,14 @@ fn expired_days_of_earlier_version_are_repaired_without_loss() {
     fs::write(state_path, state.to_string()).unwrap();
 
     let now = now_us();
-    copy.set_retention_days(30);
-    copy.write("m,x=d v=4,w=\"text\",x=5i", now);
-    let printed = copy.export(&[]);
-    assert!(printed.contains("now in the column w_float"), "{printed}");
-    copy.assert_rows(&json!([
+    fixture.set_retention_days(30);
+    fixture.write("m,x=d v=4,w=\"text\",x=5i", now);
+    let output = fixture.export(&[]);
+    assert!(output.contains("now in the column w_float"), "{output}");
+    fixture.assert_rows(&json!([
         {"time": JANUARY, "tag_date": "a", "tag_x": "b", "v": 1, "w_float": 0.5},
         {"time": FEBRUARY, "tag_date": "c", "v": 2.5},
         {"time": now, "tag_x": "d", "v": 4, "w": "text", "x": 5},
     ]));
-    assert_eq!(copy.export(&[]), "0 files, 0 B\n");
+    assert_eq!(fixture.export(&[]), "0 files, 0 B\n");
 }

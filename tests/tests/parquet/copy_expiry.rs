@@ -6,13 +6,13 @@ use process_tests::tools;
 use serde_json::json;
 
 use super::copy::{DAY_US, ExportedNode, FEBRUARY, JANUARY, now_us};
-use super::engines::Engine;
+use super::engines::QueryEngine;
 
 const HOUR_US: i64 = DAY_US / 24;
 const EXPIRY_WARNING: &str = "may have expired rather than been deleted";
 
 /// The start of the day before yesterday.
-fn earlier_day() -> i64 {
+fn two_days_ago() -> i64 {
     (now_us() / DAY_US - 2) * DAY_US
 }
 
@@ -27,7 +27,7 @@ impl ExportedNode {
     }
 
     /// The values of `v` in the copy, as `DATABASE.MEASUREMENT=VALUE`.
-    fn values(&self, duckdb: &mut Engine) -> String {
+    fn values(&self, duckdb: &mut QueryEngine) -> String {
         let rows = duckdb.query(&format!(
             "SELECT string_agg(db || '.' || measurement || '=' || v::INT, ' ' ORDER BY time, db, measurement) AS found \
              FROM read_parquet('{}/copy/*/*/*/*/*.parquet', union_by_name = true)",
@@ -39,167 +39,176 @@ impl ExportedNode {
 
 #[test]
 fn partly_expired_day_is_updated_and_keeps_expired_points() {
-    let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
-    let at_hour = |hour| earlier_day() + hour * HOUR_US;
+    let (fixture, mut duckdb) = (ExportedNode::start(), QueryEngine::duckdb());
+    let at_hour = |hour| two_days_ago() + hour * HOUR_US;
     let (early, late, last) = (at_hour(1), at_hour(21), at_hour(22));
-    copy.write("m,host=a v=1,w=0.5", early);
-    copy.write("m,host=b v=2", early + 1);
-    copy.write("m v=3", late);
-    copy.export(&[]);
-    copy.expire_before(at_hour(12));
-    copy.write("m v=4", last);
-    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
-    assert_eq!(copy.values(&mut duckdb), "db.m=1 db.m=2 db.m=3 db.m=4");
+    fixture.write("m,host=a v=1,w=0.5", early);
+    fixture.write("m,host=b v=2", early + 1);
+    fixture.write("m v=3", late);
+    fixture.export(&[]);
+    fixture.expire_before(at_hour(12));
+    fixture.write("m v=4", last);
+    assert!(fixture.export(&[]).contains(EXPIRY_WARNING));
+    assert_eq!(fixture.values(&mut duckdb), "db.m=1 db.m=2 db.m=3 db.m=4");
 
-    copy.set_retention_days(30);
-    copy.execute(&format!("DELETE FROM m WHERE time = {late}000"));
-    copy.write("m,host=a v=77", early);
-    copy.export(&[]);
-    copy.assert_rows(&json!([
+    fixture.set_retention_days(30);
+    fixture.execute(&format!("DELETE FROM m WHERE time = {late}000"));
+    fixture.write("m,host=a v=77", early);
+    fixture.export(&[]);
+    fixture.assert_rows(&json!([
         {"time": early, "host": "a", "v": 77, "w": 0.5},
         {"time": early + 1, "host": "b", "v": 2},
         {"time": last, "v": 4},
     ]));
 
-    copy.execute("DROP MEASUREMENT m");
-    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
-    assert_eq!(copy.values(&mut duckdb), "db.m=77 db.m=2");
-    assert_eq!(copy.export(&[]), "0 files, 0 B\n");
+    fixture.execute("DROP MEASUREMENT m");
+    assert!(fixture.export(&[]).contains(EXPIRY_WARNING));
+    assert_eq!(fixture.values(&mut duckdb), "db.m=77 db.m=2");
+    assert_eq!(fixture.export(&[]), "0 files, 0 B\n");
 }
 
 #[test]
 fn day_that_expired_between_exports_survives_lengthened_policy() {
-    let (copy, day) = (ExportedNode::start(), earlier_day());
-    copy.write("m v=1", day - 8 * DAY_US);
-    copy.write("m v=2", day + DAY_US);
-    copy.export(&[]);
-    copy.expire_before(day);
-    copy.set_retention_days(30);
-    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
-    assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1 db.m=2");
+    let (fixture, day) = (ExportedNode::start(), two_days_ago());
+    fixture.write("m v=1", day - 8 * DAY_US);
+    fixture.write("m v=2", day + DAY_US);
+    fixture.export(&[]);
+    fixture.expire_before(day);
+    fixture.set_retention_days(30);
+    assert!(fixture.export(&[]).contains(EXPIRY_WARNING));
+    assert_eq!(fixture.values(&mut QueryEngine::duckdb()), "db.m=1 db.m=2");
 }
 
 #[test]
 fn expired_point_survives_point_in_same_microsecond() {
-    let (copy, day) = (ExportedNode::start(), earlier_day());
-    let write = |lines: &str| copy.node.client().write("db", lines);
+    let (fixture, day) = (ExportedNode::start(), two_days_ago());
+    let write = |lines: &str| fixture.node.client().write("db", lines);
     write(&format!("m v=1 {day}001\nm v=2 {day}002"));
-    copy.export(&[]);
-    copy.expire_before(day + HOUR_US);
-    copy.set_retention_days(30);
+    fixture.export(&[]);
+    fixture.expire_before(day + HOUR_US);
+    fixture.set_retention_days(30);
     write(&format!("m v=2 {day}002"));
-    copy.export(&[]);
-    let rows = Engine::duckdb().read_copy(&copy.directory("m"));
+    fixture.export(&[]);
+    let rows = QueryEngine::duckdb().read_copy(&fixture.directory("m"));
     let values = rows.iter().filter_map(|row| row["v"].as_f64());
     assert_eq!((rows.len(), values.sum::<f64>()), (2, 3.0));
 }
 
 #[test]
 fn policy_shorter_than_one_day_is_exported() {
-    let (copy, now) = (ExportedNode::start(), now_us());
-    copy.expire_before(now - 5 * HOUR_US);
-    copy.write("m v=1", now - 3 * HOUR_US);
-    copy.export(&[]);
-    copy.expire_before(now - 2 * HOUR_US);
-    copy.write("m v=2", now);
-    copy.export(&[]);
-    assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1 db.m=2");
+    let (fixture, now) = (ExportedNode::start(), now_us());
+    fixture.expire_before(now - 5 * HOUR_US);
+    fixture.write("m v=1", now - 3 * HOUR_US);
+    fixture.export(&[]);
+    fixture.expire_before(now - 2 * HOUR_US);
+    fixture.write("m v=2", now);
+    fixture.export(&[]);
+    assert_eq!(fixture.values(&mut QueryEngine::duckdb()), "db.m=1 db.m=2");
 }
 
 #[test]
 fn renames_leave_only_expired_points_under_old_name() {
-    let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
-    let day = earlier_day();
-    copy.write("m v=1", day + HOUR_US);
-    copy.write("m v=2", day + 21 * HOUR_US);
-    copy.write("m v=3", day + DAY_US);
-    copy.export(&[]);
-    copy.expire_before(day + 12 * HOUR_US);
-    copy.execute("ALTER MEASUREMENT m RENAME TO n");
-    copy.export(&["--start", "2020-01-01T00:00:00Z"]);
-    assert_eq!(copy.values(&mut duckdb), "db.m=1 db.n=2 db.n=3");
-    copy.execute("ALTER DATABASE db RENAME TO e");
+    let (fixture, mut duckdb) = (ExportedNode::start(), QueryEngine::duckdb());
+    let day = two_days_ago();
+    fixture.write("m v=1", day + HOUR_US);
+    fixture.write("m v=2", day + 21 * HOUR_US);
+    fixture.write("m v=3", day + DAY_US);
+    fixture.export(&[]);
+    fixture.expire_before(day + 12 * HOUR_US);
+    fixture.execute("ALTER MEASUREMENT m RENAME TO n");
+    fixture.export(&["--start", "2020-01-01T00:00:00Z"]);
+    assert_eq!(fixture.values(&mut duckdb), "db.m=1 db.n=2 db.n=3");
+    fixture.execute("ALTER DATABASE db RENAME TO e");
     let export = ["export", "--parquet", "--db", "e", "--to", "copy"];
     tools::run(
-        copy.sandbox
+        fixture
+            .sandbox
             .command(&export)
-            .args(["--url", copy.node.url()]),
+            .args(["--url", fixture.node.url()]),
     );
-    assert_eq!(copy.values(&mut duckdb), "db.m=1 e.n=2 e.n=3");
+    assert_eq!(fixture.values(&mut duckdb), "db.m=1 e.n=2 e.n=3");
 }
 
 #[test]
 fn removed_file_is_restored_and_untracked_day_is_kept() {
-    let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
-    copy.write("m v=1", JANUARY);
-    copy.write("m v=2", FEBRUARY);
-    copy.export(&[]);
-    fs::remove_file(copy.directory("m").join("date=2020-01-01/points.parquet")).unwrap();
-    let partial = copy
+    let (fixture, mut duckdb) = (ExportedNode::start(), QueryEngine::duckdb());
+    fixture.write("m v=1", JANUARY);
+    fixture.write("m v=2", FEBRUARY);
+    fixture.export(&[]);
+    fs::remove_file(
+        fixture
+            .directory("m")
+            .join("date=2020-01-01/points.parquet"),
+    )
+    .unwrap();
+    let partial = fixture
         .directory("m")
         .join("date=2020-02-01/.points.parquet.part");
     fs::write(&partial, "PAR1").unwrap();
-    assert!(copy.export(&[]).starts_with("1 file, "));
+    assert!(fixture.export(&[]).starts_with("1 file, "));
     assert!(!partial.exists());
 
-    copy.execute("DELETE FROM m WHERE time < '2020-01-02'");
+    fixture.execute("DELETE FROM m WHERE time < '2020-01-02'");
     tools::run(
-        &mut copy
+        &mut fixture
             .sandbox
-            .command(&["compact", "--wait", "--url", copy.node.url()]),
+            .command(&["compact", "--wait", "--url", fixture.node.url()]),
     );
-    fs::remove_file(copy.sandbox.path().join("copy/_export.json")).unwrap();
-    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
-    assert_eq!(copy.values(&mut duckdb), "db.m=1 db.m=2");
+    fs::remove_file(fixture.sandbox.path().join("copy/_export.json")).unwrap();
+    assert!(fixture.export(&[]).contains(EXPIRY_WARNING));
+    assert_eq!(fixture.values(&mut duckdb), "db.m=1 db.m=2");
 }
 
 #[test]
 fn export_removes_deleted_days_only_within_its_selection() {
-    let (copy, mut duckdb) = (ExportedNode::start(), Engine::duckdb());
-    copy.write("m v=1", JANUARY);
-    copy.write("m v=2", FEBRUARY);
-    copy.write("n v=3", FEBRUARY);
-    copy.export(&[]);
-    copy.execute("DROP MEASUREMENT m");
-    copy.export(&["--measurement", "n"]);
-    assert_eq!(copy.values(&mut duckdb), "db.m=1 db.m=2 db.n=3");
-    copy.export(&["--measurement", "m", "--end", "2020-01-31T23:00:00Z"]);
-    assert_eq!(copy.values(&mut duckdb), "db.m=2 db.n=3");
+    let (fixture, mut duckdb) = (ExportedNode::start(), QueryEngine::duckdb());
+    fixture.write("m v=1", JANUARY);
+    fixture.write("m v=2", FEBRUARY);
+    fixture.write("n v=3", FEBRUARY);
+    fixture.export(&[]);
+    fixture.execute("DROP MEASUREMENT m");
+    fixture.export(&["--measurement", "n"]);
+    assert_eq!(fixture.values(&mut duckdb), "db.m=1 db.m=2 db.n=3");
+    fixture.export(&["--measurement", "m", "--end", "2020-01-31T23:00:00Z"]);
+    assert_eq!(fixture.values(&mut duckdb), "db.m=2 db.n=3");
 }
 
 #[test]
 fn dropped_policy_keeps_possibly_expired_points() {
-    let (copy, day) = (ExportedNode::start(), earlier_day());
-    copy.set_retention_days(30);
-    copy.write("m v=1", day - 8 * DAY_US);
-    copy.write("m v=2", day + DAY_US);
-    copy.export(&[]);
+    let (fixture, day) = (ExportedNode::start(), two_days_ago());
+    fixture.set_retention_days(30);
+    fixture.write("m v=1", day - 8 * DAY_US);
+    fixture.write("m v=2", day + DAY_US);
+    fixture.export(&[]);
     // A shorter duration stands in for the weeks that pass without an export.
-    let path = copy.sandbox.path().join("copy/_export.json");
+    let path = fixture.sandbox.path().join("copy/_export.json");
     let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     let duration = &mut state["policies"]["db"]["autogen"]["duration_ns"];
     assert_eq!(*duration, 30 * DAY_US * 1000);
     *duration = json!(5 * DAY_US * 1000);
     fs::write(path, state.to_string()).unwrap();
-    copy.execute("DROP RETENTION POLICY autogen ON db");
-    assert!(copy.export(&[]).contains(EXPIRY_WARNING));
-    assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1");
+    fixture.execute("DROP RETENTION POLICY autogen ON db");
+    assert!(fixture.export(&[]).contains(EXPIRY_WARNING));
+    assert_eq!(fixture.values(&mut QueryEngine::duckdb()), "db.m=1");
 }
 
 #[test]
 fn split_field_columns_are_merged_when_type_reverts() {
-    let (copy, day) = (ExportedNode::start(), earlier_day());
+    let (fixture, day) = (ExportedNode::start(), two_days_ago());
     let late = day + 21 * HOUR_US;
-    copy.write("m v=0.75", day);
-    copy.write("m v=2", late);
-    copy.export(&[]);
-    copy.expire_before(day + HOUR_US);
-    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE integer FORCE");
-    copy.export(&[]);
-    copy.assert_rows(&json!([{"time": day, "v_float": 0.75}, {"time": late, "v": 2}]));
-    copy.expire_before(day + DAY_US);
-    copy.write("m v=3i", day + 2 * DAY_US);
-    copy.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE float");
-    copy.export(&[]);
-    assert_eq!(copy.values(&mut Engine::duckdb()), "db.m=1 db.m=2 db.m=3");
+    fixture.write("m v=0.75", day);
+    fixture.write("m v=2", late);
+    fixture.export(&[]);
+    fixture.expire_before(day + HOUR_US);
+    fixture.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE integer FORCE");
+    fixture.export(&[]);
+    fixture.assert_rows(&json!([{"time": day, "v_float": 0.75}, {"time": late, "v": 2}]));
+    fixture.expire_before(day + DAY_US);
+    fixture.write("m v=3i", day + 2 * DAY_US);
+    fixture.execute("ALTER MEASUREMENT m ALTER FIELD v TYPE float");
+    fixture.export(&[]);
+    assert_eq!(
+        fixture.values(&mut QueryEngine::duckdb()),
+        "db.m=1 db.m=2 db.m=3"
+    );
 }

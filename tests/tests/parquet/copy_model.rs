@@ -11,13 +11,13 @@ use process_tests::{setting, tools};
 use serde_json::Value;
 
 use super::copy::{DAY_US, ExportedNode, now_us};
-use super::engines::{Engine, Row};
+use super::engines::{QueryEngine, Row};
 
 const TAGS: [&str; 4] = ["host", "date", "v", "RP"];
 const FIELDS: [&str; 4] = ["v", "w", "Db", "tag_v"];
 /// The days with points, counted back from today. Each is in a shard group of its own, with its own field types.
 const AGES: [i64; 6] = [20, 40, 60, 80, 100, 120];
-const EXPORTS: usize = 20;
+const EXPORT_ROUNDS: usize = 20;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum FieldType {
@@ -45,11 +45,11 @@ struct FieldTypes {
     by_age: BTreeMap<i64, FieldType>,
 }
 
-struct Model {
-    copy: ExportedNode,
-    random: SeededRng,
+struct CopyModel {
+    fixture: ExportedNode,
+    rng: SeededRng,
     now: i64,
-    written: i64,
+    write_count: i64,
     /// The days that have not expired.
     ages: Vec<i64>,
     live: Points,
@@ -67,13 +67,13 @@ impl Cell {
     }
 }
 
-impl Model {
+impl CopyModel {
     fn new(seed: u64) -> Self {
         Self {
-            copy: ExportedNode::start(),
-            random: SeededRng::new(seed),
+            fixture: ExportedNode::start(),
+            rng: SeededRng::new(seed),
             now: now_us(),
-            written: 0,
+            write_count: 0,
             ages: AGES.to_vec(),
             live: Points::new(),
             types: BTreeMap::new(),
@@ -86,11 +86,11 @@ impl Model {
     }
 
     fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.random.below(choices.len())]
+        choices[self.rng.below(choices.len())]
     }
 
     fn pick_age(&mut self) -> i64 {
-        self.ages[self.random.below(self.ages.len())]
+        self.ages[self.rng.below(self.ages.len())]
     }
 
     fn day_start(&self, age: i64) -> i64 {
@@ -99,15 +99,15 @@ impl Model {
 
     /// The type of a field on a day, chosen at its first write.
     fn writable_type(&mut self, field: &'static str, age: i64) -> FieldType {
-        let number = self.pick(&[FieldType::Integer, FieldType::Integer, FieldType::Float]);
-        let first = self.pick(&[number, number, FieldType::Text]);
+        let numeric_type = self.pick(&[FieldType::Integer, FieldType::Integer, FieldType::Float]);
+        let initial_type = self.pick(&[numeric_type, numeric_type, FieldType::Text]);
         let types = self.types.entry(field).or_default();
-        let new = match types.by_age.values().next() {
-            None => first,
+        let new_type = match types.by_age.values().next() {
+            None => initial_type,
             Some(FieldType::Text) => FieldType::Text,
-            Some(_) => number,
+            Some(_) => numeric_type,
         };
-        let day_type = *types.by_age.entry(age).or_insert(new);
+        let day_type = *types.by_age.entry(age).or_insert(new_type);
         types.declared.unwrap_or(day_type)
     }
 
@@ -117,10 +117,10 @@ impl Model {
     }
 
     fn write_on(&mut self, age: i64) {
-        let field = self.random.below(FIELDS.len());
+        let field = self.rng.below(FIELDS.len());
         let (tag, key) = (self.pick(&TAGS), FIELDS[field]);
-        self.written += 1;
-        let integer = field as i64 * 1000 + self.written;
+        self.write_count += 1;
+        let integer = field as i64 * 1000 + self.write_count;
         let (text, cell) = match self.writable_type(key, age) {
             FieldType::Integer => (format!("{integer}i"), Cell::Number(integer as f64)),
             FieldType::Float => (format!("{integer}.5"), Cell::Number(integer as f64 + 0.5)),
@@ -129,11 +129,11 @@ impl Model {
                 Cell::Text(format!("field:{key}")),
             ),
         };
-        let time = self.day_start(age) + self.written;
+        let time = self.day_start(age) + self.write_count;
         let line = format!("{},{tag}=tag:{tag} {key}={text}", self.measurement());
         eprintln!("{line} {time}000");
         let reply = self
-            .copy
+            .fixture
             .node
             .client()
             .try_write("db", &format!("{line} {time}000"));
@@ -161,9 +161,9 @@ impl Model {
     fn change(&mut self) {
         let name = self.measurement();
         let alter = format!("ALTER MEASUREMENT {name}");
-        match (self.random.below(24), self.pick_field()) {
+        match (self.rng.below(24), self.pick_field()) {
             (0..=3, Some(field)) => {
-                self.copy
+                self.fixture
                     .execute(&format!("{alter} DROP FIELD \"{field}\""));
                 self.types.remove(field);
                 let source = format!("field:{field}");
@@ -180,19 +180,19 @@ impl Model {
                 {
                     types.declared = Some(declared);
                     let statement = format!("{alter} ALTER FIELD \"{field}\" TYPE {keyword} FORCE");
-                    self.copy.execute(&statement);
+                    self.fixture.execute(&statement);
                 }
             }
             (8, Some(_)) => {
                 self.expired.push(Points::new());
-                self.copy
+                self.fixture
                     .execute(&format!("{alter} RENAME TO {}", self.measurement()));
             }
             (9, Some(_)) => {
                 let age = self.pick_age();
                 let day = self.day_start(age)..self.day_start(age - 1);
                 let range = format!("time >= {}000 AND time < {}000", day.start, day.end);
-                self.copy
+                self.fixture
                     .execute(&format!("DELETE FROM {name} WHERE {range}"));
                 self.live.retain(|time, _| !day.contains(time));
             }
@@ -200,7 +200,7 @@ impl Model {
                 let age = self.pick_age();
                 let file = format!("date={}/points.parquet", self.date(age));
                 // The day may have no file.
-                let _removed = std::fs::remove_file(self.copy.directory(&name).join(file));
+                let _removed = std::fs::remove_file(self.fixture.directory(&name).join(file));
             }
             _ => self.write(),
         }
@@ -221,26 +221,26 @@ impl Model {
 
     /// Expires the oldest day, which must already be exported. Sometimes lengthens the policy again, and writes a point
     /// to an expired day.
-    fn expire_oldest_day(&mut self, engines: &mut [Engine]) {
+    fn expire_oldest_day(&mut self, engines: &mut [QueryEngine]) {
         let age = self.ages.pop().expect("a day");
-        self.copy.set_retention_days(age - 10);
-        self.lose_points_before(self.day_start(age - 1));
-        if self.random.below(3) > 0 {
-            self.copy.set_retention_days(400);
+        self.fixture.set_retention_days(age - 10);
+        self.expire_points_before(self.day_start(age - 1));
+        if self.rng.below(3) > 0 {
+            self.fixture.set_retention_days(400);
             let point_age = self.pick(&[age, AGES[AGES.len() - 1]]);
             self.write_on(point_age);
             self.export_and_compare(engines, 0);
-            self.lose_points_before(self.day_start(age - 1));
+            self.expire_points_before(self.day_start(age - 1));
         }
     }
 
     /// Removes points from the node that the copy must keep. The retention worker would do so at an unknown time.
-    fn lose_points_before(&mut self, cutoff: i64) {
+    fn expire_points_before(&mut self, cutoff: i64) {
         let mut points = self.visible_points();
         points.retain(|time, _| *time < cutoff);
         self.expired.last_mut().expect("a name").extend(points);
         self.live.retain(|time, _| *time >= cutoff);
-        self.copy
+        self.fixture
             .execute(&format!("DELETE WHERE time < {cutoff}000"));
     }
 
@@ -253,23 +253,23 @@ impl Model {
     }
 
     fn has_files(&self, measurement: &str) -> bool {
-        let days = std::fs::read_dir(self.copy.directory(measurement));
+        let days = std::fs::read_dir(self.fixture.directory(measurement));
         let mut days = days.into_iter().flatten().flatten();
         days.any(|day| day.path().join("points.parquet").exists())
     }
 
-    fn export_one_day(&mut self, duckdb: &mut Engine) {
+    fn export_one_day(&mut self, duckdb: &mut QueryEngine) {
         let age = self.pick_age();
         let date = self.date(age);
         let [start, end] = ["00:00:00", "23:59:59"].map(|time| format!("{date}T{time}Z"));
-        self.copy.export(&["--start", &start, "--end", &end]);
+        self.fixture.export(&["--start", &start, "--end", &end]);
         if self.has_files(&self.measurement()) {
-            duckdb.assert_types_agree(&self.copy.directory(&self.measurement()));
+            duckdb.assert_types_agree(&self.fixture.directory(&self.measurement()));
         }
     }
 
-    fn export_and_compare(&self, engines: &mut [Engine], turn: usize) {
-        self.copy.export(&[]);
+    fn export_and_compare(&self, engines: &mut [QueryEngine], round: usize) {
+        self.fixture.export(&[]);
         for (index, expired) in self.expired.iter().enumerate() {
             let name = format!("m{index}");
             let mut expected = expired.clone();
@@ -278,9 +278,9 @@ impl Model {
             }
             assert_eq!(self.has_files(&name), !expected.is_empty(), "{name}");
             if !expected.is_empty() {
-                let directory = self.copy.directory(&name);
+                let directory = self.fixture.directory(&name);
                 engines[0].assert_types_agree(&directory);
-                let engine = &mut engines[turn % engines.len()];
+                let engine = &mut engines[round % engines.len()];
                 let points = self.parse_points(&engine.read_copy(&directory));
                 assert_eq!(points, expected, "{name} in {}", engine.name);
             }
@@ -318,20 +318,20 @@ impl Model {
 
 #[test]
 fn copy_matches_model_after_random_changes() {
-    let mut engines = Engine::all();
+    let mut engines = QueryEngine::all();
     let first = seed_or(1);
     for seed in first..first + setting::env_number("COPY_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
-        let mut model = Model::new(seed);
-        for turn in 0..EXPORTS {
-            for _ in 0..model.random.between(2, 7) {
+        let mut model = CopyModel::new(seed);
+        for round in 0..EXPORT_ROUNDS {
+            for _ in 0..model.rng.between(2, 7) {
                 model.change();
             }
-            match model.random.below(5) {
-                0 => model.copy.export_until_killed(model.random.between(1, 5)),
+            match model.rng.below(5) {
+                0 => model.fixture.export_until_killed(model.rng.between(1, 5)),
                 1 => model.export_one_day(&mut engines[0]),
                 other => {
-                    model.export_and_compare(&mut engines, turn);
+                    model.export_and_compare(&mut engines, round);
                     if other == 2 && model.ages.len() > 2 {
                         model.expire_oldest_day(&mut engines);
                     }
@@ -339,9 +339,9 @@ fn copy_matches_model_after_random_changes() {
             }
         }
         // Otherwise a compaction could change days between the last two exports.
-        let compact = ["compact", "--wait", "--url", model.copy.node.url()];
-        tools::run(&mut model.copy.sandbox.command(&compact));
+        let compact = ["compact", "--wait", "--url", model.fixture.node.url()];
+        tools::run(&mut model.fixture.sandbox.command(&compact));
         model.export_and_compare(&mut engines, 0);
-        assert_eq!(model.copy.export(&[]), "0 files, 0 B\n");
+        assert_eq!(model.fixture.export(&[]), "0 files, 0 B\n");
     }
 }

@@ -14,25 +14,25 @@ const DOCUMENTED_DIRECTORY: &str = "copy/db=demo/rp=autogen/measurement=weather"
 /// The cells of a row that are not null, by column. `time` is in microseconds.
 pub type Row = Map<String, Value>;
 
-pub struct Engine {
+pub struct QueryEngine {
     /// As in the manual's table.
     pub name: &'static str,
     process: Child,
     output: BufReader<ChildStdout>,
 }
 
-impl Engine {
+impl QueryEngine {
     /// Both versions of DuckDB, and ClickHouse. `make spark` adds Spark.
     pub fn all() -> Vec<Self> {
         let [oldest, current] = tools::DUCKDB_ENVIRONMENTS;
-        let library = tools::engine_library();
+        let library = tools::clickhouse_library();
         let mut engines = vec![
             Self::start("DuckDB", oldest, None),
             Self::start("DuckDB", current, None),
             Self::start("ClickHouse", current, Some(&library)),
         ];
         if setting::env_number("WITH_SPARK", 0) == 1 {
-            tools::program("java", "default-jre-headless").expect("Java for Spark");
+            tools::find_program("java", "default-jre-headless").expect("Java for Spark");
             engines.push(Self::start("Spark", &["pyspark==4.3.0"], None));
         }
         engines
@@ -100,7 +100,7 @@ impl Engine {
     }
 }
 
-impl Drop for Engine {
+impl Drop for QueryEngine {
     fn drop(&mut self) {
         // Waiting closes the input, which ends the process. `query` has already reported any failure.
         let _status = self.process.wait();

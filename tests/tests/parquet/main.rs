@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use process_tests::{Node, Sandbox, tools, wait};
 
-use self::engines::{Engine, spark_time_conversion};
+use self::engines::{QueryEngine, spark_time_conversion};
 
 /// Points of every type on two days, with one field that is often absent.
 fn points() -> String {
@@ -31,7 +31,7 @@ fn points() -> String {
 }
 
 #[test]
-fn pyarrow_and_duckdb_read_the_files() {
+fn pyarrow_and_duckdb_read_data_files() {
     let python = match tools::python(&["pyarrow==21.0.0", "duckdb==1.3.2"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading the files with other programs", &reason),
@@ -47,11 +47,8 @@ fn pyarrow_and_duckdb_read_the_files() {
     client.write("db", &points());
     // A request is flushed as a whole, with a file for each day.
     wait::until("the flush", Duration::from_secs(30), || {
-        let directories = sandbox.data_files(".parquet");
-        let days: Vec<_> = directories
-            .iter()
-            .filter_map(|file| file.parent())
-            .collect();
+        let files = sandbox.data_files(".parquet");
+        let days: Vec<_> = files.iter().filter_map(|file| file.parent()).collect();
         (days.len() >= 2 && days.first() != days.last()).then_some(())
     });
     node.stop();
@@ -61,8 +58,8 @@ fn pyarrow_and_duckdb_read_the_files() {
         let mut command = Command::new(&python);
         // -B: writes no bytecode to the source tree.
         command.arg("-B").arg(&program).arg(&root);
-        let printed = tools::run(&mut command);
-        assert!(printed.ends_with("all good\n"), "{printed}");
+        let output = tools::run(&mut command);
+        assert!(output.ends_with("all good\n"), "{output}");
     }
 }
 
@@ -115,13 +112,13 @@ fn listed_files_match_node_query_results() {
         let actual = tools::run(Command::new(&python).args(["-c", &program]));
         let query = "SELECT count(f), sum(f), sum(i) FROM m WHERE time < 1600090000000000000";
         let rows = client.rows("db", query);
-        let [_, count, floats, integers] = rows[0].as_slice() else {
+        let [_, count, float_sum, integer_sum] = rows[0].as_slice() else {
             panic!("{rows:?}");
         };
-        let floats = floats.as_f64().expect("a number").round();
+        let float_sum = float_sum.as_f64().expect("a number").round();
         assert_eq!(
             actual.trim(),
-            format!("{count} {floats} {integers}"),
+            format!("{count} {float_sum} {integer_sum}"),
             "{format}"
         );
     }
@@ -131,26 +128,30 @@ fn listed_files_match_node_query_results() {
 /// directory has a quote in its name.
 #[test]
 fn files_statement_selects_exact_time_range_in_all_engines() {
-    let copy = copy::ExportedNode::start();
+    let fixture = copy::ExportedNode::start();
     let start_us = 1_600_000_000_000_000_i64;
     let times: Vec<i64> = (0..200).map(|ms| start_us + ms * 1000).collect();
     let mut lines: Vec<_> = times.iter().map(|us| format!("m v=1 {us}000")).collect();
     // The first is before `--start`, and the second just before the point that is only in memory.
     lines.push(format!("m v=2 {}600", start_us - 1));
     lines.push(format!("m v=3 {}600", start_us + 999_999));
-    copy.node.client().write("db", &lines.join("\n"));
+    fixture.node.client().write("db", &lines.join("\n"));
     let run = |arguments: &[&str]| {
-        let arguments = [arguments, &["--db", "db", "--url", copy.node.url()]].concat();
-        let output = copy.sandbox.command(&arguments).output().expect("it runs");
+        let arguments = [arguments, &["--db", "db", "--url", fixture.node.url()]].concat();
+        let output = fixture
+            .sandbox
+            .command(&arguments)
+            .output()
+            .expect("it runs");
         assert!(output.status.success(), "{output:?}");
         String::from_utf8(output.stdout).expect("text")
     };
     run(&["compact", "--wait"]);
-    copy.write("m v=4", start_us + 1_000_000);
-    let root = copy.sandbox.path().join("it's");
-    std::os::unix::fs::symlink(copy.sandbox.data_dir(), &root).expect("a link");
+    fixture.write("m v=4", start_us + 1_000_000);
+    let root = fixture.sandbox.path().join("it's");
+    std::os::unix::fs::symlink(fixture.sandbox.data_dir(), &root).expect("a link");
     let root = root.to_string_lossy();
-    for mut engine in Engine::all() {
+    for mut engine in QueryEngine::all() {
         let format = engine.name.to_lowercase();
         let files = ["files", "--measurement", "m", "--format", &format];
         let options = ["--start", "2020-09-13T12:26:40Z", "--root", &root];
@@ -168,17 +169,17 @@ fn files_statement_selects_exact_time_range_in_all_engines() {
 /// The files of the two days have different tags.
 #[test]
 fn files_statement_has_exact_end_and_uniform_missing_tags() {
-    let copy = copy::ExportedNode::start();
-    copy.write("m v=1", copy::JANUARY);
-    copy.write("m,t.\"`=a v=2", copy::FEBRUARY - 1);
-    copy.write("m,u=b v=3", copy::FEBRUARY);
+    let fixture = copy::ExportedNode::start();
+    fixture.write("m v=1", copy::JANUARY);
+    fixture.write("m,t.\"`=a v=2", copy::FEBRUARY - 1);
+    fixture.write("m,u=b v=3", copy::FEBRUARY);
     let after_end = format!("m,u=b v=4 {}500", copy::FEBRUARY);
-    copy.node.client().write("db", &after_end);
-    copy.write("cased temp=1", copy::JANUARY);
-    copy.write("cased Temp=2", copy::FEBRUARY);
+    fixture.node.client().write("db", &after_end);
+    fixture.write("cased temp=1", copy::JANUARY);
+    fixture.write("cased Temp=2", copy::FEBRUARY);
     let command = |arguments: &[&str]| {
-        let arguments = [arguments, &["--db", "db", "--url", copy.node.url()]].concat();
-        copy.sandbox.command(&arguments)
+        let arguments = [arguments, &["--db", "db", "--url", fixture.node.url()]].concat();
+        fixture.sandbox.command(&arguments)
     };
     tools::run(&mut command(&["compact", "--wait"]));
     let files = |measurement, format: &str| {
@@ -187,7 +188,7 @@ fn files_statement_has_exact_end_and_uniform_missing_tags() {
         files
     };
     // DuckDB 1 cannot see nanoseconds.
-    for mut engine in Engine::all().into_iter().skip(1) {
+    for mut engine in QueryEngine::all().into_iter().skip(1) {
         let mut statement = tools::run(&mut files("m", &engine.name.to_lowercase()));
         if engine.name == "Spark" {
             statement = format!("({statement}){}", spark_time_conversion());
@@ -233,15 +234,15 @@ fn repeated_parquet_export_tracks_node() {
         node.url(),
     ];
     let export = || tools::run(&mut sandbox.command(&export));
-    let read = format!(
+    let read_script = format!(
         "import duckdb\n\
          files = '{destination}/*/*/*/*/*.parquet'\n\
          q = 'SELECT epoch(date::TIMESTAMP)::BIGINT, count(f), sum(i)::BIGINT FROM read_parquet(?) \
               WHERE measurement = ? GROUP BY 1 ORDER BY 1'\n\
          for row in duckdb.execute(q, [files, 'm']).fetchall(): print(*row)"
     );
-    let read = || tools::run(Command::new(&python).args(["-c", &read]));
-    let days = || {
+    let exported_days = || tools::run(Command::new(&python).args(["-c", &read_script]));
+    let node_days = || {
         let rows = client.rows(
             "db",
             "SELECT count(f), sum(i) FROM m GROUP BY time(1d) fill(none)",
@@ -252,7 +253,7 @@ fn repeated_parquet_export_tracks_node() {
         };
         rows.iter().map(line).collect::<String>()
     };
-    let assert_equal = || assert_eq!(read(), days());
+    let assert_equal = || assert_eq!(exported_days(), node_days());
     assert!(export().starts_with("2 files, "));
     assert_equal();
     assert_eq!(export(), "0 files, 0 B\n");

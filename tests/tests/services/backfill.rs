@@ -5,7 +5,7 @@ mod changes;
 
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
 use serde_json::Value;
@@ -44,7 +44,7 @@ fn backfill_status(client: &Client, query: &str) -> Value {
     Value::Null
 }
 
-fn wait_for(client: &Client, query: &str, state: &str) -> Value {
+fn wait_for_state(client: &Client, query: &str, state: &str) -> Value {
     let mut last = Value::Null;
     let status = wait::within(TIMEOUT, || {
         last = backfill_status(client, query);
@@ -74,21 +74,21 @@ fn points() -> String {
 
 /// A continuous query, and the runs that InfluxDB would have made: the interval between them, the length of their time
 /// range, and the offset of their boundaries from midnight UTC.
-struct Case {
+struct BackfillCase {
     resample: &'static str,
     select: &'static str,
     runs: (i64, i64, i64),
 }
 
-const fn case(resample: &'static str, select: &'static str, runs: (i64, i64, i64)) -> Case {
-    Case {
+const fn case(resample: &'static str, select: &'static str, runs: (i64, i64, i64)) -> BackfillCase {
+    BackfillCase {
         resample,
         select,
         runs,
     }
 }
 
-const CASES: &[Case] = &[
+const CASES: &[BackfillCase] = &[
     case(
         "",
         "SELECT mean(v) INTO db.autogen.basic FROM db.autogen.cpu GROUP BY time(1h)",
@@ -157,7 +157,7 @@ fn target_series(client: &Client) -> Value {
 }
 
 /// Executes on InfluxDB the statement of every run that has points.
-fn run_all(client: &Client, case: &Case) {
+fn replay_runs(client: &Client, case: &BackfillCase) {
     let (every, length, offset) = case.runs;
     let (select, clauses) = case.select.rsplit_once(" GROUP BY ").expect("GROUP BY");
     let mut statements = Vec::new();
@@ -190,39 +190,39 @@ fn backfill_matches_influxdb_runs() {
     }
     let client = node.client();
     for (number, case) in CASES.iter().enumerate() {
-        run_all(influxdb.client(), case);
+        replay_runs(influxdb.client(), case);
         client.run(&format!(
             "CREATE CONTINUOUS QUERY q{number} ON db {} BACKFILL BEGIN {} END",
             case.resample, case.select
         ));
     }
     for number in 0..CASES.len() {
-        let status = wait_for(client, &format!("q{number}"), "finished");
+        let status = wait_for_state(client, &format!("q{number}"), "finished");
         assert_eq!(
             (&status["percent"], &status["error"]),
             (&100.into(), &Value::Null)
         );
     }
     let (expected, actual) = (target_series(influxdb.client()), target_series(client));
-    let differing = |series: &Value| {
+    let differs = |series: &Value| {
         let mut candidates = actual.as_array().into_iter().flatten();
-        let candidates = candidates
+        let counterpart = candidates
             .find(|other| other["name"] == series["name"] && other["tags"] == series["tags"]);
-        !candidates.is_some_and(|other| json_equal(series, other, nearly_equal))
+        !counterpart.is_some_and(|other| json_equal(series, other, nearly_equal))
     };
-    let differing = expected
+    let mismatch = expected
         .as_array()
         .into_iter()
         .flatten()
-        .find(|series| differing(series));
-    assert_eq!(differing, None, "{actual}");
+        .find(|series| differs(series));
+    assert_eq!(mismatch, None, "{actual}");
     assert_eq!(
         expected.as_array().map(Vec::len),
         actual.as_array().map(Vec::len)
     );
 
     client.run("BACKFILL CONTINUOUS QUERY q4 ON db");
-    wait_for(client, "q4", "finished");
+    wait_for_state(client, "q4", "finished");
     assert_eq!(
         target_series(client),
         actual,
@@ -263,7 +263,7 @@ fn calendar_intervals_are_backfilled_completely() {
         client.run(&format!(
             "CREATE CONTINUOUS QUERY {name} ON d RESAMPLE EVERY 1d BACKFILL BEGIN SELECT sum(v) AS v INTO d.autogen.{name} FROM d.autogen.m {clauses} END"
         ));
-        wait_for(client, name, "finished");
+        wait_for_state(client, name, "finished");
         let raw = client.rows("d", &format!("SELECT sum(v) AS v FROM m {clauses}"));
         assert_eq!(client.rows("d", &format!("SELECT v FROM {name}")), raw);
         assert!(raw.len() >= 2, "{raw:?}");
@@ -283,9 +283,9 @@ fn backfill_resumes_after_kill() {
     let node = sandbox.start();
     let client = node.client();
     let status = backfill_status(client, "q");
-    let later = status["computed_until"].as_str().unwrap_or_default();
-    assert!(later >= computed.as_str(), "{status} started over");
-    wait_for(client, "q", "finished");
+    let resumed_at = status["computed_until"].as_str().unwrap_or_default();
+    assert!(resumed_at >= computed.as_str(), "{status} started over");
+    wait_for_state(client, "q", "finished");
     let raw = client.rows("d", "SELECT v, w FROM m");
     assert_eq!(raw.len() as i64, count);
     assert_eq!(client.rows("d", "SELECT v, w FROM o"), raw);
@@ -308,7 +308,7 @@ fn backfill_fails_over_to_other_node() {
     let computed = wait_for_progress(cluster.client(first));
     cluster.nodes[first].kill();
     let other = (first + 1) % 3;
-    let status = wait_for(cluster.client(other), "q", "finished");
+    let status = wait_for_state(cluster.client(other), "q", "finished");
     let points = status["points_written"].as_i64();
     assert!(points >= Some(count), "{status} after {computed}");
     cluster.nodes[first].start();
@@ -329,7 +329,7 @@ fn backfill_waits_for_backfill_of_its_source() {
     client.run("CREATE CONTINUOUS QUERY days ON d BACKFILL BEGIN SELECT sum(w) AS w INTO d.autogen.days FROM d.autogen.o GROUP BY time(1d) END");
     wait_for_progress(client);
     assert_eq!(backfill_status(client, "days")["state"], "waiting");
-    wait_for(client, "days", "finished");
+    wait_for_state(client, "days", "finished");
     assert_eq!(backfill_status(client, "q")["state"], "finished");
     assert_eq!(client.rows("d", "SELECT sum(w) FROM days")[0][1], 20_000);
 }
@@ -345,7 +345,7 @@ fn backfill_skips_intervals_beyond_target_retention() {
     let lines = (0..240).map(|hours| format!("m v=1 {}", now - hours * HOUR));
     client.write("d", &lines.collect::<Vec<_>>().join("\n"));
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.short.o FROM d.autogen.m GROUP BY time(1h) END");
-    let status = wait_for(client, "q", "finished");
+    let status = wait_for_state(client, "q", "finished");
     assert_eq!(status["error"], Value::Null);
     let rows = client.rows("d", "SELECT count FROM d.short.o");
     assert!((46..=49).contains(&rows.len()), "{rows:?}");
@@ -360,19 +360,19 @@ fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
     client.write("d", &minutely_points(20_000));
     client.run(MINUTELY_CQ);
     wait_for_progress(client);
-    let error = |statement: &str| {
+    let query_error = |statement: &str| {
         let response = client.try_query("d", statement).expect("a reply").json();
         let error = response["results"][0]["error"].as_str();
         error.unwrap_or_default().to_string()
     };
-    let duplicate_error = error("BACKFILL CONTINUOUS QUERY q ON d");
+    let duplicate_error = query_error("BACKFILL CONTINUOUS QUERY q ON d");
     assert!(
         duplicate_error.contains("KILL BACKFILL cancels it"),
         "{duplicate_error}"
     );
     client.run("KILL BACKFILL q ON d");
     assert_eq!(backfill_status(client, "q")["state"], "cancelled");
-    let not_running = error("KILL BACKFILL q ON d");
+    let not_running = query_error("KILL BACKFILL q ON d");
     assert!(not_running.contains("no backfill"), "{not_running}");
     // Repeating the CREATE statement does not restart the backfill.
     client.run(MINUTELY_CQ);
@@ -383,7 +383,7 @@ fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
         START + 19_000 * MINUTE + 1,
         START + 19_010 * MINUTE + 1
     ));
-    let partial = wait_for(client, "q", "finished");
+    let partial = wait_for_state(client, "q", "finished");
     assert_eq!(
         (&partial["points_written"], &partial["percent"]),
         (&11.into(), &100.into())
@@ -395,7 +395,7 @@ fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
     assert_eq!(backfill_status(client, "q"), Value::Null);
     // Both workers keep running.
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.autogen.n FROM d.autogen.m GROUP BY time(1d) END");
-    wait_for(client, "q", "finished");
+    wait_for_state(client, "q", "finished");
     let days = client.rows("d", "SELECT sum(count) FROM n");
     assert_eq!(days[0][1], 20_000);
     client.run("BACKFILL CONTINUOUS QUERY q ON d; DROP DATABASE d");

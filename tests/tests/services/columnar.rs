@@ -13,7 +13,7 @@ fn example_program(language: &str) -> String {
     rest.split_once("\n```").unwrap().0.to_string()
 }
 
-fn count(client: &Client, host: &str) -> u64 {
+fn count_points(client: &Client, host: &str) -> u64 {
     let query = format!("SELECT count(usage) FROM cpu WHERE host = '{host}'");
     let rows = client.rows("demo", &query);
     rows.first().and_then(|row| row[1].as_u64()).unwrap_or(0)
@@ -31,22 +31,25 @@ fn documented_examples_write_points() {
             let path = sandbox.path().join("example.py");
             fs::write(&path, example_program("python")).unwrap();
             let mut command = Command::new(python);
-            let printed = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
-            assert_eq!(printed.trim(), "204");
-            assert_eq!((count(client, "a"), count(client, "b")), (50_000, 50_000));
+            let output = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
+            assert_eq!(output.trim(), "204");
+            assert_eq!(
+                (count_points(client, "a"), count_points(client, "b")),
+                (50_000, 50_000)
+            );
         }
     }
-    match tools::npm(&["@msgpack/msgpack@3.1.2"]) {
+    match tools::npm_install(&["@msgpack/msgpack@3.1.2"]) {
         Err(reason) => tools::cannot_run("the example in JavaScript", &reason),
-        Ok(home) => {
+        Ok(install_dir) => {
             // Node.js looks for modules in the directories above the file.
-            let path = home.join(format!("example-{}.mjs", std::process::id()));
+            let path = install_dir.join(format!("example-{}.mjs", std::process::id()));
             fs::write(&path, example_program("javascript")).unwrap();
             let mut command = Command::new("node");
-            let printed = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
+            let output = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
             fs::remove_file(path).unwrap();
-            assert_eq!(printed.trim(), "204");
-            assert_eq!(count(client, "c"), 1000);
+            assert_eq!(output.trim(), "204");
+            assert_eq!(count_points(client, "c"), 1000);
         }
     }
 }
@@ -58,7 +61,8 @@ fn malformed_bodies_return_json_errors() {
     let client = node.client();
     client.run("CREATE DATABASE demo");
     let headers = [("Content-Type", "application/x-msgpack")];
-    let unequal = b"\x83\xabmeasurement\xa1m\xa6fields\x81\xa1v\x92\x01\x02\xaatimestamps\x91\x01";
+    let unequal_lengths =
+        b"\x83\xabmeasurement\xa1m\xa6fields\x81\xa1v\x92\x01\x02\xaatimestamps\x91\x01";
     let no_field = b"\x82\xabmeasurement\xa1m\xa6fields\x80";
     for body in [
         &b""[..],
@@ -66,8 +70,8 @@ fn malformed_bodies_return_json_errors() {
         b"\xdd\xff\xff\xff\xff",
         b"\xdf\xff\xff\xff\xff",
         &[0x91; 5000],
-        unequal,
-        &unequal[..20],
+        unequal_lengths,
+        &unequal_lengths[..20],
         no_field,
         b"cpu v=1",
     ] {
@@ -81,9 +85,9 @@ fn malformed_bodies_return_json_errors() {
             "{error}"
         );
     }
-    let good = b"\x82\xabmeasurement\xa1m\xa6fields\x81\xa1v\x91\x07";
+    let valid_body = b"\x82\xabmeasurement\xa1m\xa6fields\x81\xa1v\x91\x07";
     let reply = client
-        .send("POST", "/write?db=demo", &headers, &good[..])
+        .send("POST", "/write?db=demo", &headers, &valid_body[..])
         .unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
     assert_eq!(client.rows("demo", "SELECT v FROM m")[0][1], 7);

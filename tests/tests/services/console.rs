@@ -8,7 +8,7 @@ use process_tests::{Sandbox, tests_path, tools};
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
-    let path = tools::program(program, program).expect("a program");
+    let path = tools::find_program(program, program).expect("a program");
     let mut command = Command::new(path);
     command
         .current_dir(tests_path("../console"))
@@ -45,8 +45,8 @@ fn console_sources_pass_checks_and_unit_tests() {
 #[test]
 fn console_is_served_with_etag_unless_disabled() {
     let sandbox = Sandbox::new().with("console", "enabled", "false");
-    let disabled = sandbox.start();
-    assert_eq!(disabled.client().get("/console/").status, 404);
+    let disabled_node = sandbox.start();
+    assert_eq!(disabled_node.client().get("/console/").status, 404);
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     assert_eq!(node.client().get("/").status, 404);

@@ -43,7 +43,7 @@ fn now() -> Duration {
 }
 
 /// Multiplies each `Ns` duration in a definition by `unit`.
-fn scaled(definition: &str, unit: u64) -> String {
+fn scale_durations(definition: &str, unit: u64) -> String {
     let mut out = String::new();
     let mut digits = String::new();
     for next in definition.chars() {
@@ -61,11 +61,11 @@ fn scaled(definition: &str, unit: u64) -> String {
     out + &digits
 }
 
-fn create(client: &Client, unit: u64) {
+fn create_queries(client: &Client, unit: u64) {
     client.run("CREATE DATABASE db; CREATE DATABASE other");
     client.run("CREATE RETENTION POLICY two ON db DURATION 2d REPLICATION 1");
     for (number, definition) in DEFINITIONS.iter().enumerate() {
-        let definition = scaled(definition, unit);
+        let definition = scale_durations(definition, unit);
         let statement = format!("CREATE CONTINUOUS QUERY q{number} ON db {definition}");
         let _created = client.query("db", &statement);
     }
@@ -108,8 +108,8 @@ fn results_match_influxdb_across_kill() {
     let influxdb = InfluxDb::start().expect("InfluxDB");
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"1s\"");
     let node = sandbox.start();
-    create(influxdb.client(), unit);
-    create(node.client(), unit);
+    create_queries(influxdb.client(), unit);
+    create_queries(node.client(), unit);
     // Start at the second after next, so that no interval has begun on either server.
     let from = Duration::from_secs(now().as_secs() + 2);
     let until = from + Duration::from_secs(seconds);
@@ -127,21 +127,21 @@ fn results_match_influxdb_across_kill() {
     let node = sandbox.start();
     // The query with the longest range keeps recomputing the last points for nine more units.
     wait_until_time(until + Duration::from_secs(9 * unit));
-    let mut both = (Value::Null, Value::Null);
+    let mut results = (Value::Null, Value::Null);
     let matched = wait::within(TIMEOUT, || {
-        both = (
+        results = (
             target_series(influxdb.client()),
             target_series(node.client()),
         );
-        json_equal(&both.0, &both.1, nearly_equal).then_some(())
+        json_equal(&results.0, &results.1, nearly_equal).then_some(())
     });
-    let (expected, actual) = both;
+    let (expected, actual) = results;
     let count = |series: &Value| series.as_array().map_or(0, Vec::len);
     assert!(count(&expected) >= DEFINITIONS.len(), "{expected:#}");
     assert!(matched.is_some(), "{}", differences(&expected, &actual));
-    let counted = node.client().rows("db", "SELECT sum(count) FROM by_host");
+    let count_rows = node.client().rows("db", "SELECT sum(count) FROM by_host");
     assert_eq!(
-        counted[0][1],
+        count_rows[0][1],
         seconds * 4 * 3,
         "every point is in one interval"
     );
@@ -240,8 +240,8 @@ fn rejected_points_do_not_block_others() {
     client.run("CREATE DATABASE db; CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
     let time = (now().as_secs() + 1) * 1_000_000_000;
     let text = format!("a sum=\"text\" {time}");
-    let written = client.send("POST", "/write?db=db&rp=sums", &[], text.as_str());
-    assert_eq!(written.expect("a reply").status, 204);
+    let reply = client.send("POST", "/write?db=db&rp=sums", &[], text.as_str());
+    assert_eq!(reply.expect("a reply").status, 204);
     client.write("db", &format!("a v=1 {time}\nb v=2 {time}"));
     client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT sum(v) INTO db.sums.:MEASUREMENT FROM db.autogen./^(a|b)$/ GROUP BY time(1s) END");
     let status = wait::until("it runs", TIMEOUT, || {
@@ -280,10 +280,10 @@ fn slow_query_does_not_delay_others() {
     wait::until("the slow one runs", TIMEOUT, || {
         (query_status(client, "slow")["state"] == "running").then_some(())
     });
-    let computed = || client.rows("db", "SELECT count FROM fast").len();
-    let before = computed();
+    let computed_count = || client.rows("db", "SELECT count FROM fast").len();
+    let before = computed_count();
     wait::until("the other query keeps running", TIMEOUT, || {
-        (computed() >= before + 2).then_some(())
+        (computed_count() >= before + 2).then_some(())
     });
     let slow = query_status(client, "slow");
     assert_eq!(slow["state"], "running", "{slow}");
@@ -299,9 +299,9 @@ fn all_nodes_report_failure_and_recovery() {
     let mut cluster = Cluster::new(3);
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
     let cluster = cluster.start_all();
-    let policy = "CREATE RETENTION POLICY raw ON db DURATION 2d REPLICATION 1";
+    let create_policy = "CREATE RETENTION POLICY raw ON db DURATION 2d REPLICATION 1";
     cluster.create_database("db");
-    cluster.client(0).run(policy);
+    cluster.client(0).run(create_policy);
     cluster.client(0).run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM db.raw.m GROUP BY time(1s) END");
     let wait_for_state = |state: &str, error: Value| {
         for node in 0..3 {
@@ -317,7 +317,7 @@ fn all_nodes_report_failure_and_recovery() {
     };
     cluster.client(0).run("DROP RETENTION POLICY raw ON db");
     wait_for_state("failing", "retention policy not found: raw".into());
-    cluster.client(0).run(policy);
+    cluster.client(0).run(create_policy);
     wait_for_state("waiting", Value::Null);
 }
 

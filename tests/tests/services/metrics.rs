@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
 use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::json;
@@ -37,7 +37,7 @@ fn samples(text: &str) -> BTreeSet<String> {
     samples.map(|(name, _)| name.to_string()).collect()
 }
 
-fn value(text: &str, sample: &str) -> f64 {
+fn sample_value(text: &str, sample: &str) -> f64 {
     let line = text
         .lines()
         .find_map(|line| line.strip_prefix(sample)?.strip_prefix(' '));
@@ -89,29 +89,38 @@ fn exposed_metrics_match_documentation() {
     let text = scrape(&node);
     assert_eq!(families(&text), documented);
     let rejected = "hyperbytedb_http_requests_refused_total{reason=\"body_too_large\"}";
-    assert_eq!(value(&text, rejected), 1.0);
-    assert!(value(&text, "hyperbytedb_http_connections") >= 1.0);
-    assert_eq!(value(&text, "hyperbytedb_ingestion_points_total"), 2.0);
-    assert_eq!(value(&text, "hyperbytedb_series"), 2.0);
-    assert_eq!(value(&text, "hyperbytedb_series_of_one_database"), 2.0);
+    assert_eq!(sample_value(&text, rejected), 1.0);
+    assert!(sample_value(&text, "hyperbytedb_http_connections") >= 1.0);
+    assert_eq!(
+        sample_value(&text, "hyperbytedb_ingestion_points_total"),
+        2.0
+    );
+    assert_eq!(sample_value(&text, "hyperbytedb_series"), 2.0);
+    assert_eq!(
+        sample_value(&text, "hyperbytedb_series_of_one_database"),
+        2.0
+    );
     for disk in ["data", "wal", "meta"] {
         let free = format!("hyperbytedb_disk_free_bytes{{disk=\"{disk}\"}}");
-        assert!(value(&text, &free) > 0.0);
+        assert!(sample_value(&text, &free) > 0.0);
     }
-    assert_eq!(value(&text, "hyperbytedb_wal_backlog_entries"), 1.0);
-    assert_eq!(value(&text, "hyperbytedb_wal_commit_seconds_count"), 1.0);
-    assert!(value(&text, "hyperbytedb_memtable_bytes") > 0.0);
+    assert_eq!(sample_value(&text, "hyperbytedb_wal_backlog_entries"), 1.0);
+    assert_eq!(
+        sample_value(&text, "hyperbytedb_wal_commit_seconds_count"),
+        1.0
+    );
+    assert!(sample_value(&text, "hyperbytedb_memtable_bytes") > 0.0);
     for sample in [
         "hyperbytedb_query_errors_total{statement=\"select\"}",
         "hyperbytedb_query_errors_total{statement=\"invalid\"}",
     ] {
-        assert_eq!(value(&text, sample), 1.0, "{sample}");
+        assert_eq!(sample_value(&text, sample), 1.0, "{sample}");
     }
 }
 
 #[test]
 fn metrics_pass_promtool_check() {
-    let program = match tools::program("promtool", "prometheus") {
+    let program = match tools::find_program("promtool", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("promtool", &reason),
     };
@@ -142,7 +151,7 @@ fn metrics_pass_promtool_check() {
 
 #[test]
 fn prometheus_scrapes_node() {
-    let program = match tools::program("prometheus", "prometheus") {
+    let program = match tools::find_program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
     };
@@ -169,7 +178,7 @@ fn prometheus_scrapes_node() {
     );
     let prometheus = Client::new(&format!("http://{address}"));
     let query_prometheus = |query: &str| {
-        let target = format!("/api/v1/query?query={}", encode(query));
+        let target = format!("/api/v1/query?query={}", url_encode(query));
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         if reply.status != 200 {
             // Prometheus is still starting.
@@ -192,11 +201,11 @@ fn clients_cannot_create_label_values() {
     let node = sandbox.start();
     generate_activity(&node);
     let client = node.client();
-    let visit = |number: usize| {
+    let get_unknown_path = |number: usize| {
         let unknown = client.get(&format!("/nosuch/{number}"));
         assert_eq!(unknown.status, 404);
     };
-    visit(0);
+    get_unknown_path(0);
     let _first = scrape(&node);
     let before = samples(&scrape(&node));
     for number in 0..10_000 {
@@ -206,7 +215,7 @@ fn clients_cannot_create_label_values() {
         assert_eq!(reply.status, 200);
     }
     for number in 0..100 {
-        visit(number);
+        get_unknown_path(number);
         client.run(&format!("CREATE DATABASE made{number}"));
         client.write(
             &format!("made{number}"),
@@ -215,8 +224,8 @@ fn clients_cannot_create_label_values() {
     }
     let text = scrape(&node);
     assert_eq!(samples(&text), before);
-    assert_eq!(value(&text, "hyperbytedb_databases"), 101.0);
-    assert!(value(&text, "hyperbytedb_statement_digests") <= 1000.0);
+    assert_eq!(sample_value(&text, "hyperbytedb_databases"), 101.0);
+    assert!(sample_value(&text, "hyperbytedb_statement_digests") <= 1000.0);
 }
 
 #[test]
@@ -230,7 +239,7 @@ fn metrics_are_served_while_queries_are_queued() {
         "SELECT count(v) FROM cpu WHERE time >= 0 AND time < 2000000s GROUP BY time(1s) fill(0)";
     let request = format!(
         "GET /query?db=d&q={} HTTP/1.1\r\nhost: node\r\n\r\n",
-        encode(statement)
+        url_encode(statement)
     );
     let connections: Vec<TcpStream> = (0..3)
         .map(|_| {
@@ -242,16 +251,16 @@ fn metrics_are_served_while_queries_are_queued() {
         .collect();
     let text = wait::until("queries that wait", TIMEOUT, || {
         let text = scrape(&node);
-        (value(&text, "hyperbytedb_queries_waiting") == 2.0).then_some(text)
+        (sample_value(&text, "hyperbytedb_queries_waiting") == 2.0).then_some(text)
     });
-    assert_eq!(value(&text, "hyperbytedb_queries_running"), 1.0);
-    assert_eq!(value(&text, "hyperbytedb_queries_limit"), 1.0);
+    assert_eq!(sample_value(&text, "hyperbytedb_queries_running"), 1.0);
+    assert_eq!(sample_value(&text, "hyperbytedb_queries_limit"), 1.0);
     drop(connections);
     wait::until("the end of the queries", TIMEOUT, || {
         let text = scrape(&node);
-        let active = value(&text, "hyperbytedb_queries_waiting")
-            + value(&text, "hyperbytedb_queries_running")
-            + value(&text, "hyperbytedb_http_requests_in_flight");
+        let active = sample_value(&text, "hyperbytedb_queries_waiting")
+            + sample_value(&text, "hyperbytedb_queries_running")
+            + sample_value(&text, "hyperbytedb_http_requests_in_flight");
         // The scrape itself is a request.
         (active == 1.0).then_some(())
     });
@@ -287,8 +296,8 @@ fn select_into_counts_as_ingestion() {
     let client = node.client();
     client.run("CREATE DATABASE d");
     client.write("d", "cpu v=1 1\ncpu v=2 2");
-    let written = |text: &str| value(text, "hyperbytedb_ingestion_points_total");
-    let before = written(&scrape(&node));
+    let points_written = |text: &str| sample_value(text, "hyperbytedb_ingestion_points_total");
+    let before = points_written(&scrape(&node));
     let _count = client.query("d", "SELECT v INTO copy FROM cpu");
-    assert_eq!(written(&scrape(&node)) - before, 2.0);
+    assert_eq!(points_written(&scrape(&node)) - before, 2.0);
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::cluster::{Cluster, ClusterNode};
 use process_tests::raw::RawConnection;
 use process_tests::{Client, tools, wait};
@@ -52,7 +52,7 @@ fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> 
 }
 
 /// The names of alerts.
-fn alerts(rules: &str) -> Vec<&str> {
+fn alert_names(rules: &str) -> Vec<&str> {
     let lines = rules.lines().map(str::trim);
     lines
         .filter_map(|line| line.strip_prefix("- alert: "))
@@ -99,7 +99,7 @@ fn every_alert_has_test_and_runbook_section() {
     let rules = read_text("../deploy/prometheus/alerts.yml");
     let tests = read_text("../deploy/prometheus/alerts.test.yml");
     let runbook = read_text("../docs/runbook.md");
-    let alerts = alerts(&rules);
+    let alerts = alert_names(&rules);
     assert!(alerts.len() > 10);
     for text in ["summary: ", "description: ", "severity: "] {
         assert_eq!(rules.matches(text).count(), alerts.len(), "{text}");
@@ -149,7 +149,7 @@ fn panels_as_rules() -> String {
 
 #[test]
 fn promtool_accepts_config_alerts_and_panels() {
-    let promtool = match tools::program("promtool", "prometheus") {
+    let promtool = match tools::find_program("promtool", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("promtool", &reason),
     };
@@ -170,7 +170,11 @@ fn promtool_accepts_config_alerts_and_panels() {
 }
 
 /// Makes Prometheus scrape all processes of a cluster, with the labels from docker-compose.yml.
-fn scrape(program: &Path, cluster: &Cluster, directory: &Path) -> (tools::ChildGuard, Client) {
+fn start_prometheus(
+    program: &Path,
+    cluster: &Cluster,
+    directory: &Path,
+) -> (tools::ChildGuard, Client) {
     let targets = |address: fn(&ClusterNode) -> &str| {
         let nodes = (1..).zip(&cluster.nodes);
         let targets = nodes.map(|(number, node)| {
@@ -216,7 +220,7 @@ fn generate_activity(node: &ClusterNode) {
 
 #[test]
 fn every_panel_has_data_in_active_cluster() {
-    let program = match tools::program("prometheus", "prometheus") {
+    let program = match tools::find_program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),
     };
@@ -227,9 +231,9 @@ fn every_panel_has_data_in_active_cluster() {
     tools::run(&mut cluster.nodes[0].sandbox.command(&demo));
     cluster.nodes.iter().for_each(generate_activity);
     let directory = tempfile::tempdir().unwrap();
-    let (_running, prometheus) = scrape(&program, &cluster, directory.path());
+    let (_running, prometheus) = start_prometheus(&program, &cluster, directory.path());
     for (panel, expression) in panel_queries("expr") {
-        let target = format!("/api/v1/query?query={}", encode(&expression));
+        let target = format!("/api/v1/query?query={}", url_encode(&expression));
         wait::until(&format!("{panel} ({expression})"), TIMEOUT, || {
             let reply = prometheus.send("GET", &target, &[], ()).ok()?;
             // Prometheus is still starting.

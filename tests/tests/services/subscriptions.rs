@@ -10,7 +10,7 @@ use serde_json::json;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Reads a subscriber counter from `/debug/vars`.
-fn counter(client: &Client, name: &str) -> u64 {
+fn subscriber_counter(client: &Client, name: &str) -> u64 {
     let vars = client.get("/debug/vars").json();
     let value = vars["subscriber"]["values"][name].as_u64();
     value.unwrap_or_else(|| panic!("{name}: {vars}"))
@@ -25,10 +25,10 @@ fn subscribe(client: &Client, name: &str, mode: &str, destinations: &[&str]) {
 
 /// Writes until a new subscription is in effect.
 fn wait_for_delivery(client: &Client, probe: &str) {
-    let before = counter(client, "pointsWritten");
+    let before = subscriber_counter(client, "pointsWritten");
     wait::until("points are delivered", TIMEOUT, || {
         client.write("d", probe);
-        (counter(client, "pointsWritten") > before).then_some(())
+        (subscriber_counter(client, "pointsWritten") > before).then_some(())
     });
 }
 
@@ -39,16 +39,16 @@ fn http_and_udp_destinations_receive_accepted_points() {
         Err(reason) => return tools::cannot_run("subscriptions", &reason),
     };
     influxdb.client().run("CREATE DATABASE d");
-    let datagrams = UdpSocket::bind("127.0.0.1:0").expect("a socket");
-    datagrams
+    let udp_socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    udp_socket
         .set_read_timeout(Some(TIMEOUT))
         .expect("a time limit");
-    let udp = format!("udp://{}", datagrams.local_addr().expect("its address"));
+    let udp_url = format!("udp://{}", udp_socket.local_addr().expect("its address"));
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    subscribe(client, "s", "ALL", &[influxdb.client().url(), &udp]);
+    subscribe(client, "s", "ALL", &[influxdb.client().url(), &udp_url]);
     wait_for_delivery(client, "probe v=1 1");
     for value in 0..500 {
         client.write(
@@ -75,7 +75,7 @@ fn http_and_udp_destinations_receive_accepted_points() {
         "the latest value wins"
     );
     let mut datagram = [0; 65_536];
-    let length = datagrams.recv(&mut datagram).expect("a datagram");
+    let length = udp_socket.recv(&mut datagram).expect("a datagram");
     assert!(datagram[..length].starts_with(b"probe v=1 1\n"));
     client.run("DROP SUBSCRIPTION s ON d.autogen");
     let subscriptions = client.query("", "SHOW SUBSCRIPTIONS");
@@ -107,7 +107,7 @@ fn points_are_queued_while_destination_is_down() {
     );
     wait::until("a delivery has failed", TIMEOUT, || {
         client.write("d", "m v=0 0");
-        (counter(client, "writeFailures") > 0).then_some(())
+        (subscriber_counter(client, "writeFailures") > 0).then_some(())
     });
     for value in 1..100 {
         client.write("d", &format!("m v={value} {value}"));
@@ -139,7 +139,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
     let delivered_counts = || {
         nodes
             .each_ref()
-            .map(|node| counter(node.client(), "pointsWritten"))
+            .map(|node| subscriber_counter(node.client(), "pointsWritten"))
     };
     let before = delivered_counts();
     for round in 1..=2 {
@@ -169,8 +169,8 @@ fn dead_destinations_share_queue_memory() {
     const DESTINATIONS: u64 = 500;
     const WRITES: u64 = 2_000;
     // The listener never accepts a connection, but reserves its port against other tests.
-    let dead = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
-    let dead = format!("http://{}", dead.local_addr().expect("its address"));
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
+    let dead_url = format!("http://{}", listener.local_addr().expect("its address"));
     let sandbox =
         Sandbox::new()
             .with("wal", "sync", "\"off\"")
@@ -179,11 +179,16 @@ fn dead_destinations_share_queue_memory() {
     let client = node.client();
     client.run("CREATE DATABASE d");
     for number in 0..DESTINATIONS / 250 {
-        subscribe(client, &format!("s{number}"), "ALL", &[dead.as_str(); 250]);
+        subscribe(
+            client,
+            &format!("s{number}"),
+            "ALL",
+            &[dead_url.as_str(); 250],
+        );
     }
     wait::until("every delivery has failed", TIMEOUT, || {
         client.write("d", "m v=0 0");
-        (counter(client, "writeFailures") >= DESTINATIONS).then_some(())
+        (subscriber_counter(client, "writeFailures") >= DESTINATIONS).then_some(())
     });
     let before = node.resident_bytes();
     for time in 0..WRITES {

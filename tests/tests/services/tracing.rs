@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a collector. Returns its URL and the spans that it receives.
-fn collector() -> (String, Receiver<Value>) {
+fn start_collector() -> (String, Receiver<Value>) {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("its address"));
-    let (spans, received) = channel();
+    let (sender, received) = channel();
     std::thread::spawn(move || {
         for stream in listener.incoming().flatten() {
             let Some(document) = handle_request(stream) else {
@@ -22,7 +22,7 @@ fn collector() -> (String, Receiver<Value>) {
             };
             let list = &document["resourceSpans"][0]["scopeSpans"][0]["spans"];
             for span in list.as_array().into_iter().flatten() {
-                if spans.send(span.clone()).is_err() {
+                if sender.send(span.clone()).is_err() {
                     return;
                 }
             }
@@ -67,7 +67,7 @@ fn attribute<'a>(span: &'a Value, key: &str) -> Option<&'a Value> {
 
 #[test]
 fn request_spans_reach_collector() {
-    let (url, received) = collector();
+    let (url, received) = start_collector();
     let sandbox = Sandbox::new()
         .with("logging", "otlp_endpoint", &format!("\"{url}\""))
         .with("query", "executor", "\"clickhouse\"");
@@ -89,9 +89,9 @@ fn request_spans_reach_collector() {
     ];
     wait::until("the spans", TIMEOUT, || {
         spans.extend(received.try_iter());
-        let has = |name: &&str| spans.iter().any(|span| span["name"] == **name);
+        let has_span = |name: &&str| spans.iter().any(|span| span["name"] == **name);
         let is_query_span = |span: &Value| attribute(span, "id") == Some(&json!("the-query"));
-        (expected.iter().all(has) && spans.iter().any(is_query_span)).then_some(())
+        (expected.iter().all(has_span) && spans.iter().any(is_query_span)).then_some(())
     });
     let request = spans
         .iter()

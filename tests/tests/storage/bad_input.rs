@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::json;
 
@@ -54,7 +54,7 @@ fn zero_pages(path: &Path) {
 
 /// Points spread over four days, so that the measurement has four files. Point `n` has the value `n`, and is `n`
 /// nanoseconds into its day.
-fn four_days(measurement: &str) -> String {
+fn four_days_of_points(measurement: &str) -> String {
     let day = 86_400_000_000_000_u64;
     (0..8000_u64)
         .map(|n| {
@@ -72,7 +72,7 @@ fn corrupt_file_is_named_and_others_stay_readable() {
     client.run("CREATE DATABASE db");
     let names = ["whole", "cut", "gone", "zeroed", "empty"];
     for name in names {
-        client.write("db", &four_days(name));
+        client.write("db", &four_days_of_points(name));
     }
     wait::until("the flush", Duration::from_secs(30), || {
         (sandbox.data_files(".parquet").len() == 4 * names.len()).then_some(())
@@ -106,9 +106,9 @@ fn corrupt_file_is_named_and_others_stay_readable() {
             assert!(error.contains(file_name.as_ref()), "{statement}: {error}");
         }
         // The earlier days are unaffected.
-        let before = format!("SELECT count(v), max(v) FROM {name} WHERE time < 3d");
+        let earlier_days_query = format!("SELECT count(v), max(v) FROM {name} WHERE time < 3d");
         assert_eq!(
-            client.rows("db", &before)[0][1..],
+            client.rows("db", &earlier_days_query)[0][1..],
             [json!(6000), json!(7998)]
         );
     }
@@ -123,8 +123,8 @@ fn corrupt_file_is_named_and_others_stay_readable() {
     );
     // New points of a measurement with corrupt files go to new files.
     client.write("db", "cut,host=h1 v=1 1700000000000000000");
-    let after = "SELECT v FROM cut WHERE time > '2023-01-01'";
-    assert_eq!(client.rows("db", after).len(), 1);
+    let new_points_query = "SELECT v FROM cut WHERE time > '2023-01-01'";
+    assert_eq!(client.rows("db", new_points_query).len(), 1);
     let rows = client.rows("db", "SHOW MEASUREMENTS");
     let measurements: Vec<_> = rows.into_iter().flatten().collect();
     assert_eq!(measurements, ["cut", "empty", "gone", "whole", "zeroed"]);
@@ -144,7 +144,7 @@ fn batch(number: u32) -> String {
         .collect()
 }
 
-fn count(node: &Node) -> u64 {
+fn count_points(node: &Node) -> u64 {
     let rows = node.client().rows("db", "SELECT count(v) FROM m");
     rows.first().and_then(|row| row[1].as_u64()).unwrap_or(0)
 }
@@ -174,7 +174,7 @@ fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
         Err(reason) => return tools::skip("a full disk for the WAL", &reason),
     };
     let wal = sandbox.path().join("small/wal");
-    sandbox.set("storage", "wal_dir", &quoted(&wal));
+    sandbox.set("storage", "wal_dir", &quote_path(&wal));
     sandbox.set("storage", "disk_min_free_mb", "0");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -184,7 +184,7 @@ fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
     assert!(status >= 500, "{status} {error}");
     assert!(error.contains("small/wal"), "{error}");
     // A refused batch may still be stored, but no accepted one may be missing or incomplete.
-    let stored = count(&node);
+    let stored = count_points(&node);
     assert!(
         stored >= u64::from(accepted) * 1000,
         "{stored} of {accepted} batches"
@@ -192,14 +192,14 @@ fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
     node.kill();
     disk.free_space();
     let node = sandbox.start();
-    let stored = count(&node);
+    let stored = count_points(&node);
     let expected = u64::from(accepted) * 1000;
     assert!(
         stored == expected || stored == expected + 1000,
         "{stored}, not {expected}"
     );
     node.client().write("db", &batch(accepted + 1));
-    assert_eq!(count(&node), stored + 1000);
+    assert_eq!(count_points(&node), stored + 1000);
     drop(node);
 }
 
@@ -215,24 +215,24 @@ fn full_data_disk_delays_flush_without_loss() {
         Err(reason) => return tools::skip("a full disk for the data files", &reason),
     };
     let data = sandbox.path().join("small/data");
-    sandbox.set("storage", "data_dir", &quoted(&data));
+    sandbox.set("storage", "data_dir", &quote_path(&data));
     sandbox.set("storage", "disk_min_free_mb", "0");
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     disk.fill();
     let (accepted, status, error) = write_until_rejected(node.client(), 0);
     assert_eq!(status, 503, "{error}");
-    let log = wait::within(Duration::from_secs(10), || {
+    let logged = wait::within(Duration::from_secs(10), || {
         let log = sandbox.log();
         (log.contains("No space left") && log.contains("small/data")).then_some(())
     });
     assert!(
-        log.is_some(),
+        logged.is_some(),
         "the full disk is not logged:\n{}",
         sandbox.log()
     );
     assert!(node.is_running());
-    assert_eq!(count(&node), u64::from(accepted) * 1000);
+    assert_eq!(count_points(&node), u64::from(accepted) * 1000);
     disk.free_space();
     wait::until("writes are accepted again", Duration::from_secs(30), || {
         let reply = node.client().try_write("db", &batch(accepted)).ok()?;
@@ -242,10 +242,10 @@ fn full_data_disk_delays_flush_without_loss() {
     wait::until("the node is healthy again", Duration::from_secs(10), || {
         (node.client().get("/health").status == 200).then_some(())
     });
-    assert_eq!(count(&node), u64::from(accepted + 1) * 1000);
+    assert_eq!(count_points(&node), u64::from(accepted + 1) * 1000);
     node.stop();
     let node = sandbox.start();
-    assert_eq!(count(&node), u64::from(accepted + 1) * 1000);
+    assert_eq!(count_points(&node), u64::from(accepted + 1) * 1000);
     drop(node);
 }
 
@@ -256,7 +256,7 @@ fn unusable_directory_is_named_at_startup() {
         let file = sandbox.path().join("a-file");
         fs::write(&file, "not a directory").unwrap();
         let unusable = file.join("below");
-        sandbox.set("storage", key, &quoted(&unusable));
+        sandbox.set("storage", key, &quote_path(&unusable));
         let exit = sandbox.run_until_exit();
         assert!(!exit.status.success(), "{key}: {}", exit.output);
         assert!(

@@ -224,12 +224,12 @@ fn evicted_files_are_read_from_bucket() {
         let totals = client.rows("d", "SELECT count(v), sum(v) FROM m");
         let expected: [Value; 2] = [5_000.into(), 12_497_500.into()];
         assert_eq!(totals[0][1..], expected, "{executor}");
-        let read = client.get("/metrics").text();
-        let read = read.lines().find_map(|line| {
-            let read = line.strip_prefix("hyperbytedb_bucket_read_bytes_total ")?;
-            read.parse::<f64>().ok()
+        let metrics = client.get("/metrics").text();
+        let bytes_read = metrics.lines().find_map(|line| {
+            let value = line.strip_prefix("hyperbytedb_bucket_read_bytes_total ")?;
+            value.parse::<f64>().ok()
         });
-        assert!(read.unwrap() > 0.0);
+        assert!(bytes_read.unwrap() > 0.0);
         // Later writes are moved to the bucket as well, and deleted points stay deleted.
         client.write("d", "m,h=h1 v=1 1600000000000000001");
         let _deleted = client.query("d", "DELETE FROM m WHERE h = 'h1'");
@@ -314,11 +314,11 @@ fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     proxy.set_outage(true);
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let mut written = 0;
     let mut write = || {
         let lines: Vec<String> = (written..written + 1_000)
-            .map(|row| format!("m s=\"{}\" {row}", random.text(1_000)))
+            .map(|row| format!("m s=\"{}\" {row}", rng.text(1_000)))
             .collect();
         let reply = node.client().try_write("d", &lines.join("\n")).unwrap();
         assert!(matches!(reply.status, 204 | 503), "{}", reply.text());

@@ -22,15 +22,15 @@ fn settings(service: &S3Service) -> BucketSettings {
     }
 }
 
-fn run<T>(work: impl Future<Output = T>) -> T {
+fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
-    runtime.enable_all().build().unwrap().block_on(work)
+    runtime.enable_all().build().unwrap().block_on(future)
 }
 
 #[test]
 fn objects_round_trip_and_are_listed_by_prefix() {
     for service in S3Service::all() {
-        run(async {
+        block_on(async {
             let bucket = Bucket::open(&settings(&service)).await.unwrap();
             let key = "data/x%2Fy/°C (1).parquet";
             bucket.put(key, b"0123456789".to_vec()).await.unwrap();
@@ -57,7 +57,7 @@ fn objects_round_trip_and_are_listed_by_prefix() {
 #[test]
 fn multipart_upload_and_paginated_listing_work() {
     for service in S3Service::all() {
-        run(async {
+        block_on(async {
             let bucket = Bucket::open(&settings(&service)).await.unwrap();
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("large");
@@ -65,8 +65,12 @@ fn multipart_upload_and_paginated_listing_work() {
             std::fs::write(&path, &content).unwrap();
             let bytes = content.len() as u64;
             bucket.put_file("large", &path, bytes).await.unwrap();
-            let read = bucket.get("large").await.unwrap().unwrap();
-            assert!(read == content, "{} of {bytes} bytes", read.len());
+            let downloaded = bucket.get("large").await.unwrap().unwrap();
+            assert!(
+                downloaded == content,
+                "{} of {bytes} bytes",
+                downloaded.len()
+            );
 
             for number in 0..OBJECT_COUNT {
                 let key = format!("many/{number}");
@@ -83,7 +87,7 @@ fn retried_upload_skips_uploaded_parts() {
     let Some(service) = S3Service::moto() else {
         return;
     };
-    run(async {
+    block_on(async {
         let encrypted = BucketSettings {
             send_checksums: true,
             encryption: "AES256".into(),
@@ -100,9 +104,9 @@ fn retried_upload_skips_uploaded_parts() {
             assert!(bucket.put_file(key, &path, bytes).await.is_err());
         }
         // Only the missing parts are read.
-        let mut rest = vec![0; 16 << 20];
-        rest.extend_from_slice(&content[16 << 20..]);
-        std::fs::write(&path, &rest).unwrap();
+        let mut zeroed_prefix = vec![0; 16 << 20];
+        zeroed_prefix.extend_from_slice(&content[16 << 20..]);
+        std::fs::write(&path, &zeroed_prefix).unwrap();
         bucket
             .abort_stale_uploads("", &|key| key == "kept")
             .await
@@ -110,7 +114,7 @@ fn retried_upload_skips_uploaded_parts() {
         bucket.put_file("kept", &path, bytes).await.unwrap();
         assert!(bucket.get("kept").await.unwrap().unwrap() == content);
         bucket.put_file("given up", &path, bytes).await.unwrap();
-        assert!(bucket.get("given up").await.unwrap().unwrap() == rest);
+        assert!(bucket.get("given up").await.unwrap().unwrap() == zeroed_prefix);
         assert!(!bucket.is_versioning_enabled().await.unwrap());
     });
 }
@@ -118,7 +122,7 @@ fn retried_upload_skips_uploaded_parts() {
 #[test]
 fn wrong_bucket_or_credentials_are_permanent_errors() {
     for service in S3Service::all() {
-        run(async {
+        block_on(async {
             let wrong_bucket = BucketSettings {
                 bucket: "others".into(),
                 ..settings(&service)
@@ -130,7 +134,7 @@ fn wrong_bucket_or_credentials_are_permanent_errors() {
     }
     // moto accepts any signature.
     if let Some(service) = S3Service::s3s() {
-        run(async {
+        block_on(async {
             let wrong_secret = BucketSettings {
                 secret_access_key: "wrong".into(),
                 ..settings(&service)
@@ -170,14 +174,14 @@ fn nonstandard_s3_responses_are_understood() {
         };
         Bucket::open(&settings).await.unwrap()
     };
-    run(async {
+    block_on(async {
         // Google's response to the deletion of a missing object.
-        let missing = "<Error><Code>NoSuchKey</Code><Message>no</Message></Error>";
-        let bucket = open(nonstandard_service("404 Not Found", missing)).await;
+        let not_found_body = "<Error><Code>NoSuchKey</Code><Message>no</Message></Error>";
+        let bucket = open(nonstandard_service("404 Not Found", not_found_body)).await;
         bucket.delete("gone").await.unwrap();
-        let last = "<ListBucketResult><IsTruncated>false</IsTruncated><NextContinuationToken/>\
+        let last_page = "<ListBucketResult><IsTruncated>false</IsTruncated><NextContinuationToken/>\
                     <Contents><Key>a</Key><Size>1</Size></Contents></ListBucketResult>";
-        let bucket = open(nonstandard_service("200 OK", last)).await;
+        let bucket = open(nonstandard_service("200 OK", last_page)).await;
         assert_eq!(bucket.list("").await.unwrap().len(), 1);
     });
 }

@@ -19,12 +19,12 @@ const DAYS: u64 = 4;
 /// Values by host and time.
 type Points = BTreeMap<(usize, u64), u64>;
 
-fn write(client: &Client, random: &mut SeededRng, points: &mut Points) {
+fn write(client: &Client, rng: &mut SeededRng, points: &mut Points) {
     let mut lines = Vec::new();
     for _ in 0..200 {
-        let host = random.below(HOSTS);
-        let second = random.between(0, DAYS * 86_400 - 1);
-        let (time, value) = (1_600_000_000 + second, random.between(0, 1000));
+        let host = rng.below(HOSTS);
+        let second = rng.between(0, DAYS * 86_400 - 1);
+        let (time, value) = (1_600_000_000 + second, rng.between(0, 1000));
         lines.push(format!("m,h=h{host} v={value}i {time}000000000"));
         points.insert((host, time), value);
     }
@@ -32,7 +32,7 @@ fn write(client: &Client, random: &mut SeededRng, points: &mut Points) {
 }
 
 /// The expected count and sum of each host, in the order of their names.
-fn expected(points: &Points) -> Vec<[u64; 2]> {
+fn expected_totals(points: &Points) -> Vec<[u64; 2]> {
     let mut hosts = BTreeMap::<usize, [u64; 2]>::new();
     for ((host, _), value) in points {
         let [count, sum] = hosts.entry(*host).or_default();
@@ -61,21 +61,21 @@ fn query_totals(client: &Client) -> Option<Vec<[u64; 2]>> {
 fn wait_for_upload(sandbox: &Sandbox, node: &Node) {
     let config = sandbox.write_config().display().to_string();
     let arguments = ["inspect", "bucket", "--read", "--json", "--config", &config];
-    let mut last = String::new();
+    let mut last_state = String::new();
     let synced = wait::within(TIMEOUT, || {
         let metrics = node.client().get("/metrics").text();
         let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
         let file_count =
             sandbox.data_files(".parquet").len() + sandbox.data_files(".parquet.away").len();
         let output = sandbox.command(&arguments).output().ok()?;
-        last = format!("{is_flushed}, {file_count} files here, {output:?}");
+        last_state = format!("{is_flushed}, {file_count} files here, {output:?}");
         let report: Value = serde_json::from_slice(&output.stdout).ok()?;
         let is_complete = output.status.success() && report["others"] == 0;
         (is_flushed && is_complete && report["files"] == file_count).then_some(())
     });
     assert!(
         synced.is_some(),
-        "the bucket has missing or extra files: {last}"
+        "the bucket has missing or extra files: {last_state}"
     );
 }
 
@@ -87,11 +87,11 @@ fn run_seed(seed: u64) {
     let Some(service) = service else {
         return;
     };
-    let mut random = SeededRng::new(seed);
+    let mut rng = SeededRng::new(seed);
     let target = service.url().strip_prefix("http://").unwrap();
     let proxy = HttpFaultProxy::start(target, seed);
-    let cache_max_mb = ["0", "1", "10240"][random.below(3)];
-    let upload_after = ["\"0s\"", "\"1h\""][random.below(2)];
+    let cache_max_mb = ["0", "1", "10240"][rng.below(3)];
+    let upload_after = ["\"0s\"", "\"1h\""][rng.below(2)];
     let sandbox = service
         .configure(Sandbox::new())
         .with("flush", "interval_secs", "1")
@@ -106,10 +106,10 @@ fn run_seed(seed: u64) {
     proxy.enable_faults(true);
     let (mut points, mut checked_queries) = (Points::new(), 0);
     for _ in 0..STEPS {
-        write(node.client(), &mut random, &mut points);
-        match random.below(12) {
+        write(node.client(), &mut rng, &mut points);
+        match rng.below(12) {
             0 => {
-                let host = random.below(HOSTS);
+                let host = rng.below(HOSTS);
                 let delete = format!("DELETE FROM m WHERE h = 'h{host}'");
                 let _deleted = node.client().query("d", &delete);
                 points.retain(|(point_host, _), _| *point_host != host);
@@ -125,7 +125,7 @@ fn run_seed(seed: u64) {
             }),
             5..=7 => {
                 if let Some(totals) = query_totals(node.client()) {
-                    assert_eq!(totals, expected(&points), "TEST_SEED={seed}");
+                    assert_eq!(totals, expected_totals(&points), "TEST_SEED={seed}");
                     checked_queries += 1;
                 }
             }
@@ -134,7 +134,7 @@ fn run_seed(seed: u64) {
     }
     proxy.enable_faults(false);
     wait_for_upload(&sandbox, &node);
-    assert_eq!(query_totals(node.client()), Some(expected(&points)));
+    assert_eq!(query_totals(node.client()), Some(expected_totals(&points)));
     node.kill();
     for directory in ["data", "wal", "meta"] {
         fs::remove_dir_all(sandbox.path().join(directory)).unwrap();
@@ -144,7 +144,7 @@ fn run_seed(seed: u64) {
     let recovered = recover.output().unwrap();
     assert!(recovered.status.success(), "{recovered:?}");
     let node = sandbox.start();
-    assert_eq!(query_totals(node.client()), Some(expected(&points)));
+    assert_eq!(query_totals(node.client()), Some(expected_totals(&points)));
     let (requests, failed) = proxy.counts();
     assert!(
         failed > 0 && checked_queries > 0,

@@ -49,7 +49,7 @@ fn lines(writer: u64, numbers: std::ops::Range<u64>) -> String {
 /// The points sent and acknowledged so far.
 #[derive(Default)]
 struct Ledger {
-    next: AtomicU64,
+    next_number: AtomicU64,
     acknowledged: std::sync::Mutex<BTreeSet<u64>>,
     /// The number of points acknowledged in this round.
     round_points: AtomicU64,
@@ -60,12 +60,12 @@ fn write_until_killed(
     client: &Client,
     ledger: &Ledger,
     writer: u64,
-    random: &mut SeededRng,
+    rng: &mut SeededRng,
     stop: &AtomicBool,
 ) {
     while !stop.load(Ordering::Relaxed) {
-        let size = random.between(1, MAX_BATCH_POINTS);
-        let first = ledger.next.fetch_add(size, Ordering::Relaxed);
+        let size = rng.between(1, MAX_BATCH_POINTS);
+        let first = ledger.next_number.fetch_add(size, Ordering::Relaxed);
         match client.try_write("crash", &lines(writer, first..first + size)) {
             Err(_disconnected) => return,
             Ok(reply) => {
@@ -79,14 +79,10 @@ fn write_until_killed(
 }
 
 /// Waits for the moment of the kill: after a number of points, or shortly after a flush was observed.
-fn wait_for_kill_moment(
-    sandbox: &Sandbox,
-    ledger: &Ledger,
-    random: &mut SeededRng,
-) -> &'static str {
-    let moment = match random.between(0, 2) {
+fn wait_for_kill_moment(sandbox: &Sandbox, ledger: &Ledger, rng: &mut SeededRng) -> &'static str {
+    let moment = match rng.between(0, 2) {
         0 => {
-            let points = random.between(1, 4_000);
+            let points = rng.between(1, 4_000);
             wait::until("points of the round", KILL_TIMEOUT, || {
                 (ledger.round_points.load(Ordering::Relaxed) >= points).then_some(())
             });
@@ -111,14 +107,14 @@ fn wait_for_kill_moment(
             }
         }
     };
-    std::thread::sleep(Duration::from_micros(random.between(0, 30_000)));
+    std::thread::sleep(Duration::from_micros(rng.between(0, 30_000)));
     moment
 }
 
 /// Checks that all acknowledged points exist exactly once with their values, and that all others were sent.
-fn check(node: &Node, ledger: &Ledger) -> usize {
+fn check_points(node: &Node, ledger: &Ledger) -> usize {
     let client = node.client();
-    let sent = ledger.next.load(Ordering::Relaxed);
+    let sent = ledger.next_number.load(Ordering::Relaxed);
     let rows = client.rows("crash", "SELECT v, half, \"name\", writer FROM crash");
     let mut stored = BTreeMap::new();
     for row in &rows {
@@ -151,12 +147,12 @@ fn check(node: &Node, ledger: &Ledger) -> usize {
         acknowledged.len(),
         &lost[..lost.len().min(10)]
     );
-    let counted = client.rows(
+    let count_rows = client.rows(
         "crash",
         "SELECT count(v), count(half), count(\"name\") FROM crash",
     );
     let expected = json!(stored.len());
-    let counts = counted.first().map(|row| row[1..].to_vec());
+    let counts = count_rows.first().map(|row| row[1..].to_vec());
     if !stored.is_empty() {
         assert_eq!(
             counts,
@@ -172,7 +168,7 @@ fn acknowledged_points_survive_kill_9() {
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("storage", "cache_max_memory_mb", "64");
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let ledger = Ledger::default();
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
@@ -183,22 +179,22 @@ fn acknowledged_points_survive_kill_9() {
         std::thread::scope(|scope| {
             for writer in 0..WRITERS {
                 let client = Client::new(node.url());
-                let mut random = SeededRng::new(random.between(0, u64::MAX - 1));
+                let mut rng = SeededRng::new(rng.between(0, u64::MAX - 1));
                 let (ledger, stop) = (&ledger, &stop);
-                scope.spawn(move || write_until_killed(&client, ledger, writer, &mut random, stop));
+                scope.spawn(move || write_until_killed(&client, ledger, writer, &mut rng, stop));
             }
-            moment = wait_for_kill_moment(&sandbox, &ledger, &mut random);
+            moment = wait_for_kill_moment(&sandbox, &ledger, &mut rng);
             node.kill();
             stop.store(true, Ordering::Relaxed);
         });
-        if random.between(0, 3) == 0 {
+        if rng.between(0, 3) == 0 {
             // Crash again during the recovery from the crash.
             let mut child = sandbox.spawn();
-            std::thread::sleep(Duration::from_millis(random.between(0, 400)));
+            std::thread::sleep(Duration::from_millis(rng.between(0, 400)));
             kill_and_reap(&mut child);
         }
         node = sandbox.start();
-        let stored = check(&node, &ledger);
+        let stored = check_points(&node, &ledger);
         let acknowledged = ledger.round_points.load(Ordering::Relaxed);
         eprintln!(
             "round {round}: killed {moment}, {acknowledged} points acknowledged, {stored} in all"
@@ -207,7 +203,7 @@ fn acknowledged_points_survive_kill_9() {
     // A clean stop keeps the same points and leaves no orphaned files.
     node.stop();
     node = sandbox.start();
-    check(&node, &ledger);
+    check_points(&node, &ledger);
     // Files that are still temporary now belong to compactions, which will finish.
     let is_done = || sandbox.data_files(".tmp").is_empty().then_some(());
     wait::until("unfinished files", Duration::from_secs(30), is_done);
@@ -215,35 +211,36 @@ fn acknowledged_points_survive_kill_9() {
 
 /// The WAL's newest `.log` file, which contains the last writes.
 fn newest_wal_file(sandbox: &Sandbox) -> PathBuf {
-    let logs = find_files(&sandbox.wal_dir(), ".log");
+    let wal_files = find_files(&sandbox.wal_dir(), ".log");
     let number = |path: &PathBuf| -> u64 {
         let name = path
             .file_stem()
             .map(|stem| stem.to_string_lossy().into_owned());
         name.and_then(|name| name.parse().ok()).unwrap_or(0)
     };
-    logs.into_iter()
+    wal_files
+        .into_iter()
         .max_by_key(number)
         .expect("a *.log in the WAL directory")
 }
 
 /// Corrupts the end of a file as a power loss could: truncates it or overwrites it with garbage.
-fn tear_tail(path: &PathBuf, random: &mut SeededRng) -> String {
+fn tear_tail(path: &PathBuf, rng: &mut SeededRng) -> String {
     let length = fs::metadata(path).expect("the WAL file").len();
     assert!(length > 0, "{} is empty", path.display());
-    let bytes = random.between(1, length.min(20_000));
+    let bytes = rng.between(1, length.min(20_000));
     let mut file = OpenOptions::new()
         .write(true)
         .open(path)
         .expect("the WAL file opens");
-    if random.between(0, 1) == 0 {
+    if rng.between(0, 1) == 0 {
         file.set_len(length - bytes)
             .expect("the WAL file is truncated");
         format!("cut {bytes} of {length} bytes")
     } else {
         file.seek(SeekFrom::Start(length - bytes))
             .expect("the tail");
-        let garbage: Vec<u8> = (0..bytes).map(|_| random.between(0, 255) as u8).collect();
+        let garbage: Vec<u8> = (0..bytes).map(|_| rng.between(0, 255) as u8).collect();
         file.write_all(&garbage).expect("garbage written");
         format!("garbage over {bytes} of {length} bytes")
     }
@@ -271,14 +268,14 @@ fn torn_wal_keeps_prefix_of_writes() {
         Sandbox::new()
             .with("wal", "sync", "\"off\"")
             .with("flush", "interval_secs", "3600");
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE crash");
-    let mut next = 0;
+    let mut stored = 0;
     for round in 0..setting::env_number("CRASH_ROUNDS", 10).div_ceil(2) {
-        let mut written = next;
-        for _ in 0..random.between(20, 200) {
-            let size = random.between(1, MAX_BATCH_POINTS);
+        let mut written = stored;
+        for _ in 0..rng.between(20, 200) {
+            let size = rng.between(1, MAX_BATCH_POINTS);
             node.client()
                 .write("crash", &lines(0, written..written + size));
             written += size;
@@ -287,15 +284,15 @@ fn torn_wal_keeps_prefix_of_writes() {
         // A kill alone loses nothing.
         node = sandbox.start();
         assert_eq!(stored_prefix(&node), written);
-        let extra = random.between(1, MAX_BATCH_POINTS);
+        let extra = rng.between(1, MAX_BATCH_POINTS);
         node.client()
             .write("crash", &lines(0, written..written + extra));
         written += extra;
         node.kill();
-        let corruption = tear_tail(&newest_wal_file(&sandbox), &mut random);
+        let corruption = tear_tail(&newest_wal_file(&sandbox), &mut rng);
         node = sandbox.start();
-        next = stored_prefix(&node);
-        eprintln!("round {round}: {corruption}, {next} of {written} points left");
-        assert!(next <= written);
+        stored = stored_prefix(&node);
+        eprintln!("round {round}: {corruption}, {stored} of {written} points left");
+        assert!(stored <= written);
     }
 }

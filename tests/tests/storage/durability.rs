@@ -8,14 +8,14 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use process_tests::tools::{ChildGuard, cannot_run, program, start};
+use process_tests::tools::{ChildGuard, cannot_run, find_program, start};
 use process_tests::{Node, Sandbox, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Traces the system calls of a node; `None` if this is not permitted.
 fn trace(test: &str, sandbox: &Sandbox, node: &Node) -> Option<ChildGuard> {
-    let strace = match program("strace", "strace") {
+    let strace = match find_program("strace", "strace") {
         Ok(strace) => strace,
         Err(reason) => {
             cannot_run(test, &reason);
@@ -49,14 +49,14 @@ fn trace_path(sandbox: &Sandbox) -> std::path::PathBuf {
 }
 
 /// The current lines of the trace.
-fn lines(sandbox: &Sandbox) -> Vec<String> {
+fn trace_lines(sandbox: &Sandbox) -> Vec<String> {
     let text = fs::read(trace_path(sandbox)).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     text.lines().map(str::to_string).collect()
 }
 
 /// The first line at or after `from` that matches the predicate.
-fn find(lines: &[String], from: usize, predicate: impl Fn(&str) -> bool) -> Option<usize> {
+fn find_line(lines: &[String], from: usize, predicate: impl Fn(&str) -> bool) -> Option<usize> {
     let offset = lines[from..].iter().position(|line| predicate(line))?;
     Some(from + offset)
 }
@@ -87,16 +87,17 @@ fn wal_is_synced_before_write_is_acknowledged() {
         return;
     };
     for round in 0..3 {
-        let before = lines(&sandbox).len();
+        let before = trace_lines(&sandbox).len();
         node.client().write("d", &format!("m v={round}i {round}"));
         let traced = wait::until("the response in the trace", TIMEOUT, || {
-            let lines = lines(&sandbox);
-            find(&lines, before, |line| line.contains("HTTP/1.1 204")).map(|index| (lines, index))
+            let lines = trace_lines(&sandbox);
+            find_line(&lines, before, |line| line.contains("HTTP/1.1 204"))
+                .map(|index| (lines, index))
         });
         let (lines, response) = traced;
-        let request = find(&lines, before, |line| line.contains("POST /write"));
+        let request = find_line(&lines, before, |line| line.contains("POST /write"));
         let request = request.expect("the request in the trace");
-        let sync = find(&lines, request, |line| is_sync(line, &wal, ".log"));
+        let sync = find_line(&lines, request, |line| is_sync(line, &wal, ".log"));
         let sync = sync.unwrap_or_else(|| panic!("no sync of the WAL:\n{}", lines.join("\n")));
         assert!(
             request < sync && sync < response,
@@ -120,7 +121,7 @@ fn interval_mode_syncs_wal_under_continuous_writes() {
     };
     wait::until("three syncs of the WAL", TIMEOUT, || {
         node.client().write("d", "m v=1");
-        let lines = lines(&sandbox);
+        let lines = trace_lines(&sandbox);
         let syncs = lines.iter().filter(|line| is_sync(line, &wal, ".log"));
         (syncs.count() >= 3).then_some(())
     });
@@ -139,19 +140,20 @@ fn files_and_directories_are_synced_before_catalog_commit() {
     };
     node.client().write("d", "m v=1i 1\nn v=1i 86400000000000");
     let lines = wait::until("two files and the catalog", TIMEOUT, || {
-        let lines = lines(&sandbox);
-        let renamed = lines.iter().filter(|line| is_rename(line)).count();
-        let last = lines.iter().rposition(|line| is_rename(line))?;
-        let committed = find(&lines, last, |line| is_sync(line, &meta, ".log"));
-        (renamed == 2 && committed.is_some()).then_some(lines)
+        let lines = trace_lines(&sandbox);
+        let rename_count = lines.iter().filter(|line| is_rename(line)).count();
+        let last_rename = lines.iter().rposition(|line| is_rename(line))?;
+        let committed = find_line(&lines, last_rename, |line| is_sync(line, &meta, ".log"));
+        (rename_count == 2 && committed.is_some()).then_some(lines)
     });
     let renames: Vec<usize> = (0..lines.len())
         .filter(|index| is_rename(&lines[*index]))
         .collect();
-    let last = renames[renames.len() - 1];
-    let committed = find(&lines, last, |line| is_sync(line, &meta, ".log")).expect("a commit");
+    let last_rename = renames[renames.len() - 1];
+    let committed =
+        find_line(&lines, last_rename, |line| is_sync(line, &meta, ".log")).expect("a commit");
     for rename in renames {
-        let file = renamed_from(&lines[rename]);
+        let file = rename_source(&lines[rename]);
         let before = lines[..rename].iter();
         let synced = before
             .filter(|line| is_sync(line, Path::new(&file), ""))
@@ -166,7 +168,7 @@ fn files_and_directories_are_synced_before_catalog_commit() {
                 let is_directory = path.is_some_and(|(path, _)| Path::new(path) == directory);
                 is_sync(line, directory, "") && is_directory
             };
-            let synced = find(&lines, rename, is_directory_sync);
+            let synced = find_line(&lines, rename, is_directory_sync);
             assert!(
                 synced.is_some_and(|index| index < committed),
                 "{} is not synced before the catalog is",
@@ -185,7 +187,7 @@ fn is_rename(line: &str) -> bool {
 }
 
 /// The source path of a rename.
-fn renamed_from(line: &str) -> String {
+fn rename_source(line: &str) -> String {
     let (_, rest) = line.split_once('"').expect("a path");
     let (path, _) = rest.split_once('"').expect("its end");
     path.to_string()

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use process_tests::disk::SmallDisk;
-use process_tests::node::quoted;
+use process_tests::node::quote_path;
 use process_tests::raw::{RawConnection, RawReply};
 use process_tests::{Client, Node, Sandbox, setting, tools, wait};
 use serde_json::{Value, json};
 
 /// The number of points in a write.
-const POINTS: u64 = 500;
+const BATCH_POINTS: u64 = 500;
 /// The number of connections that can write at full speed without being rejected.
 const SUSTAINABLE_WRITERS: usize = 4;
 /// The factor by which the load exceeds [`SUSTAINABLE_WRITERS`].
@@ -26,7 +26,7 @@ const SLOW_SENDERS: usize = 500;
 struct WriteCounters {
     accepted: AtomicU64,
     rejected: AtomicU64,
-    next: AtomicU64,
+    next_batch: AtomicU64,
 }
 
 fn is_overload_rejection(reply: &RawReply) -> bool {
@@ -38,9 +38,9 @@ fn is_overload_rejection(reply: &RawReply) -> bool {
 fn write_until_stopped(address: &str, counters: &WriteCounters, stop: &AtomicBool) {
     let mut connection = RawConnection::connect(address).expect("a connection");
     while !stop.load(Ordering::Relaxed) {
-        let batch = counters.next.fetch_add(1, Ordering::Relaxed);
+        let batch = counters.next_batch.fetch_add(1, Ordering::Relaxed);
         let mut body = String::new();
-        for point in batch * POINTS..(batch + 1) * POINTS {
+        for point in batch * BATCH_POINTS..(batch + 1) * BATCH_POINTS {
             body.push_str(&format!("load,host=h{} v={point} {point}\n", point % 100));
         }
         let reply = connection
@@ -57,7 +57,7 @@ fn write_until_stopped(address: &str, counters: &WriteCounters, stop: &AtomicBoo
 
 /// Runs writers for a while and checks the health of the node at the same time. Returns the sorted latencies of the
 /// health checks.
-fn load(
+fn apply_load(
     node: &Node,
     counters: &WriteCounters,
     writers: usize,
@@ -90,7 +90,7 @@ fn overload_is_partly_rejected_without_loss() {
     let sandbox = Sandbox::new()
         .with("server", "max_concurrent_requests", "8")
         .with("server", "request_queue_timeout_ms", "20");
-    let rejected = overload(&sandbox, SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
+    let rejected = run_overload(&sandbox, SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
     assert!(rejected > 0);
 }
 
@@ -98,23 +98,23 @@ fn overload_is_partly_rejected_without_loss() {
 #[test]
 #[ignore = "uses the whole machine: OVERLOAD_SECONDS=60, -- --ignored --nocapture"]
 fn overload_with_default_limits_loses_nothing() {
-    overload(&Sandbox::new(), SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
+    run_overload(&Sandbox::new(), SUSTAINABLE_WRITERS * OVERLOAD_FACTOR);
 }
 
 /// Runs `writers` writers against a node and returns the number of refused batches.
-fn overload(sandbox: &Sandbox, writers: usize) -> u64 {
+fn run_overload(sandbox: &Sandbox, writers: usize) -> u64 {
     let seconds = setting::env_number("OVERLOAD_SECONDS", 3);
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     let counters = WriteCounters::default();
-    load(
+    apply_load(
         &node,
         &counters,
         SUSTAINABLE_WRITERS,
         Duration::from_secs(1),
     );
     let sustainable = counters.accepted.load(Ordering::Relaxed);
-    let latencies = load(&node, &counters, writers, Duration::from_secs(seconds));
+    let latencies = apply_load(&node, &counters, writers, Duration::from_secs(seconds));
     let p99 = latencies[latencies.len() * 99 / 100];
     let accepted = counters.accepted.load(Ordering::Relaxed);
     let rejected = counters.rejected.load(Ordering::Relaxed);
@@ -131,24 +131,26 @@ fn overload(sandbox: &Sandbox, writers: usize) -> u64 {
     assert!(resident < MAX_RESIDENT_BYTES, "{resident}");
     let stored = node.client().rows("db", "SELECT count(v) FROM load");
     // Refused batches were never started, so none of their points are stored.
-    assert_eq!(stored[0][1], json!(accepted * POINTS));
+    assert_eq!(stored[0][1], json!(accepted * BATCH_POINTS));
     node.stop();
     rejected
 }
 
 /// The number of files that this process may open.
-fn open_files() -> usize {
+fn max_open_files() -> usize {
     let limits = std::fs::read_to_string("/proc/self/limits").expect("the limits");
     let line = limits
         .lines()
         .find(|line| line.starts_with("Max open files"));
-    let words = line.and_then(|line| line.split_whitespace().nth(3));
-    words.and_then(|word| word.parse().ok()).unwrap_or(1024)
+    let soft_limit = line.and_then(|line| line.split_whitespace().nth(3));
+    soft_limit
+        .and_then(|word| word.parse().ok())
+        .unwrap_or(1024)
 }
 
 #[test]
 fn idle_connections_and_slow_senders_do_not_stop_service() {
-    let idle_count = 10_000.min(open_files().saturating_sub(SLOW_SENDERS + 200));
+    let idle_count = 10_000.min(max_open_files().saturating_sub(SLOW_SENDERS + 200));
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -194,34 +196,35 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
 }
 
 #[test]
-fn slow_heads_slow_bodies_and_idle_connections_time_out() {
+fn slow_headers_slow_bodies_and_idle_connections_time_out() {
     let sandbox = Sandbox::new()
         .with("server", "header_timeout_secs", "1")
         .with("server", "body_timeout_secs", "1")
         .with("server", "idle_timeout_secs", "2");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
-    let mut head = RawConnection::connect(node.address()).unwrap();
-    head.send(b"POST /write HTTP/1.1\r\nHo").unwrap();
+    let mut slow_headers = RawConnection::connect(node.address()).unwrap();
+    slow_headers.send(b"POST /write HTTP/1.1\r\nHo").unwrap();
     let idle = RawConnection::connect(node.address()).unwrap();
-    let mut used = RawConnection::connect(node.address()).unwrap();
-    assert_eq!(used.request("GET", "/ping", "").unwrap().status, 204);
-    let mut body = RawConnection::connect(node.address()).unwrap();
-    body.send(b"POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nm v")
+    let mut keep_alive = RawConnection::connect(node.address()).unwrap();
+    assert_eq!(keep_alive.request("GET", "/ping", "").unwrap().status, 204);
+    let mut slow_body = RawConnection::connect(node.address()).unwrap();
+    slow_body
+        .send(b"POST /write?db=db HTTP/1.1\r\nHost: test\r\nContent-Length: 9\r\n\r\nm v")
         .unwrap();
-    let reply = body.read_reply().unwrap();
+    let reply = slow_body.read_reply().unwrap();
     assert!(is_overload_rejection(&reply), "{reply:?}");
     assert!(reply.body.contains("timed out reading"), "{}", reply.body);
     assert_eq!(reply.header("connection"), "close");
-    assert_eq!(head.read_reply().unwrap().status, 408);
-    for mut closed in [head, idle, used, body] {
+    assert_eq!(slow_headers.read_reply().unwrap().status, 408);
+    for mut closed in [slow_headers, idle, keep_alive, slow_body] {
         assert_eq!(closed.read_to_end().unwrap(), "");
     }
     node.stop();
 }
 
 #[test]
-fn oversized_head_is_rejected() {
+fn oversized_headers_are_rejected() {
     let sandbox = Sandbox::new().with("server", "max_header_bytes", "8192");
     let node = sandbox.start();
     let mut large = RawConnection::connect(node.address()).unwrap();
@@ -298,12 +301,12 @@ fn timed_out_write_returns_503_and_is_still_stored() {
         Err(reason) => return tools::skip("a write that takes too long", &reason),
     };
     let data = sandbox.path().join("small/data");
-    sandbox.set("storage", "data_dir", &quoted(&data));
+    sandbox.set("storage", "data_dir", &quote_path(&data));
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     disk.fill();
     // Memory fills up, because files cannot be written.
-    let late = (0..1000_u64).find(|batch| {
+    let timed_out_batch = (0..1000_u64).find(|batch| {
         let times = batch * 10_000..(batch + 1) * 10_000;
         let lines: Vec<String> = times.map(|time| format!("m v={time} {time}")).collect();
         let reply = node.client().try_write("db", &lines.join("\n")).unwrap();
@@ -317,9 +320,9 @@ fn timed_out_write_returns_503_and_is_still_stored() {
         }
         reply.status == 503
     });
-    let late = late.expect("a write that waits");
+    let timed_out_batch = timed_out_batch.expect("a write that waits");
     disk.free_space();
-    let expected = json!((late + 1) * 10_000);
+    let expected = json!((timed_out_batch + 1) * 10_000);
     wait::until("the late write", Duration::from_secs(30), || {
         let rows = node.client().rows("db", "SELECT count(v) FROM m");
         (rows[0][1] == expected).then_some(())
@@ -335,7 +338,7 @@ fn nearly_full_disk_rejects_writes_until_space_is_freed() {
         Err(reason) => return tools::skip("a disk that is nearly full", &reason),
     };
     let data = sandbox.path().join("small/data");
-    sandbox.set("storage", "data_dir", &quoted(&data));
+    sandbox.set("storage", "data_dir", &quote_path(&data));
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     node.client().write("db", "m v=1 1");
@@ -385,14 +388,14 @@ fn exceeding_cardinality_limits_is_partial_write() {
                 .to_string(),
         )
     };
-    let values = "partial write: max-values-per-tag limit exceeded (3/3): measurement=\"cpu\" tag=\"host\" value=\"d\" dropped=2";
+    let tag_limit_error = "partial write: max-values-per-tag limit exceeded (3/3): measurement=\"cpu\" tag=\"host\" value=\"d\" dropped=2";
     let lines = "cpu,host=d v=2 2\ncpu,host=a v=2 2\ncpu,host=d v=2 3";
-    assert_eq!(write("db", lines), (400, values.to_string()));
+    assert_eq!(write("db", lines), (400, tag_limit_error.to_string()));
     node.client()
         .write("db", "mem,host=a v=1 1\nmem,host=b v=1 1");
-    let series = "partial write: max-series-per-database limit exceeded: (5) dropped=1";
+    let series_limit_error = "partial write: max-series-per-database limit exceeded: (5) dropped=1";
     let lines = "mem,host=c v=1 1\nmem,host=a v=2 2";
-    assert_eq!(write("db", lines), (400, series.to_string()));
+    assert_eq!(write("db", lines), (400, series_limit_error.to_string()));
     // Existing series and other databases still accept writes, also after a restart.
     node.kill();
     let node = sandbox.start();
@@ -400,7 +403,7 @@ fn exceeding_cardinality_limits_is_partial_write() {
         .write("db", "cpu,host=a v=3 3\nmem,host=b v=3 3");
     node.client().write("other", "mem,host=z v=1 1");
     let reply = node.client().try_write("db", "mem,host=c v=1 1").unwrap();
-    assert_eq!(reply.json()["error"], json!(series));
+    assert_eq!(reply.json()["error"], json!(series_limit_error));
     assert_eq!(node.client().rows("db", "SHOW SERIES").len(), 5);
     assert_eq!(node.client().rows("db", "SELECT v FROM cpu").len(), 5);
     node.stop();

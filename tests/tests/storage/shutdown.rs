@@ -4,7 +4,7 @@
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
 use process_tests::{Sandbox, wait};
 use serde_json::json;
@@ -58,7 +58,7 @@ fn shutdown_is_clean_during_clickhouse_queries() {
     let query = format!(
         "SELECT mean(v), stddev(v), max(v) FROM m WHERE time >= 0 AND time < {ROWS} GROUP BY time(1ns), t"
     );
-    let target = format!("/query?db=db&async=true&q={}", encode(&query));
+    let target = format!("/query?db=db&async=true&q={}", url_encode(&query));
     for _ in 0..QUERIES {
         assert_eq!(node.client().get(&target).status, 204);
     }

@@ -11,17 +11,17 @@ use process_tests::{Node, Sandbox, setting, wait};
 use serde_json::json;
 
 /// The number of points in a request, and the length of each text.
-const POINTS: u64 = 2_000;
+const BATCH_POINTS: u64 = 2_000;
 const TEXT_BYTES: usize = 1_000;
 /// The disk space that the WAL may use in addition to the entries that are not truncated.
-const SLACK: u64 = 128 << 20;
+const SLACK_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Consecutive points with random texts.
-fn lines(first: u64, random: &mut SeededRng) -> String {
+fn lines(first: u64, rng: &mut SeededRng) -> String {
     let mut lines = String::new();
-    for number in first..first + POINTS {
-        let text = random.text(TEXT_BYTES);
+    for number in first..first + BATCH_POINTS {
+        let text = rng.text(TEXT_BYTES);
         lines.push_str(&format!("m s=\"{text}\",n={number}i {number}\n"));
     }
     lines
@@ -39,22 +39,22 @@ fn unflushed_bytes(node: &Node) -> u64 {
 #[test]
 fn wal_frees_disk_space_after_each_flush() {
     let sandbox = Sandbox::new();
-    let mut random = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed());
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     let mut written = 0;
     for cycle in 0..setting::env_number("LOG_CYCLES", 3) {
-        let files = sandbox.data_files(".parquet").len();
-        let mut largest = 0;
-        while sandbox.data_files(".parquet").len() == files {
-            node.client().write("d", &lines(written, &mut random));
-            written += POINTS;
-            largest = largest.max(disk_usage(&sandbox.wal_dir()));
+        let file_count = sandbox.data_files(".parquet").len();
+        let mut peak_bytes = 0;
+        while sandbox.data_files(".parquet").len() == file_count {
+            node.client().write("d", &lines(written, &mut rng));
+            written += BATCH_POINTS;
+            peak_bytes = peak_bytes.max(disk_usage(&sandbox.wal_dir()));
         }
         let wait_for_truncation = |node: &Node| {
             wait::until("the WAL frees its disk space", TIMEOUT, || {
                 let bytes = disk_usage(&sandbox.wal_dir());
-                (bytes <= unflushed_bytes(node) + SLACK).then_some(bytes)
+                (bytes <= unflushed_bytes(node) + SLACK_BYTES).then_some(bytes)
             })
         };
         let bytes = wait_for_truncation(&node);
@@ -62,7 +62,7 @@ fn wal_frees_disk_space_after_each_flush() {
         node = sandbox.start();
         let after_start = wait_for_truncation(&node);
         eprintln!(
-            "cycle {cycle}: {largest} bytes of WAL at most, {bytes} after the flush, {after_start} after kill -9, {written} points"
+            "cycle {cycle}: {peak_bytes} bytes of WAL at most, {bytes} after the flush, {after_start} after kill -9, {written} points"
         );
         let rows = node.client().rows("d", "SELECT count(n), sum(n) FROM m");
         let sum = written * (written - 1) / 2;

@@ -11,7 +11,9 @@ use super::*;
 use crate::AuthenticatedUser;
 
 fn user_identity(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
-    let privileges = privileges.iter().map(|(name, p)| ((*name).to_string(), *p));
+    let privileges = privileges
+        .iter()
+        .map(|(name, privilege)| ((*name).to_string(), *privilege));
     Identity::User(Arc::new(AuthenticatedUser {
         created: storage::Version::ZERO,
         name: "me".into(),

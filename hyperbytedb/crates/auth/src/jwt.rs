@@ -11,7 +11,7 @@ use super::AuthError;
 /// # Errors
 /// When the signature is wrong, the expiry is missing or past, or the username is missing. The messages are InfluxDB's.
 pub fn verify_token(token: &str, secret: &str) -> Result<String, AuthError> {
-    let token_error = |text: &str| AuthError::Token(text.to_string());
+    let token_error = |message: &str| AuthError::Token(message.to_string());
     let mut validation = Validation::new(Algorithm::HS256);
     validation.algorithms = vec![Algorithm::HS256, Algorithm::HS384, Algorithm::HS512];
     validation.required_spec_claims.clear();

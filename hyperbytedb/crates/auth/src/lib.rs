@@ -23,7 +23,7 @@ pub use authorize::{Forbidden, authorize, may_read, may_see_query, may_write};
 pub use credentials::Credentials;
 pub use error::AuthError;
 pub use identity::{AuthenticatedUser, Identity};
-pub use password::{PasswordChecker, hash, is_hash, verify};
+pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
 pub use users::{AuthSettings, Authenticator, RehashedPassword};

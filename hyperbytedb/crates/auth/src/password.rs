@@ -23,7 +23,7 @@ const MAX_PENDING_CHECKS: usize = 256;
 ///
 /// # Errors
 /// When hashing fails, for instance for lack of memory.
-pub fn hash(password: &str) -> Result<String, String> {
+pub fn hash_password(password: &str) -> Result<String, String> {
     let salt = SaltString::generate(&mut OsRng);
     Argon2::default()
         .hash_password(password.as_bytes(), &salt)
@@ -41,18 +41,18 @@ pub fn is_bcrypt(hash: &str) -> bool {
 }
 
 /// bcrypt reads this many bytes of a password.
-const BCRYPT_BYTES: usize = 72;
+const BCRYPT_MAX_BYTES: usize = 72;
 
 /// Returns true if a password that matches a bcrypt hash must be the one that was hashed. bcrypt appends a NUL byte and
 /// then repeats or truncates the result to 72 bytes, so a longer password matches with any ending or none, and `a\0a`
 /// matches the hash of `a`.
 fn is_unambiguous_in_bcrypt(password: &str) -> bool {
-    password.len() < BCRYPT_BYTES && !password.contains('\0')
+    password.len() < BCRYPT_MAX_BYTES && !password.contains('\0')
 }
 
 /// Returns true if `hash` is in a supported format.
 #[must_use]
-pub fn is_hash(hash: &str) -> bool {
+pub fn is_supported_hash(hash: &str) -> bool {
     if is_bcrypt(hash) {
         let parts = hash.parse::<bcrypt::HashParts>();
         parts.is_ok_and(|parts| parts.get_cost() <= MAX_BCRYPT_COST)
@@ -63,7 +63,7 @@ pub fn is_hash(hash: &str) -> bool {
 
 /// Returns true if a password matches a hash.
 #[must_use]
-pub fn verify(password: &str, hash: &str) -> bool {
+pub fn verify_password(password: &str, hash: &str) -> bool {
     if is_bcrypt(hash) {
         return bcrypt::verify(password, hash).unwrap_or(false);
     }
@@ -105,7 +105,7 @@ impl Default for PasswordChecker {
             cache: Mutex::default(),
             running_checks: Arc::new(Semaphore::new(cores)),
             pending_checks: Semaphore::new(MAX_PENDING_CHECKS),
-            dummy_hash: hash("").unwrap_or_default(),
+            dummy_hash: hash_password("").unwrap_or_default(),
         }
     }
 }
@@ -139,7 +139,7 @@ impl PasswordChecker {
         let (owned_password, owned_hash) = (password.to_string(), expected_hash.clone());
         let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;
-            verify(&owned_password, &owned_hash)
+            verify_password(&owned_password, &owned_hash)
         });
         let is_valid = task.await.unwrap_or(false) && user_exists;
         if is_valid {
@@ -212,12 +212,12 @@ mod tests {
 
     #[test]
     fn hash_is_salted_and_matches_only_its_password() {
-        let first = hash("secret").unwrap();
+        let first = hash_password("secret").unwrap();
         assert!(first.starts_with("$argon2id$"));
-        assert!(verify("secret", &first));
-        assert!(!verify("Secret", &first));
-        assert!(!verify("secret", "no hash"));
-        assert_ne!(first, hash("secret").unwrap());
+        assert!(verify_password("secret", &first));
+        assert!(!verify_password("Secret", &first));
+        assert!(!verify_password("secret", "no hash"));
+        assert_ne!(first, hash_password("secret").unwrap());
     }
 
     #[test]
@@ -225,22 +225,22 @@ mod tests {
         let hash = bcrypt::hash("secret", 4).unwrap();
         // Go's library uses an older prefix for the same algorithm.
         let hash = hash.replace("$2b$", "$2a$");
-        assert!(is_hash(&hash) && verify("secret", &hash));
-        assert!(!verify("Secret", &hash));
-        assert!(!is_hash(&hash.replace("$04$", "$31$")));
-        assert!(!is_hash("$2a$10$short") && !is_hash("plain"));
-        assert!(is_hash(&super::hash("x").unwrap()));
+        assert!(is_supported_hash(&hash) && verify_password("secret", &hash));
+        assert!(!verify_password("Secret", &hash));
+        assert!(!is_supported_hash(&hash.replace("$04$", "$31$")));
+        assert!(!is_supported_hash("$2a$10$short") && !is_supported_hash("plain"));
+        assert!(is_supported_hash(&super::hash_password("x").unwrap()));
     }
 
     #[tokio::test]
     async fn new_hash_invalidates_cached_password() {
         let passwords = PasswordChecker::default();
-        let old = hash("old").unwrap();
+        let old = hash_password("old").unwrap();
         assert_eq!(passwords.check("me", "old", Some(&old)).await, Ok(true));
         assert_eq!(passwords.cached_count(), 1);
         assert_eq!(passwords.check("me", "old", Some(&old)).await, Ok(true));
         assert_eq!(passwords.check("me", "new", Some(&old)).await, Ok(false));
-        let new = hash("new").unwrap();
+        let new = hash_password("new").unwrap();
         assert_eq!(passwords.check("me", "old", Some(&new)).await, Ok(false));
         assert_eq!(passwords.check("me", "new", Some(&new)).await, Ok(true));
     }
@@ -250,16 +250,16 @@ mod tests {
         let passwords = PasswordChecker::default();
         let old = bcrypt::hash("secret", 4).unwrap();
         assert!(!passwords.try_begin_rehash("me", "secret", &old));
-        let mut replacements = 0;
+        let mut rehash_count = 0;
         for _ in 0..2 {
             let log_in = || passwords.check("me", "secret", Some(&old));
             let (first, second) = tokio::join!(log_in(), log_in());
             assert_eq!((first, second), (Ok(true), Ok(true)));
             for _ in 0..2 {
-                replacements += u32::from(passwords.try_begin_rehash("me", "secret", &old));
+                rehash_count += u32::from(passwords.try_begin_rehash("me", "secret", &old));
             }
         }
-        assert_eq!(replacements, 1);
+        assert_eq!(rehash_count, 1);
         let next = bcrypt::hash("next", 4).unwrap();
         assert_eq!(passwords.check("me", "next", Some(&next)).await, Ok(true));
         assert!(passwords.try_begin_rehash("me", "next", &next));
@@ -267,10 +267,10 @@ mod tests {
 
     #[tokio::test]
     async fn ambiguous_bcrypt_login_does_not_rehash() {
-        let prefix = "é".repeat(BCRYPT_BYTES / 2);
+        let prefix = "é".repeat(BCRYPT_MAX_BYTES / 2);
         let long = format!("{prefix}right");
-        let longest_exact = "x".repeat(BCRYPT_BYTES - 1);
-        for (password, login, expected) in [
+        let longest_exact = "x".repeat(BCRYPT_MAX_BYTES - 1);
+        for (password, attempt, expected) in [
             (long.as_str(), format!("{prefix}wrong"), false),
             (&long, prefix.clone(), false),
             (&long, long.clone(), false),
@@ -280,9 +280,9 @@ mod tests {
         ] {
             let passwords = PasswordChecker::default();
             let hash = bcrypt::hash(password, 4).unwrap();
-            assert_eq!(passwords.check("me", &login, Some(&hash)).await, Ok(true));
-            let rehash_started = passwords.try_begin_rehash("me", &login, &hash);
-            assert_eq!(rehash_started, expected, "{login:?}");
+            assert_eq!(passwords.check("me", &attempt, Some(&hash)).await, Ok(true));
+            let rehash_started = passwords.try_begin_rehash("me", &attempt, &hash);
+            assert_eq!(rehash_started, expected, "{attempt:?}");
         }
     }
 

@@ -52,7 +52,7 @@ impl Permit {
             _ => return Ok(Self::unpinned(identity)),
         };
         authorize_statement(&identity, statement, database)?;
-        let pins = if lists_by_privilege(statement) {
+        let pins = if lists_readable_databases(statement) {
             let databases = user.privileges.keys();
             databases.map(|name| schema.pin(name)).collect()
         } else {
@@ -81,7 +81,7 @@ impl Permit {
 }
 
 /// Some `SHOW` statements list the contents of every database that the user may read.
-fn lists_by_privilege(statement: &Statement) -> bool {
+fn lists_readable_databases(statement: &Statement) -> bool {
     statement_kind(statement).effect == StatementEffect::Reads
         && !matches!(statement, Statement::Select(_))
 }

@@ -72,17 +72,17 @@ pub fn required_privileges(statement: &Statement, database: &str) -> Vec<Require
             vec![RequiredPrivilege::Read(resolve(name))]
         }
         Statement::ShowMeasurements(show) => vec![RequiredPrivilege::Read(resolve(&show.database))],
-        Statement::ShowSeries(s) | Statement::ShowFieldKeys(s) => {
-            show_privileges(&s.database, &s.sources)
+        Statement::ShowSeries(show) | Statement::ShowFieldKeys(show) => {
+            show_privileges(&show.database, &show.sources)
         }
-        Statement::ShowTagKeys(s) => show_privileges(&s.show.database, &s.show.sources),
-        Statement::ShowTagValues(s) => show_privileges(&s.show.database, &s.show.sources),
-        Statement::ShowSeriesCardinality(s)
-        | Statement::ShowMeasurementCardinality(s)
-        | Statement::ShowFieldKeyCardinality(s)
-        | Statement::ShowTagKeyCardinality(s) => show_privileges(&s.database, &s.sources),
-        Statement::ShowTagValuesCardinality(s) => {
-            show_privileges(&s.show.database, &s.show.sources)
+        Statement::ShowTagKeys(show) => show_privileges(&show.show.database, &show.show.sources),
+        Statement::ShowTagValues(show) => show_privileges(&show.show.database, &show.show.sources),
+        Statement::ShowSeriesCardinality(show)
+        | Statement::ShowMeasurementCardinality(show)
+        | Statement::ShowFieldKeyCardinality(show)
+        | Statement::ShowTagKeyCardinality(show) => show_privileges(&show.database, &show.sources),
+        Statement::ShowTagValuesCardinality(show) => {
+            show_privileges(&show.show.database, &show.show.sources)
         }
         Statement::AlterRetentionPolicy(_)
         | Statement::CreateDatabase(_)

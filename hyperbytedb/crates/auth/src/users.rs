@@ -20,8 +20,8 @@ pub struct AuthSettings {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RehashedPassword {
     pub name: String,
-    pub old: String,
-    pub new: String,
+    pub old_hash: String,
+    pub new_hash: String,
 }
 
 /// Stores a new hash. May block.
@@ -43,11 +43,11 @@ impl Authenticator {
     pub fn new(
         engine: Arc<Engine>,
         settings: AuthSettings,
-        store: impl Fn(RehashedPassword) + Send + Sync + 'static,
+        store_hash: impl Fn(RehashedPassword) + Send + Sync + 'static,
     ) -> Self {
         Self {
             engine,
-            store_hash: Arc::new(store),
+            store_hash: Arc::new(store_hash),
             settings,
             passwords: PasswordChecker::default(),
             expects_admin: AtomicBool::new(false),
@@ -114,11 +114,15 @@ impl Authenticator {
         };
         if self.passwords.try_begin_rehash(user, password, &hash) {
             let (name, password) = (user.to_string(), password.to_string());
-            let store = self.store_hash.clone();
+            let store_hash = self.store_hash.clone();
             tokio::task::spawn_blocking(move || {
-                if let Ok(new) = super::hash(&password) {
-                    let old = hash;
-                    store(RehashedPassword { name, old, new });
+                if let Ok(new_hash) = super::hash_password(&password) {
+                    let old_hash = hash;
+                    store_hash(RehashedPassword {
+                        name,
+                        old_hash,
+                        new_hash,
+                    });
                 }
             });
         }

@@ -78,9 +78,9 @@ impl Connection {
         };
         let stream = from_mut(table.stream.as_mut());
         // SAFETY: the stream stays at its address until `unregister`.
-        let state =
+        let status =
             unsafe { (self.functions.chdb_arrow_scan)(self.handle(), table.name.as_ptr(), stream) };
-        match state {
+        match status {
             SUCCESS => Ok(table),
             _ => Err(ChdbError::Query(format!(
                 "the embedded engine could not register table {name}"
@@ -195,14 +195,14 @@ impl ResultStream<'_> {
         let connection = self.result.connection;
         let mut stream = FFI_ArrowArrayStream::empty();
         // SAFETY: both handles are valid; the stream is filled during the call.
-        let state = unsafe {
+        let status = unsafe {
             (connection.functions.chdb_stream_fetch_arrow)(
                 connection.handle(),
                 self.result.handle,
                 &raw mut stream,
             )
         };
-        if state != SUCCESS {
+        if status != SUCCESS {
             let error = self.result.error();
             let error = error.unwrap_or_else(|| {
                 "could not fetch the next rows from the embedded engine".to_string()

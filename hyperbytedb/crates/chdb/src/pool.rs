@@ -13,7 +13,7 @@ use arrow_array::{RecordBatch, RecordBatchReader};
 
 use crate::error::ChdbError;
 use crate::library;
-use crate::worker::{QueryJob, run};
+use crate::worker::{QueryJob, run_worker};
 
 /// Arrow data that a query can read once, as `ArrowStream('name')`.
 pub type TableReader = Box<dyn RecordBatchReader + Send>;
@@ -36,7 +36,7 @@ pub struct Query {
 
 /// A pool of connections, each on its own thread. The threads start with the first query.
 pub struct Pool {
-    connections: usize,
+    connection_count: usize,
     scratch_dir: String,
     workers: OnceLock<Result<WorkerThreads, ChdbError>>,
     load: Arc<PoolLoad>,
@@ -103,9 +103,9 @@ impl Pool {
     ///
     /// # Errors
     /// When the directory cannot be created.
-    pub fn new(connections: usize, scratch_dir: &Path) -> Result<Self, ChdbError> {
+    pub fn new(connection_count: usize, scratch_dir: &Path) -> Result<Self, ChdbError> {
         Ok(Self {
-            connections: connections.max(1),
+            connection_count: connection_count.max(1),
             scratch_dir: prepare_scratch_dir(scratch_dir)?,
             workers: OnceLock::new(),
             load: Arc::default(),
@@ -123,7 +123,8 @@ impl Pool {
     fn workers(&self) -> Result<&WorkerThreads, ChdbError> {
         let result = self.workers.get_or_init(|| {
             let start = Instant::now();
-            let workers = WorkerThreads::start(self.connections, &self.scratch_dir, &self.load);
+            let workers =
+                WorkerThreads::start(self.connection_count, &self.scratch_dir, &self.load);
             match &workers {
                 Ok(_) => tracing::info!(elapsed = ?start.elapsed(), "embedded ClickHouse started"),
                 Err(error) => tracing::warn!(%error, "embedded ClickHouse is unavailable"),
@@ -151,7 +152,7 @@ impl Pool {
     #[must_use]
     pub fn status(&self) -> PoolStatus {
         PoolStatus {
-            connections: self.connections,
+            connections: self.connection_count,
             busy: self.load.busy.load(Ordering::Relaxed),
             waiting: self.load.waiting.load(Ordering::Relaxed),
         }
@@ -160,7 +161,7 @@ impl Pool {
 
 impl WorkerThreads {
     fn start(
-        connections: usize,
+        connection_count: usize,
         scratch_dir: &str,
         load: &Arc<PoolLoad>,
     ) -> Result<Self, ChdbError> {
@@ -170,13 +171,13 @@ impl WorkerThreads {
         unsafe { (functions.chdb_set_signal_handlers_enabled)(0) };
         let (jobs, queue) = sync_channel::<QueryJob>(0);
         let queue = Arc::new(Mutex::new(queue));
-        let mut threads = Vec::with_capacity(connections);
-        for index in 0..connections {
+        let mut threads = Vec::with_capacity(connection_count);
+        for index in 0..connection_count {
             let (ready_sender, ready_receiver) = sync_channel(1);
             let (queue, load, path) = (queue.clone(), load.clone(), scratch_dir.to_string());
             let thread = std::thread::Builder::new()
                 .name(format!("chdb-{index}"))
-                .spawn(move || run(&path, &ready_sender, &queue, &load))
+                .spawn(move || run_worker(&path, &ready_sender, &queue, &load))
                 .map_err(|error| ChdbError::Start(error.to_string()))?;
             ready_receiver.recv().unwrap_or_else(|_| {
                 Err(ChdbError::Start("its worker thread exited".to_string()))

@@ -24,7 +24,7 @@ const STATEMENT_SIZE_SETTINGS: [&str; 3] = [
 ];
 
 /// Opens the connection, reports the result, then runs jobs until there are no more senders.
-pub(crate) fn run(
+pub(crate) fn run_worker(
     path: &str,
     ready: &SyncSender<Result<(), ChdbError>>,
     jobs: &Arc<Mutex<Receiver<QueryJob>>>,

@@ -172,10 +172,10 @@ impl HttpSession {
     ) -> Result<Response<Incoming>, ConnectionError> {
         let request = self.connection.build_request(method, path, headers, body);
         let request = request.map_err(|error| self.unreachable_error(error))?;
-        let open_sender = self.sender.take().filter(|sender| !sender.is_closed());
+        let cached_sender = self.sender.take().filter(|sender| !sender.is_closed());
         let connection = &self.connection;
         let round_trip = async {
-            let mut sender = match open_sender {
+            let mut sender = match cached_sender {
                 Some(sender) => sender,
                 None => connection.open().await?,
             };
@@ -479,8 +479,8 @@ impl Connection {
         let files = ClientTlsFiles {
             authorities: self.ca.clone(),
         };
-        let content = PemContents::read(&files.paths())?;
-        files.config(&content, None).map(Arc::new)
+        let contents = PemContents::read(&files.paths())?;
+        files.config(&contents, None).map(Arc::new)
     }
 }
 

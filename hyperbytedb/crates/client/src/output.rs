@@ -83,12 +83,12 @@ pub fn escape_line(text: &str) -> Cow<'_, str> {
 #[must_use]
 pub fn redraw(text: &str) -> bool {
     let mut out = std::io::stdout();
-    let written = if out.is_terminal() {
+    let result = if out.is_terminal() {
         write!(out, "\x1b[H\x1b[2J{}", escape_multiline(text))
     } else {
         write!(out, "{text}")
     };
-    written.and_then(|()| out.flush()).is_ok()
+    result.and_then(|()| out.flush()).is_ok()
 }
 
 /// Prints a value as JSON.
@@ -159,12 +159,12 @@ pub fn format_table(rows: &[Vec<String>]) -> String {
         .iter()
         .map(|row| row.iter().map(|cell| escape_line(cell)).collect())
         .collect();
-    let columns = rows.iter().map(Vec::len).max().unwrap_or(0);
+    let column_count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |index: usize| {
         let cells = rows.iter().filter_map(|row| row.get(index));
         cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
     };
-    let widths: Vec<usize> = (0..columns).map(width).collect();
+    let widths: Vec<usize> = (0..column_count).map(width).collect();
     let mut text = String::new();
     for row in &rows {
         let cells = row.iter().zip(&widths);
@@ -195,8 +195,8 @@ pub fn truncate_lines(text: &str, width: usize) -> String {
 }
 
 /// Formats a size for display.
-pub fn format_bytes(count: u64) -> String {
-    let mut size = count as f64;
+pub fn format_bytes(bytes: u64) -> String {
+    let mut size = bytes as f64;
     let mut units = ["B", "KiB", "MiB", "GiB", "TiB"].into_iter();
     let mut unit = units.next().unwrap_or_default();
     for next in units {
@@ -206,16 +206,16 @@ pub fn format_bytes(count: u64) -> String {
         (size, unit) = (size / 1024.0, next);
     }
     match unit {
-        "B" => format!("{count} B"),
+        "B" => format!("{bytes} B"),
         _ => format!("{size:.1} {unit}"),
     }
 }
 
 /// Formats a count with its noun.
-pub fn format_count(number: u64, noun: &str) -> String {
-    match number {
+pub fn format_count(count: u64, noun: &str) -> String {
+    match count {
         1 => format!("1 {noun}"),
-        _ => format!("{number} {noun}s"),
+        _ => format!("{count} {noun}s"),
     }
 }
 

@@ -17,7 +17,7 @@ const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 pub struct ProgressDisplay {
     bar: ProgressBar,
     started_at: Instant,
-    values: u64,
+    value_count: u64,
     /// When the last line was printed; `None` on a terminal.
     last_printed: Option<Instant>,
 }
@@ -36,7 +36,7 @@ impl ProgressDisplay {
         Self {
             bar,
             started_at: Instant::now(),
-            values: 0,
+            value_count: 0,
             last_printed: (!is_terminal).then(Instant::now),
         }
     }
@@ -62,8 +62,8 @@ impl ProgressDisplay {
     }
 
     /// Adds processed values, for commands that count them.
-    pub fn add_values(&mut self, values: u64) {
-        self.values += values;
+    pub fn add_values(&mut self, count: u64) {
+        self.value_count += count;
         if self.last_printed.is_none() {
             self.bar.set_message(self.format_value_rate());
         }
@@ -71,10 +71,10 @@ impl ProgressDisplay {
     }
 
     fn format_value_rate(&self) -> String {
-        if self.values == 0 {
+        if self.value_count == 0 {
             return String::new();
         }
-        let millions = self.values as f64 / 1e6;
+        let millions = self.value_count as f64 / 1e6;
         let rate = millions / self.started_at.elapsed().as_secs_f64();
         format!(", {millions:.1} million values, {rate:.1} million/s")
     }

@@ -128,14 +128,14 @@ fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), Comma
         print_json(&serde_json::json!({
             "manifest": name, "files": backup.manifest.files().count(), "bytes": total_bytes,
             "files_copied": files_copied, "bytes_copied": bytes_copied,
-        }))
+        }));
     } else {
         print(&format!(
             "{name}: {} in {}; copied {}\n",
             format_bytes(total_bytes),
             format_count(backup.manifest.files().count() as u64, "file"),
             format_bytes(bytes_copied),
-        ))
+        ));
     }
     Ok(())
 }
@@ -305,9 +305,9 @@ fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<()
             .filter(|(_, other)| has_same_scope(other))
             .count();
         if has_same_scope(&manifest) && newer_count >= keep {
-            expired.push((name, manifest))
+            expired.push((name, manifest));
         } else {
-            retained.push((name, manifest))
+            retained.push((name, manifest));
         }
     }
     let keys = |manifest: &Manifest| -> Vec<String> {

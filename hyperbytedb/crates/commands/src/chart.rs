@@ -223,7 +223,7 @@ mod tests {
         let rows: Vec<&str> = text.lines().collect();
         assert!(rows[0].contains("\x1b[38;5;1mlow\x1b[0m"), "{text}");
         assert!(rows[1].contains("\x1b[38;5;2mhigh\x1b[0m"), "{text}");
-        let is_dot = |letter: &char| ('\u{2801}'..='\u{28ff}').contains(letter);
+        let is_dot = |character: &char| ('\u{2801}'..='\u{28ff}').contains(character);
         assert_eq!(rows[7].chars().filter(is_dot).count(), 2, "{text}");
     }
 }

@@ -32,10 +32,10 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
     if let Some(files) = config.server.tls_files() {
         match PemContents::read(&files.paths()) {
             Err(error) => problems.push(error.to_string()),
-            Ok(content) => {
-                let tls_error = files.config(&content).err();
+            Ok(contents) => {
+                let tls_error = files.config(&contents).err();
                 problems.extend(tls_error.map(|error| error.to_string()));
-                problems.extend(files.expired_message(files.earliest_expiry(&content)));
+                problems.extend(files.expired_message(files.earliest_expiry(&contents)));
             }
         }
     }
@@ -116,11 +116,12 @@ fn test_write(directory: &Path, min_free_bytes: u64) -> Result<(), String> {
     let nearest_existing = absolute.ancestors().find(|ancestor| ancestor.exists());
     let nearest_existing =
         nearest_existing.ok_or_else(|| format!("cannot create {}", directory.display()))?;
-    let written = tempfile::tempfile_in(nearest_existing).and_then(|mut file| {
+    let write_result = tempfile::tempfile_in(nearest_existing).and_then(|mut file| {
         file.write_all(b"tried")?;
         file.sync_all()
     });
-    written.map_err(|error| format!("cannot write to {}: {error}", nearest_existing.display()))?;
+    write_result
+        .map_err(|error| format!("cannot write to {}: {error}", nearest_existing.display()))?;
     let disk = statvfs(nearest_existing)
         .map_err(|error| format!("{}: {error}", nearest_existing.display()))?;
     let free_bytes = disk.f_bavail.saturating_mul(disk.f_frsize);

@@ -211,9 +211,9 @@ fn format_differences(comparison: &Value) -> String {
             (Some(error), _) if !error.is_empty() => {
                 writeln!(text, "{addr}: not compared: {error}")
             }
-            (_, Some(busy @ 1..)) => writeln!(
+            (_, Some(busy_hours @ 1..)) => writeln!(
                 text,
-                "{addr}: {state}, excluding {busy} hours with ongoing writes"
+                "{addr}: {state}, excluding {busy_hours} hours with ongoing writes"
             ),
             _ => writeln!(text, "{addr}: {state}"),
         };
@@ -287,8 +287,8 @@ mod tests {
 
     #[test]
     fn nodes_are_equal_only_after_complete_comparison() {
-        let peer = |state: &str, busy: u64, error: &str| {
-            json!({ "peers": [{ "addr": "b:1", "state": state, "busy_hours": busy, "error": error,
+        let peer = |state: &str, busy_hours: u64, error: &str| {
+            json!({ "peers": [{ "addr": "b:1", "state": state, "busy_hours": busy_hours, "error": error,
                 "differing": [{ "day": "2026-01-02", "database": "d", "policy": "p",
                     "measurement": "m", "values_here": 1, "values_there": 2 }] }] })
         };

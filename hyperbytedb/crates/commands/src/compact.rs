@@ -60,9 +60,9 @@ pub fn run(command: &CompactCommand) -> ExitCode {
             continue;
         }
         if command.json {
-            print_json(&response)
+            print_json(&response);
         } else {
-            print(&format_summary(&response, is_done))
+            print(&format_summary(&response, is_done));
         }
         return ExitCode::SUCCESS;
     }

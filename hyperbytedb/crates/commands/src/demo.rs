@@ -50,11 +50,11 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
         influxql::quote_ident(&command.database)
     );
     session.query(format!("q={}", encode_parameter(&create)), REQUEST_TIMEOUT)?;
-    let target = encode_parameter(&command.database);
+    let database = encode_parameter(&command.database);
     let policy = encode_parameter(command.policy.as_deref().unwrap_or_default());
-    let path = format!("/write?db={target}&rp={policy}&precision=s");
+    let path = format!("/write?db={database}&rp={policy}&precision=s");
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let start = now.map_or(3600, |since| since.as_secs());
+    let start = now.map_or(3600, |since_epoch| since_epoch.as_secs());
     let mut lines: String = (start - 3600..start)
         .map(|second| points_at(command, second))
         .collect();

@@ -46,7 +46,7 @@ pub struct DoctorCommand {
     #[arg(long = "db", visible_alias = "database", value_name = "DATABASE")]
     databases: Vec<String>,
     /// Time window for comparing point counts, ending now
-    #[arg(long, default_value = "24h", value_parser = duration)]
+    #[arg(long, default_value = "24h", value_parser = parse_positive_duration)]
     last: Duration,
     /// Clients to simulate, such as telegraf,grafana (default: all)
     #[arg(long, value_delimiter = ',')]
@@ -76,7 +76,7 @@ pub struct DoctorCommand {
     connection: Connection,
 }
 
-fn duration(text: &str) -> Result<Duration, String> {
+fn parse_positive_duration(text: &str) -> Result<Duration, String> {
     let nanoseconds = parse_duration(text).map_err(|error| error.to_string())?;
     let nanoseconds = u64::try_from(nanoseconds).ok().filter(|length| *length > 0);
     let nanoseconds = nanoseconds.ok_or("the duration must be positive")?;
@@ -138,7 +138,7 @@ impl DoctorCommand {
     fn options(&self) -> Result<ExamineOptions, CommandError> {
         let access_log = self.access_log.as_ref().map(|path| {
             File::open(path)
-                .and_then(|file| access_log::read(BufReader::new(file)))
+                .and_then(|file| access_log::read_access_log(BufReader::new(file)))
                 .map_err(|error| format!("{}: {error}", path.display()))
         });
         let dashboards = match (&self.grafana, &self.dashboards) {
@@ -166,8 +166,8 @@ impl DoctorCommand {
             Some(path) => {
                 print(&report.to_string());
                 let text = serde_json::to_vec_pretty(report)?;
-                let written = File::create(path).and_then(|mut file| file.write_all(&text));
-                written.map_err(|error| format!("{}: {error}", path.display()))?;
+                let write_result = File::create(path).and_then(|mut file| file.write_all(&text));
+                write_result.map_err(|error| format!("{}: {error}", path.display()))?;
             }
             None => print(&report.to_string()),
         }

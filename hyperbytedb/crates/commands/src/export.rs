@@ -172,12 +172,12 @@ fn download_lines(
         tail.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
         let excess = tail.len().saturating_sub(2048);
         tail.drain(..excess);
-        let written = out.write_all(bytes);
+        let write_result = out.write_all(bytes);
         // Ends the export without an error when the reader is gone, for instance `head`.
-        is_pipe_closed = written
+        is_pipe_closed = write_result
             .as_ref()
             .is_err_and(|error| error.kind() == ErrorKind::BrokenPipe);
-        written
+        write_result
     });
     if is_pipe_closed {
         return Ok(None);

@@ -121,39 +121,39 @@ fn inspect_local(
 
 fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&T) -> String) {
     if command.json {
-        print_json(report)
+        print_json(report);
     } else {
-        print(&format(report))
+        print(&format(report));
     }
 }
 
 fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, StorageError> {
-    let (mut files, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
-    inspector.verify(&mut |verified: FileVerification| {
-        files += 1;
-        bytes_read += verified.bytes;
-        let problem = match &verified.verdict {
+    let (mut file_count, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
+    inspector.verify(&mut |verification: FileVerification| {
+        file_count += 1;
+        bytes_read += verification.bytes;
+        let problem = match &verification.verdict {
             FileVerdict::Good | FileVerdict::Readable => return true,
             FileVerdict::Corrupt { message } => message.as_str(),
             FileVerdict::Missing => "missing",
         };
         if !command.json {
             // Printed immediately, because reading everything may take hours.
-            print(&format!("{}: {problem}\n", verified.path));
+            print(&format!("{}: {problem}\n", verification.path));
         }
-        bad_files.push(verified);
+        bad_files.push(verification);
         true
     })?;
     let is_intact = bad_files.is_empty();
     if command.json {
         print_json(
-            &serde_json::json!({ "files": files, "bytes": bytes_read, "damaged": bad_files }),
+            &serde_json::json!({ "files": file_count, "bytes": bytes_read, "damaged": bad_files }),
         );
     } else {
         let bad_count = bad_files.len();
         print(&format!(
             "{}, {}, {bad_count} corrupt or missing\n",
-            format_count(files, "file"),
+            format_count(file_count, "file"),
             format_bytes(bytes_read)
         ));
     }
@@ -170,7 +170,7 @@ fn format_wal(wal: &WalReport) -> String {
     line!(
         text,
         "WAL {}: {} entries, {}",
-        wal.log_id,
+        wal.wal_id,
         wal.entries,
         format_bytes(wal.bytes)
     );
@@ -186,7 +186,7 @@ fn format_wal(wal: &WalReport) -> String {
         "{} entries are not flushed yet",
         wal.unflushed_entries
     );
-    for target in &wal.written_to {
+    for target in &wal.by_policy {
         let (database, policy) = (&target.database, &target.policy);
         let size = format_bytes(target.bytes);
         line!(
@@ -209,7 +209,7 @@ fn format_catalog(catalog: &CatalogReport) -> String {
         text,
         "catalog {} with WAL {}",
         catalog.db_id,
-        catalog.log_id
+        catalog.wal_id
     );
     for database in &catalog.databases {
         line!(text, "\ndatabase {}", database.name);
@@ -286,7 +286,7 @@ fn format_policy(policy: &PolicyReport, text: &mut String) {
 
 fn format_tombstones(database: &DatabaseReport, text: &mut String) {
     for tombstone in &database.tombstones {
-        let created = i64::try_from(tombstone.created_ms).unwrap_or(i64::MAX / 1_000_000);
+        let created_ms = i64::try_from(tombstone.created_ms).unwrap_or(i64::MAX / 1_000_000);
         let policy = tombstone.policy.as_deref().unwrap_or("all policies");
         let measurements = match &tombstone.measurements {
             MeasurementScope::All => "everything".to_string(),
@@ -303,7 +303,7 @@ fn format_tombstones(database: &DatabaseReport, text: &mut String) {
         line!(
             text,
             "  delete at {}: {measurements} in {policy}{series}, {} to {}; {} ({}) may still contain deleted points",
-            format_time(created.saturating_mul(1_000_000)),
+            format_time(created_ms.saturating_mul(1_000_000)),
             format_time(tombstone.min_time),
             format_time(tombstone.max_time),
             format_count(tombstone.files, "file"),
@@ -325,8 +325,10 @@ fn format_file(file: &FileReport) -> String {
     );
     for column in &file.columns {
         let encodings = column.encodings.join(", ");
-        let (compressed, uncompressed) =
-            (format_bytes(column.bytes), format_bytes(column.plain_bytes));
+        let (compressed, uncompressed) = (
+            format_bytes(column.bytes),
+            format_bytes(column.uncompressed_bytes),
+        );
         line!(
             text,
             "  {}: {compressed} ({uncompressed} uncompressed), {encodings}, {}",

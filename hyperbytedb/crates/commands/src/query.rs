@@ -74,8 +74,8 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
         Some(text) => text.clone(),
         None => {
             let mut text = String::new();
-            let read = io::stdin().read_to_string(&mut text);
-            read.map_err(|error| ConnectionError::Rejected(error.to_string()))?;
+            let read_result = io::stdin().read_to_string(&mut text);
+            read_result.map_err(|error| ConnectionError::Rejected(error.to_string()))?;
             text
         }
     };
@@ -139,13 +139,13 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
 /// Rejects statements for which the node ignores `rp`, as InfluxDB does: a `DELETE` would affect every policy.
 fn check_policy_applies(text: &str) -> Result<(), String> {
     let parsed = parse_query(text).map_err(|error| format!("error parsing query: {error}"))?;
-    let reads_policy = |statement: &Statement| {
+    let uses_policy = |statement: &Statement| {
         matches!(statement, Statement::Select(_) | Statement::Explain { .. })
     };
     let Some(index) = parsed
         .statements
         .iter()
-        .position(|statement| !reads_policy(statement))
+        .position(|statement| !uses_policy(statement))
     else {
         return Ok(());
     };

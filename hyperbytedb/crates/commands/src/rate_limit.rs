@@ -28,8 +28,8 @@ impl RateLimit {
         let bytes = self.bytes.fetch_add(bytes as u64, Ordering::Relaxed) + bytes as u64;
         if self.mib_per_second > 0 {
             let mib = bytes as f64 / f64::from(1 << 20);
-            let due = Duration::from_secs_f64(mib / self.mib_per_second as f64);
-            thread::sleep(due.saturating_sub(self.started_at.elapsed()));
+            let target_elapsed = Duration::from_secs_f64(mib / self.mib_per_second as f64);
+            thread::sleep(target_elapsed.saturating_sub(self.started_at.elapsed()));
         }
     }
 }

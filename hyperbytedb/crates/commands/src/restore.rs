@@ -109,12 +109,12 @@ fn check_empty(config: &EngineConfig, force: bool) -> Result<(), CommandError> {
 /// Empties the directories of a node. The directories themselves stay, since they may be mount points.
 fn clear_directories(config: &EngineConfig) -> io::Result<()> {
     for path in existing_entries(config)? {
-        let removed = if path.is_dir() {
+        let result = if path.is_dir() {
             fs::remove_dir_all(path)
         } else {
             fs::remove_file(path)
         };
-        match removed {
+        match result {
             // One directory may contain another.
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -283,11 +283,11 @@ fn restore_database(
         FileStore::Directory(root) => TempDir::new_in(root)?,
         FileStore::Bucket(_) => TempDir::new()?,
     };
-    let engine = EngineConfig::in_directory(scratch.path());
-    fs::create_dir_all(&engine.data_dir)?;
-    fetch_files(&store, &manifest, &engine.data_dir)?;
-    backup::restore(&engine, &manifest)?;
-    let engine = Engine::open(engine)?;
+    let engine_config = EngineConfig::in_directory(scratch.path());
+    fs::create_dir_all(&engine_config.data_dir)?;
+    fetch_files(&store, &manifest, &engine_config.data_dir)?;
+    backup::restore(&engine_config, &manifest)?;
+    let engine = Engine::open(engine_config)?;
     let rejected_count = copy_lines(&engine, name, &command.connection)?;
     for query in &source_database.continuous_queries {
         match command.name {
@@ -296,8 +296,8 @@ fn restore_database(
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
     }
-    for (stored, types) in &source_database.declared_types {
-        let measurement = source_database.measurement_names.current(stored);
+    for (stored_name, types) in &source_database.declared_types {
+        let measurement = source_database.measurement_names.current(stored_name);
         for (field, DeclaredType(declared)) in types {
             warn(&format!(
                 "field {field:?} of {measurement:?} was restored with its values converted to {declared}, as queries \
@@ -381,13 +381,13 @@ fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
     manifest.databases.retain(|entry| entry.name == database);
     for retained in &mut manifest.databases {
         retained.set_name(name);
-        let stored = retained.stored_name();
+        let stored_name = retained.stored_name();
         manifest
             .tables
-            .retain(|table| table.name.database == stored);
+            .retain(|table| table.name.database == stored_name);
         manifest
             .tombstones
-            .retain(|(tombstone_database, _)| tombstone_database == stored);
+            .retain(|(tombstone_database, _)| tombstone_database == stored_name);
     }
 }
 
@@ -441,24 +441,24 @@ impl Read for ChunkReader {
 
 /// Runs `hyperbytedb recover`.
 #[must_use]
-pub fn command(command: &RecoverCommand, config: &Config) -> ExitCode {
-    report_outcome(match command.from.as_str() {
-        "s3" => recover_bucket(config, command.force),
-        _ => recover_files(&config.engine(), config.mirror().is_some()),
+pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
+    report_outcome(match recover.from.as_str() {
+        "s3" => recover_from_bucket(config, recover.force),
+        _ => recover_from_files(&config.engine(), config.mirror().is_some()),
     })
 }
 
-fn recover_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
+fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
     let settings = config.mirror();
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
-    let engine = config.engine();
+    let engine_config = config.engine();
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     // No local data is removed until the bucket is known to contain a mirrored node.
-    let _lock = DirectoryLock::acquire(&engine)?;
-    check_empty(&engine, force)?;
-    clear_directories(&engine)?;
-    let recovered = runtime.block_on(remote.restore(&engine, &settings))?;
+    let _lock = DirectoryLock::acquire(&engine_config)?;
+    check_empty(&engine_config, force)?;
+    clear_directories(&engine_config)?;
+    let recovered = runtime.block_on(remote.restore(&engine_config, &settings))?;
     print(&format!(
         "{} of {} in {}, as of {}; start the node\n",
         format_bytes(recovered.bytes),
@@ -469,7 +469,7 @@ fn recover_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
     Ok(())
 }
 
-fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
+fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
     let _lock = DirectoryLock::acquire(config)?;
     let recovered = match backup::recover(config) {
         Err(StorageError::EvictedFiles { files }) => {
@@ -484,7 +484,7 @@ fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandE
     for (path, reason) in &recovered.unreadable {
         print(&format!("skipped {}: {reason}\n", path.display()));
     }
-    let schema = match &recovered.corrupt_catalog {
+    let schema_advice = match &recovered.corrupt_catalog {
         None => {
             "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
         }
@@ -495,7 +495,7 @@ fn recover_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandE
         ),
     };
     print(&format!(
-        "{} of {}; {schema}\n",
+        "{} of {}; {schema_advice}\n",
         format_count(recovered.files as u64, "file"),
         format_count(recovered.databases as u64, "database"),
     ));

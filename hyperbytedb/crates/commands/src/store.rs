@@ -144,8 +144,8 @@ impl FileStore {
                 remove_if_present(&directory.join(format!("{name}.{PARTIAL_EXTENSION}")))?;
                 let result = write_file(&partial);
                 if !matches!(result, Ok(true)) {
-                    let removed = remove_if_present(&partial);
-                    return result.and(removed);
+                    let remove_result = remove_if_present(&partial);
+                    return result.and(remove_result);
                 }
                 File::open(&partial)?.sync_all()?;
                 fs::rename(partial, &path)?;

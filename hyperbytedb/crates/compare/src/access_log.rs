@@ -60,7 +60,7 @@ enum SkipReason {
 ///
 /// # Errors
 /// When the log cannot be read.
-pub fn read(mut input: impl BufRead) -> io::Result<AccessLog> {
+pub fn read_access_log(mut input: impl BufRead) -> io::Result<AccessLog> {
     let mut log = AccessLog::default();
     let mut queries: HashMap<String, LoggedQuery> = HashMap::new();
     // The first line and the number of lines for each reason.
@@ -157,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_dedups_queries_and_counts_skipped_lines() {
+    fn duplicate_queries_are_merged_and_skipped_lines_counted() {
         let log = br#"127.0.0.1 - - [22/Dec/2026:08:44:28 +0000] "GET /query?db=t&p=%5BREDACTED%5D&q=SELECT+v+FROM+cpu+WHERE+time+%3E+5&u=root HTTP/1.1" 200 171 "-" "curl/7.88.1" e5ce4516 7882
 [httpd] 127.0.0.1 - - [x] "GET /query?db=t&q=SELECT+v+FROM+cpu+WHERE+time+%3E+6 HTTP/1.1" 200 1
 "GET /query?q=CREATE+DATABASE+u HTTP/1.1" 200
@@ -171,7 +171,7 @@ mod tests {
 "POST /api/v2/query?org=x HTTP/1.1" 200
 nonsense
 "GET /query?q=SELECT+v+FR"#;
-        let log = read(&log[..]).unwrap();
+        let log = read_access_log(&log[..]).unwrap();
         let queries = log.queries.iter();
         let queries: Vec<_> = queries
             .map(|query| (&*query.request.target, query.count))

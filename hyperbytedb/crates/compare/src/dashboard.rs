@@ -82,7 +82,7 @@ impl Dashboards {
             return self.add_library_document(content);
         };
         substitute_inputs(&mut model);
-        let sources = DataSources::declared_in(&model);
+        let sources = DataSources::from_model(&model);
         // Depending on Grafana's version, an export has them as a list or by UID.
         let by_uid = model["__elements"].as_object().into_iter().flatten();
         let elements = by_uid.map(|(_, element)| element);
@@ -179,16 +179,17 @@ impl Dashboard {
 fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out: &mut Vec<Panel>) {
     // Old versions have rows with panels. In newer ones a row is a panel, which contains its panels if it is
     // collapsed, and is followed by them otherwise.
-    let mut in_row = repeats.to_vec();
+    let mut row_repeats = repeats.to_vec();
     for child in array_member(parent, "rows")
         .iter()
         .chain(array_member(parent, "panels"))
     {
         let is_row = child["type"] == "row";
-        let panel = Panel::from_classic(child, sources, if is_row { repeats } else { &in_row });
+        let panel =
+            Panel::from_classic(child, sources, if is_row { repeats } else { &row_repeats });
         collect_panels(child, sources, &panel.repeats, out);
         if is_row {
-            in_row = panel.repeats;
+            row_repeats = panel.repeats;
         } else {
             out.push(panel);
         }

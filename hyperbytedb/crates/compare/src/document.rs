@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::request::Reply;
+use crate::request::Response;
 
 /// The contents of a response.
 #[derive(Debug, Clone, PartialEq)]
@@ -61,12 +61,12 @@ struct ResponseChunk {
 impl ResponseBody {
     /// Parses the body of a response. An unparsable body is returned as bytes.
     #[must_use]
-    pub fn parse(reply: &Reply) -> Self {
-        let body = &reply.body;
+    pub fn parse(response: &Response) -> Self {
+        let body = &response.body;
         if body.iter().all(u8::is_ascii_whitespace) {
             return Self::Empty;
         }
-        let content_type = reply.header("content-type");
+        let content_type = response.header("content-type");
         let parsed = match content_type.split(';').next().unwrap_or_default().trim() {
             "text/csv" | "application/csv" => csv::read(body),
             "application/x-msgpack" => msgpack::read(body).and_then(Self::from_chunks),
@@ -136,17 +136,17 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    pub fn reply(content_type: &str, body: &[u8]) -> Reply {
-        Reply {
+    pub fn response(content_type: &str, body: &[u8]) -> Response {
+        Response {
             status: 200,
             headers: vec![("Content-Type".to_string(), content_type.to_string())],
             body: body.to_vec(),
-            ..Reply::default()
+            ..Response::default()
         }
     }
 
-    fn series(document: &ResponseBody) -> &Series {
-        match document {
+    fn series(body: &ResponseBody) -> &Series {
+        match body {
             ResponseBody::Results(results) => &results[0].series[0],
             other => panic!("{other:?}"),
         }
@@ -158,9 +158,9 @@ mod tests {
         let chunks = br#"{"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[1,1]],"partial":true}],"partial":true}]}
 {"results":[{"statement_id":0,"series":[{"name":"m","columns":["time","v"],"values":[[2,2]]}]}]}
 "#;
-        let unchunked = ResponseBody::parse(&reply("application/json", unchunked));
+        let unchunked = ResponseBody::parse(&response("application/json", unchunked));
         assert_eq!(
-            ResponseBody::parse(&reply("application/json", chunks)),
+            ResponseBody::parse(&response("application/json", chunks)),
             unchunked
         );
     }
@@ -175,30 +175,33 @@ mod tests {
             b"\xcb\x40\x08\x00\x00\x00\x00\x00\x00",
         ]
         .concat();
-        let msgpack = ResponseBody::parse(&reply("application/x-msgpack", &msgpack));
+        let msgpack = ResponseBody::parse(&response("application/x-msgpack", &msgpack));
         assert_eq!(
             series(&msgpack).values,
             [[json!(1_000_000_002), json!(3.0)]]
         );
         let csv = b"name,tags,time,v\nm,,1000000002,3\n\nname,tags,name\ndatabases,,t\n";
-        let csv = ResponseBody::parse(&reply("text/csv", csv));
+        let csv = ResponseBody::parse(&response("text/csv", csv));
         assert_eq!(series(&csv).values, [[json!(1_000_000_002), json!(3)]]);
     }
 
     #[test]
     fn non_result_bodies_are_classified() {
-        let error = reply("application/json", b"{\"error\":\"no\"}\n");
+        let error = response("application/json", b"{\"error\":\"no\"}\n");
         assert_eq!(
             ResponseBody::parse(&error),
             ResponseBody::Error("no".to_string())
         );
-        let health = reply("application/json", b"{\"name\":\"influxdb\",\"error\":1}");
+        let health = response("application/json", b"{\"name\":\"influxdb\",\"error\":1}");
         assert!(matches!(
             ResponseBody::parse(&health),
             ResponseBody::Json(_)
         ));
-        let text = reply("text/plain", b"404 page not found\n");
+        let text = response("text/plain", b"404 page not found\n");
         assert!(matches!(ResponseBody::parse(&text), ResponseBody::Bytes(_)));
-        assert_eq!(ResponseBody::parse(&reply("", b"\n")), ResponseBody::Empty);
+        assert_eq!(
+            ResponseBody::parse(&response("", b"\n")),
+            ResponseBody::Empty
+        );
     }
 }

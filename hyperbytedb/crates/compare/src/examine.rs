@@ -28,7 +28,7 @@ use serde::Serialize;
 use crate::access_log::AccessLog;
 use crate::dashboard::Dashboards;
 use crate::report::{ExaminationResults, Report};
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 use crate::skipped::SkippedInput;
 use crate::verdict::Verdict;
 
@@ -56,7 +56,7 @@ pub trait Server {
     ///
     /// # Errors
     /// When the response times out, or is larger than [`MAX_RESPONSE_BYTES`].
-    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure>;
+    fn send(&mut self, request: &Request) -> Result<Response, RequestFailure>;
 }
 
 /// The reason why there is no response to compare.
@@ -109,7 +109,8 @@ pub enum ExamineError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Stage {
-    Reach,
+    #[serde(rename = "reach")]
+    Connectivity,
     Schema,
     Data,
     Clients,
@@ -120,7 +121,7 @@ pub enum Stage {
 
 impl Stage {
     pub const ALL: [Stage; 6] = [
-        Self::Reach,
+        Self::Connectivity,
         Self::Schema,
         Self::Data,
         Self::Clients,
@@ -131,7 +132,7 @@ impl Stage {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::Reach => "reach",
+            Self::Connectivity => "reach",
             Self::Schema => "schema",
             Self::Data => "data",
             Self::Clients => "clients",

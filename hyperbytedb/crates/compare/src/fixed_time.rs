@@ -81,7 +81,7 @@ fn add_upper_bound(select: &mut SelectStatement, cutoff: i64) -> bool {
     if range.is_err() || range.is_ok_and(|(_, range)| range.has_max) {
         return false;
     }
-    let end = Expr::Binary {
+    let upper_bound = Expr::Binary {
         op: BinaryOp::LtEq,
         lhs: Box::new(Expr::VarRef {
             name: "time".to_string(),
@@ -93,9 +93,9 @@ fn add_upper_bound(select: &mut SelectStatement, cutoff: i64) -> bool {
         Some(condition) => Expr::Binary {
             op: BinaryOp::And,
             lhs: Box::new(Expr::Paren(Box::new(condition))),
-            rhs: Box::new(end),
+            rhs: Box::new(upper_bound),
         },
-        None => end,
+        None => upper_bound,
     });
     true
 }

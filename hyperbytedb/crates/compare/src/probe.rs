@@ -15,7 +15,7 @@ use serde::Deserialize;
 use url::form_urlencoded::byte_serialize;
 
 use crate::difference::{Difference, DifferenceKind};
-use crate::request::{FORM_CONTENT_TYPE, Reply, Request};
+use crate::request::{FORM_CONTENT_TYPE, Request, Response};
 
 macro_rules! tables {
     ($($name:literal),* $(,)?) => {
@@ -76,7 +76,8 @@ pub struct ClientProfile {
 pub struct Probe {
     pub id: String,
     #[serde(default)]
-    pub needs: Requirement,
+    #[serde(rename = "needs")]
+    pub requirement: ProbeRequirement,
     #[serde(default = "get")]
     method: String,
     path: String,
@@ -111,7 +112,7 @@ pub struct Probe {
 /// What a probe requires from the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Requirement {
+pub enum ProbeRequirement {
     /// Data to read.
     #[default]
     Read,
@@ -193,10 +194,10 @@ impl Expectation {
 
     /// The first expectation that a response does not meet.
     #[must_use]
-    pub fn find_mismatch(&self, reply: &Reply) -> Option<Difference> {
-        let text = String::from_utf8_lossy(&reply.body);
-        if self.status != 0 && self.status != reply.status {
-            let actual = format!("{} {}", reply.status, text.trim());
+    pub fn find_mismatch(&self, response: &Response) -> Option<Difference> {
+        let text = String::from_utf8_lossy(&response.body);
+        if self.status != 0 && self.status != response.status {
+            let actual = format!("{} {}", response.status, text.trim());
             return Some(Difference::new(
                 DifferenceKind::Status,
                 "status",
@@ -252,7 +253,7 @@ impl Probe {
             target,
             headers,
             body,
-            is_volatile: self.needs == Requirement::Clock,
+            is_volatile: self.requirement == ProbeRequirement::Clock,
             ..Request::default()
         }
     }
@@ -331,9 +332,9 @@ mod tests {
                 assert!(!probe.impact.is_empty(), "{}", probe.id);
                 let variant = probe.variants.first().map_or("", String::as_str);
                 let request = probe.request(&placeholders(), variant);
-                let is_writing = probe.needs == Requirement::Scratch;
+                let is_write = probe.requirement == ProbeRequirement::Scratch;
                 assert!(
-                    request.is_read_only() || is_writing,
+                    request.is_read_only() || is_write,
                     "{}: {request:?}",
                     probe.id
                 );
@@ -343,7 +344,7 @@ mod tests {
                         .as_ref()
                         .is_some_and(|text| text.contains("{db}") || variant.contains("{db}"));
                 assert!(
-                    targets_scratch || !is_writing,
+                    targets_scratch || !is_write,
                     "{} writes elsewhere",
                     probe.id
                 );

@@ -28,7 +28,7 @@ pub struct Request {
 
 /// The response of a server.
 #[derive(Debug, Clone, PartialEq, Default)]
-pub struct Reply {
+pub struct Response {
     pub status: u16,
     pub headers: Vec<(String, String)>,
     pub body: Vec<u8>,
@@ -132,7 +132,7 @@ impl Request {
     }
 }
 
-impl Reply {
+impl Response {
     #[must_use]
     pub fn header(&self, name: &str) -> &str {
         header(&self.headers, name)

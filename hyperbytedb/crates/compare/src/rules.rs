@@ -70,8 +70,8 @@ mod tests {
         let anchors = page.split("<a id=\"").skip(1);
         let anchors: Vec<&str> = anchors.filter_map(|rest| rest.split('"').next()).collect();
         let ids: Vec<&str> = rules().map(|rule| rule.id).collect();
-        let set = |names: &[&'static str]| names.iter().copied().collect::<BTreeSet<&str>>();
-        assert_eq!(set(&ids), set(&anchors));
-        assert_eq!((set(&ids).len(), anchors.len()), (ids.len(), ids.len()));
+        let to_set = |names: &[&'static str]| names.iter().copied().collect::<BTreeSet<&str>>();
+        assert_eq!(to_set(&ids), to_set(&anchors));
+        assert_eq!((to_set(&ids).len(), anchors.len()), (ids.len(), ids.len()));
     }
 }

@@ -18,7 +18,7 @@ pub struct TableContext {
     /// The index of the statement.
     pub statement_index: usize,
     /// True if the format distinguishes integral floats from integers.
-    pub is_typed: bool,
+    pub has_typed_numbers: bool,
     /// False if only series and columns are compared.
     pub compares_values: bool,
 }
@@ -34,7 +34,8 @@ impl TableContext {
 
     fn is_same_row(&self, old: &[Value], new: &[Value]) -> bool {
         let mut cells = old.iter().zip(new);
-        old.len() == new.len() && cells.all(|(old, new)| cells_equal(old, new, self.is_typed))
+        old.len() == new.len()
+            && cells.all(|(old, new)| cells_equal(old, new, self.has_typed_numbers))
     }
 }
 
@@ -87,7 +88,7 @@ pub fn compare_series(
         ));
     }
     if !is_ordered {
-        let names = |series: &[Series]| {
+        let labels = |series: &[Series]| {
             series
                 .iter()
                 .take(10)
@@ -100,8 +101,8 @@ pub fn compare_series(
         collector.add(context.difference(
             DifferenceKind::SeriesOrder,
             &path,
-            names(old),
-            names(new),
+            labels(old),
+            labels(new),
         ));
     }
 }
@@ -129,10 +130,10 @@ fn compare_tables(
     new: &Series,
 ) {
     if old.tags != new.tags {
-        let (old_name, new_name) = (series_label(old).into(), series_label(new).into());
+        let (old_label, new_label) = (series_label(old).into(), series_label(new).into());
         collector.add(Difference {
             adds_no_values: old.tags.keys().all(|key| new.tags.contains_key(key)),
-            ..context.difference(DifferenceKind::EmptyTags, path, old_name, new_name)
+            ..context.difference(DifferenceKind::EmptyTags, path, old_label, new_label)
         });
     }
     if old.partial != new.partial {
@@ -145,23 +146,23 @@ fn compare_tables(
         ));
     }
     let has_time = old.columns.first().is_some_and(|name| name == "time");
-    let rows = RowComparer {
+    let comparer = RowComparer {
         context,
         path,
         has_time,
     };
     if old.columns == new.columns {
-        return rows.compare(collector, &old.values, &new.values);
+        return comparer.compare(collector, &old.values, &new.values);
     }
     // Cells are compared by the names of their columns from here on.
     let mut unmatched: HashMap<&str, VecDeque<usize>> = HashMap::new();
     for (index, name) in new.columns.iter().enumerate() {
         unmatched.entry(name).or_default().push_back(index);
     }
-    let mut common = Vec::new();
+    let mut common_columns = Vec::new();
     for (index, name) in old.columns.iter().enumerate() {
         match unmatched.get_mut(&**name).and_then(VecDeque::pop_front) {
-            Some(new_index) => common.push((index, new_index)),
+            Some(new_index) => common_columns.push((index, new_index)),
             None => {
                 let path = format!("{path}.columns[{index}]");
                 collector.add(context.difference(
@@ -182,7 +183,7 @@ fn compare_tables(
             ..context.difference(DifferenceKind::ExtraColumn, &path, Value::Null, name)
         });
     }
-    if !common.is_sorted_by_key(|(_, new)| *new) {
+    if !common_columns.is_sorted_by_key(|(_, new)| *new) {
         let path = format!("{path}.columns");
         let (old, new) = (old.columns.clone().into(), new.columns.clone().into());
         collector.add(context.difference(DifferenceKind::ColumnOrder, &path, old, new));
@@ -191,14 +192,14 @@ fn compare_tables(
         |rows: &[Vec<Value>], column_index: fn(&(usize, usize)) -> usize| -> Vec<Vec<Value>> {
             let cell = |row: &[Value], index: usize| row.get(index).cloned().unwrap_or_default();
             let projected = rows.iter().map(|row| {
-                common
+                common_columns
                     .iter()
                     .map(|pair| cell(row, column_index(pair)))
                     .collect()
             });
             projected.collect()
         };
-    rows.compare(
+    comparer.compare(
         collector,
         &project(&old.values, |pair| pair.0),
         &project(&new.values, |pair| pair.1),
@@ -291,9 +292,11 @@ impl RowComparer<'_> {
         // Floats that differ only in the last digits have different keys, so compare the leftover rows pairwise.
         if old_unmatched.len().max(new_unmatched.len()) <= MAX_PAIRWISE_ROWS {
             old_unmatched.retain(|row| {
-                let is_pair = |other: &usize| self.context.is_same_row(&old[*row], &new[*other]);
-                let pair = new_unmatched.iter().position(is_pair);
-                pair.map(|index| new_unmatched.remove(index)).is_none()
+                let is_match = |other: &usize| self.context.is_same_row(&old[*row], &new[*other]);
+                let match_index = new_unmatched.iter().position(is_match);
+                match_index
+                    .map(|index| new_unmatched.remove(index))
+                    .is_none()
             });
         }
         let key = &old[old_rows[0]][0];
@@ -318,8 +321,8 @@ impl RowComparer<'_> {
             );
         }
         let pair_count = old_unmatched.len().min(new_unmatched.len());
-        for (row, other) in old_unmatched.iter().zip(&new_unmatched) {
-            self.compare_cells(collector, (*row, &old[*row]), &new[*other]);
+        for (old_row, new_row) in old_unmatched.iter().zip(&new_unmatched) {
+            self.compare_cells(collector, (*old_row, &old[*old_row]), &new[*new_row]);
         }
         old_unmatched[pair_count..]
             .iter()
@@ -331,7 +334,7 @@ impl RowComparer<'_> {
 
     /// Returns true if the order of these rows is defined: their leading strings differ, or they are not points.
     fn is_ordered(&self, table: &[Vec<Value>], rows: &[usize]) -> bool {
-        let mut texts: Vec<Vec<&str>> = rows
+        let mut string_prefixes: Vec<Vec<&str>> = rows
             .iter()
             .map(|row| {
                 table[*row]
@@ -341,8 +344,8 @@ impl RowComparer<'_> {
                     .collect()
             })
             .collect();
-        texts.sort_unstable();
-        !self.has_time || texts.windows(2).all(|pair| pair[0] != pair[1])
+        string_prefixes.sort_unstable();
+        !self.has_time || string_prefixes.windows(2).all(|pair| pair[0] != pair[1])
     }
 
     fn compare_cells(
@@ -362,7 +365,7 @@ impl RowComparer<'_> {
             );
         }
         for (column, (old_cell, new_cell)) in old.iter().zip(new).enumerate() {
-            if !cells_equal(old_cell, new_cell, self.context.is_typed) {
+            if !cells_equal(old_cell, new_cell, self.context.has_typed_numbers) {
                 let path = format!(".values[{row}][{column}]");
                 self.add(
                     collector,

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::difference::{Difference, DifferenceKind};
 use crate::document::{ResponseBody, StatementResult};
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 use crate::rules::{self, HarmlessRule};
 use crate::table;
 
@@ -52,8 +52,8 @@ impl Verdict {
 /// A request and the replies of both servers: the input of the rules.
 pub struct Exchange<'a> {
     pub request: &'a Request,
-    pub old: &'a Reply,
-    pub new: &'a Reply,
+    pub old: &'a Response,
+    pub new: &'a Response,
     /// The statements of a query, if they can be parsed.
     pub statements: Vec<Statement>,
 }
@@ -86,13 +86,13 @@ impl DifferenceCollector<'_> {
 
 /// Compares the replies of two servers to the same request.
 #[must_use]
-pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
-    let (old_document, new_document) = (ResponseBody::parse(old), ResponseBody::parse(new));
-    let (old_text, new_text) = (
-        summarize_reply(old, &old_document),
-        summarize_reply(new, &new_document),
+pub fn compare(request: &Request, old: &Response, new: &Response) -> Verdict {
+    let (old_body, new_body) = (ResponseBody::parse(old), ResponseBody::parse(new));
+    let (old_summary, new_summary) = (
+        summarize_reply(old, &old_body),
+        summarize_reply(new, &new_body),
     );
-    if old.status >= 500 && new.status >= 500 && old_text != new_text {
+    if old.status >= 500 && new.status >= 500 && old_summary != new_summary {
         return Verdict::BothFailed;
     }
     let statements = request
@@ -110,22 +110,22 @@ pub fn compare(request: &Request, old: &Reply, new: &Reply) -> Verdict {
     };
     if old.status == new.status {
         compare_headers(&mut collector, old, new);
-        compare_documents(&mut collector, old_document, new_document);
+        compare_bodies(&mut collector, old_body, new_body);
     } else {
         // All other differences follow from the status.
         collector.add(Difference::new(
             DifferenceKind::Status,
             "status",
-            old_text.into(),
-            new_text.into(),
+            old_summary.into(),
+            new_summary.into(),
         ));
     }
     collector.into_verdict()
 }
 
 /// The status and the beginning of the body.
-fn summarize_reply(reply: &Reply, document: &ResponseBody) -> String {
-    let text = match document {
+fn summarize_reply(reply: &Response, body: &ResponseBody) -> String {
+    let text = match body {
         ResponseBody::Error(error) => normalize_error(error),
         ResponseBody::Json(value) => value.to_string(),
         ResponseBody::Bytes(bytes) => String::from_utf8_lossy(bytes).trim().to_string(),
@@ -135,7 +135,7 @@ fn summarize_reply(reply: &Reply, document: &ResponseBody) -> String {
     format!("{} {text}", reply.status).trim_end().to_string()
 }
 
-fn compare_headers(collector: &mut DifferenceCollector, old: &Reply, new: &Reply) {
+fn compare_headers(collector: &mut DifferenceCollector, old: &Response, new: &Response) {
     let mut check = |kind, name: &str, is_same: fn(&str, &str) -> bool| {
         let (old, new) = (old.header(name), new.header(name));
         if !is_same(old, new) {
@@ -159,10 +159,10 @@ fn compare_headers(collector: &mut DifferenceCollector, old: &Reply, new: &Reply
     });
 }
 
-fn compare_documents(collector: &mut DifferenceCollector, old: ResponseBody, new: ResponseBody) {
+fn compare_bodies(collector: &mut DifferenceCollector, old: ResponseBody, new: ResponseBody) {
     match (old, new) {
         (ResponseBody::Results(old), ResponseBody::Results(new)) => {
-            compare_results(collector, old, new)
+            compare_results(collector, old, new);
         }
         (ResponseBody::Error(old), ResponseBody::Error(new)) => {
             compare_errors(collector, "error", 0, Some(&old), Some(&new));
@@ -174,7 +174,7 @@ fn compare_documents(collector: &mut DifferenceCollector, old: ResponseBody, new
         }
         (old, new) if old == new => {}
         (old, new) => {
-            let summarize = |document: &ResponseBody| match document {
+            let summarize = |body: &ResponseBody| match body {
                 ResponseBody::Results(_) => "query results".into(),
                 ResponseBody::Empty => Value::Null,
                 ResponseBody::Error(error) => Value::from(error.as_str()),
@@ -239,7 +239,7 @@ fn compare_results(
             new.len().into(),
         ));
     }
-    let is_typed = collector
+    let has_typed_numbers = collector
         .exchange
         .old
         .header("content-type")
@@ -297,7 +297,7 @@ fn compare_results(
         let context = table::TableContext {
             path,
             statement_index: index,
-            is_typed,
+            has_typed_numbers,
             compares_values: !collector.exchange.request.is_volatile,
         };
         table::compare_series(collector, &context, &old.series, &new.series);

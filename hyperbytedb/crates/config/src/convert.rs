@@ -131,24 +131,24 @@ pub(super) fn convert_layers(layers: &[&Table]) -> ConvertedConfig {
             }
             continue;
         }
-        let displayed = display_value(&value);
+        let value_text = display_value(&value);
         match find_rule(&key) {
-            Some(MapsTo(name, form)) => {
-                if !convert_key(&mut settings, name, *form, &value) {
+            Some(MapsTo(target_key, conversion)) => {
+                if !convert_key(&mut settings, target_key, *conversion, &value) {
                     converted
                         .unsupported
-                        .push(format!("{key} = {displayed}: invalid value"));
+                        .push(format!("{key} = {value_text}: invalid value"));
                 }
             }
             Some(Ignored(reason)) => converted.ignored.push(format!("{key}: {reason}")),
-            Some(UnsupportedUnless(allowed_value)) if displayed == *allowed_value => {}
+            Some(UnsupportedUnless(allowed_value)) if value_text == *allowed_value => {}
             // Headers and misspelt keys may hold secrets, so their values are left out.
             Some(UnsupportedUnless(_)) if key.starts_with("http.headers.") => {
                 converted.unsupported.push(format!("{key}: not supported"));
             }
             Some(UnsupportedUnless(_)) => converted
                 .unsupported
-                .push(format!("{key} = {displayed}: not supported")),
+                .push(format!("{key} = {value_text}: not supported")),
             None => converted
                 .unsupported
                 .push(format!("{key}: InfluxDB has no such key")),
@@ -171,8 +171,8 @@ fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
     let mut keys = Vec::new();
     for (name, value) in table {
         let key = format!("{prefix}{}", name.to_lowercase());
-        let first = || sections(value).first().copied();
-        match value.as_table().or_else(first) {
+        let first_instance = || section_instances(value).first().copied();
+        match value.as_table().or_else(first_instance) {
             Some(inner) => keys.extend(flatten(&format!("{key}."), inner)),
             None => keys.push((key, value.clone())),
         }
@@ -181,7 +181,7 @@ fn flatten(prefix: &str, table: &Table) -> Vec<(String, Value)> {
 }
 
 /// The instances of a repeated section, enabled ones first.
-fn sections(value: &Value) -> Vec<&Table> {
+fn section_instances(value: &Value) -> Vec<&Table> {
     let list = value.as_array().into_iter().flatten();
     let mut sections: Vec<&Table> = list.filter_map(Value::as_table).collect();
     sections.sort_by_key(|section| !is_enabled(section));
@@ -196,17 +196,17 @@ fn is_enabled(section: &Table) -> bool {
 fn extra_listener_warnings(table: &Table) -> Vec<String> {
     let mut warnings = Vec::new();
     for (name, value) in table {
-        for section in sections(value)
+        for section in section_instances(value)
             .into_iter()
             .skip(1)
             .filter(|section| is_enabled(section))
         {
-            let key = |key: &str| section.get(key).map(display_value).unwrap_or_default();
+            let setting = |key: &str| section.get(key).map(display_value).unwrap_or_default();
             warnings.push(format!(
                 "another [[{name}]] (bind-address {:?}, database {:?}): only one is supported; use Telegraf \
                  for the other",
-                key("bind-address"),
-                key("database")
+                setting("bind-address"),
+                setting("database")
             ));
         }
     }
@@ -264,9 +264,14 @@ fn coerce(key: &str, value: &Value) -> Value {
 }
 
 /// Converts a value and sets the target key. Returns false if the value is invalid.
-fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &Value) -> bool {
+fn convert_key(
+    settings: &mut Table,
+    key: &str,
+    conversion: ValueConversion,
+    value: &Value,
+) -> bool {
     let value = &match value {
-        Value::String(_) if matches!(form, Unchanged | Limit) => coerce(key, value),
+        Value::String(_) if matches!(conversion, Unchanged | Limit) => coerce(key, value),
         _ => value.clone(),
     };
     // Zero needs no unit.
@@ -277,8 +282,9 @@ fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &V
         let nanoseconds = number.or_else(|| influxql::parse_duration(value.as_str()?).ok())?;
         Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?))
     };
-    let in_units = |time: Duration, unit: u128| i64::try_from(time.as_nanos().div_ceil(unit)).ok();
-    let converted: Option<Value> = match form {
+    let in_units =
+        |duration: Duration, unit: u128| i64::try_from(duration.as_nanos().div_ceil(unit)).ok();
+    let converted: Option<Value> = match conversion {
         Unchanged => Some(value.clone()),
         Limit if value.as_integer() == Some(0) => return true,
         Limit => value.as_integer().map(Value::from),
@@ -287,8 +293,8 @@ fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &V
             bytes => bytes.into(),
         }),
         DurationText if is_zero => return true,
-        DurationText => duration().and_then(|time| {
-            let nanoseconds = i64::try_from(time.as_nanos()).ok()?;
+        DurationText => duration().and_then(|duration| {
+            let nanoseconds = i64::try_from(duration.as_nanos()).ok()?;
             Some(influxql::format_duration(nanoseconds).into())
         }),
         Mebibytes if parse_size(value) == Some(0) => return true,
@@ -300,11 +306,11 @@ fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &V
             mebibytes.into()
         }),
         Seconds => duration()
-            .and_then(|time| in_units(time, 1_000_000_000))
+            .and_then(|duration| in_units(duration, 1_000_000_000))
             .map(Value::from),
         TimeoutMs if duration() == Some(Duration::ZERO) => return true,
         Milliseconds | TimeoutMs => duration()
-            .and_then(|time| in_units(time, 1_000_000))
+            .and_then(|duration| in_units(duration, 1_000_000))
             .map(Value::from),
         LogFormat => Some(
             if value.as_str() == Some("json") {
@@ -314,10 +320,10 @@ fn convert_key(settings: &mut Table, key: &str, form: ValueConversion, value: &V
             }
             .into(),
         ),
-        FsyncDelay => duration().map(|time| match time.as_nanos() {
+        FsyncDelay => duration().map(|duration| match duration.as_nanos() {
             0 => "always".into(),
             _ => {
-                let interval_ms = in_units(time, 1_000_000).unwrap_or(i64::MAX);
+                let interval_ms = in_units(duration, 1_000_000).unwrap_or(i64::MAX);
                 set_key(settings, "wal.sync_interval_ms", interval_ms);
                 "interval".into()
             }
@@ -347,9 +353,9 @@ fn parse_size(value: &Value) -> Option<i64> {
         return value.as_integer();
     };
     let text = text.trim().to_ascii_lowercase();
-    let end = text.find(|letter: char| letter.is_ascii_alphabetic());
-    let (number, unit) = text.split_at(end.unwrap_or(text.len()));
-    let unit: f64 = match unit {
+    let unit_start = text.find(|ch: char| ch.is_ascii_alphabetic());
+    let (number, unit) = text.split_at(unit_start.unwrap_or(text.len()));
+    let multiplier: f64 = match unit {
         "" | "b" => 1.0,
         "k" | "kib" => 1024.0,
         "m" | "mib" => 1_048_576.0,
@@ -361,7 +367,7 @@ fn parse_size(value: &Value) -> Option<i64> {
         "tb" => 1e12,
         _ => return None,
     };
-    let bytes = number.trim().parse::<f64>().ok()? * unit;
+    let bytes = number.trim().parse::<f64>().ok()? * multiplier;
     (0.0..9e15).contains(&bytes).then_some(bytes as i64)
 }
 
@@ -380,15 +386,15 @@ fn parse_address(value: &Value) -> Option<(String, i64)> {
 /// ten times as large). InfluxDB has no such limit.
 fn raise_body_memory_limit(settings: &mut Table) {
     let server = settings.get("server").and_then(Value::as_table);
-    let body = server.and_then(|server| server.get("max_body_size_bytes")?.as_integer());
-    let Some(body) = body else {
+    let max_body_bytes = server.and_then(|server| server.get("max_body_size_bytes")?.as_integer());
+    let Some(max_body_bytes) = max_body_bytes else {
         return;
     };
-    let (needed, default_mb) = (
-        body.saturating_mul(11),
+    let (required_bytes, default_mb) = (
+        max_body_bytes.saturating_mul(11),
         Config::default().server.body_memory_max_mb,
     );
-    let mebibytes = (needed >> 20) + 1;
+    let mebibytes = (required_bytes >> 20) + 1;
     if usize::try_from(mebibytes).is_ok_and(|mebibytes| mebibytes > default_mb) {
         set_key(settings, "server.body_memory_max_mb", mebibytes);
     }
@@ -534,12 +540,12 @@ mod tests {
         assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
         assert_eq!(converted.added.len(), 2);
         assert!(converted.added[0].starts_with("bind-address of [http] is not set"));
-        let [second] = converted.unsupported.as_slice() else {
+        let [warning] = converted.unsupported.as_slice() else {
             panic!("{:?}", converted.unsupported);
         };
         assert!(
-            second.contains(":8090") && second.contains("two"),
-            "{second}"
+            warning.contains(":8090") && warning.contains("two"),
+            "{warning}"
         );
     }
 
@@ -620,8 +626,10 @@ mod tests {
     fn converted_config_loads() {
         let mut settings = Table::new();
         for (section, name, rule) in RULES {
-            let MapsTo(key, form) = rule else { continue };
-            let value: Value = match form {
+            let MapsTo(key, conversion) = rule else {
+                continue;
+            };
+            let value: Value = match conversion {
                 Unchanged | LogFormat => continue,
                 HostAndPort | SocketAddress => "127.0.0.1:8086".into(),
                 Limit => 100.into(),
@@ -630,7 +638,7 @@ mod tests {
                 Seconds | Milliseconds | TimeoutMs | FsyncDelay | DurationText => "10s".into(),
             };
             assert!(
-                convert_key(&mut settings, key, *form, &value),
+                convert_key(&mut settings, key, *conversion, &value),
                 "{section}.{name}"
             );
         }

@@ -11,9 +11,10 @@ use super::keys::Config;
 /// # Errors
 /// When values do not fit their types, such as a port above 65535. There is one error for each key.
 pub fn to_config(overrides: &Dict) -> Result<Config, Vec<String>> {
-    let json = |value: serde_json::Result<Value>| value.map_err(|error| vec![error.to_string()]);
-    let defaults = json(serde_json::to_value(Config::default()))?;
-    let overrides = json(serde_json::to_value(overrides))?;
+    let stringify_error =
+        |value: serde_json::Result<Value>| value.map_err(|error| vec![error.to_string()]);
+    let defaults = stringify_error(serde_json::to_value(Config::default()))?;
+    let overrides = stringify_error(serde_json::to_value(overrides))?;
     let deserialize = |overrides: &Value| {
         let mut merged = defaults.clone();
         apply_overrides(&mut merged, overrides);

@@ -14,23 +14,23 @@ use super::Config;
 use super::convert::{ConvertedConfig, convert_layers, flatten_layers, parse_bool, set_key};
 use super::variables::InfluxDbVariables;
 
-/// The variable that names the configuration file. Our image sets it to [`IMAGE_FILE`]. Outside a container, a file at
+/// The variable that names the configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. Outside a container, a file at
 /// that path belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
-pub const FILE_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
+pub const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 /// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
-const IMAGE_FILE: &str = "/etc/influxdb/influxdb.conf";
+const IMAGE_CONFIG_PATH: &str = "/etc/influxdb/influxdb.conf";
 
-const USE_AUTH: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
+const AUTH_ADVICE: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
                         INFLUXDB_ADMIN_PASSWORD and INFLUXDB_DB instead; clients then use the token USER:PASSWORD";
-const USE_TLS: &str =
+const TLS_ADVICE: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
 /// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with its replacement.
 const V2_V3_VARIABLES: [(&str, &str); 6] = [
-    ("DOCKER_INFLUXDB_INIT_", USE_AUTH),
-    ("INFLUXDB3_ADMIN_TOKEN", USE_AUTH),
-    ("INFLUXD_TLS_", USE_TLS),
-    ("INFLUXDB3_TLS_", USE_TLS),
+    ("DOCKER_INFLUXDB_INIT_", AUTH_ADVICE),
+    ("INFLUXDB3_ADMIN_TOKEN", AUTH_ADVICE),
+    ("INFLUXD_TLS_", TLS_ADVICE),
+    ("INFLUXDB3_TLS_", TLS_ADVICE),
     (
         "INFLUXD_HTTP_BIND_ADDRESS",
         "set server.bind_address instead",
@@ -52,15 +52,14 @@ impl InfluxDbSettings {
     /// # Errors
     /// When the file cannot be read or is not TOML.
     pub fn load() -> Result<Self, String> {
-        let lossy = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+        let to_string = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         let environment: BTreeMap<String, String> = std::env::vars_os()
-            .map(|(name, value)| (lossy(name), lossy(value)))
+            .map(|(name, value)| (to_string(name), to_string(value)))
             .filter(|(_, value)| !value.is_empty())
             .collect();
-        let file = match environment.get(FILE_VARIABLE) {
-            Some(path) => {
-                read_file(path).map_err(|error| format!("{FILE_VARIABLE}: {path}: {error}"))?
-            }
+        let file = match environment.get(CONFIG_PATH_VARIABLE) {
+            Some(path) => read_file(path)
+                .map_err(|error| format!("{CONFIG_PATH_VARIABLE}: {path}: {error}"))?,
             None => Table::new(),
         };
         Ok(Self::new(&file, environment))
@@ -99,24 +98,24 @@ impl InfluxDbSettings {
     pub fn unmet_restrictions(&self, config: &Config) -> Vec<String> {
         let server = &config.server;
         let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
-        let wants_tls_13 = min_version.is_some_and(|version| version.ends_with("1.3"));
-        let wants_tls = self.flag("http.https-enabled") == Some(true);
+        let requires_tls_13 = min_version.is_some_and(|version| version.ends_with("1.3"));
+        let requires_tls = self.flag("http.https-enabled") == Some(true);
         let checks = [
             (
                 self.flag("http.auth-enabled") == Some(true) && !config.auth.enabled,
                 "auth-enabled = true: auth.enabled = false overrides it; remove one of the two",
             ),
             (
-                wants_tls && !server.tls_enabled,
+                requires_tls && !server.tls_enabled,
                 "https-enabled = true: server.tls_enabled = false overrides it; remove one of the two",
             ),
             (
-                wants_tls && config.cluster.enabled,
+                requires_tls && config.cluster.enabled,
                 "https-enabled = true (INFLUXDB_HTTP_HTTPS_ENABLED): the replicator does not read it; set \
                  server.tls_enabled for both",
             ),
             (
-                wants_tls_13 && server.tls_enabled,
+                requires_tls_13 && server.tls_enabled,
                 "min-version: TLS 1.2 cannot be turned off; remove the setting, or terminate TLS in a proxy",
             ),
             (
@@ -150,8 +149,9 @@ impl InfluxDbSettings {
     fn overrides_bind_restriction(&self, config: &Config) -> bool {
         let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
         let server = self.converted.settings.get("server");
-        let requested = server.and_then(|keys| keys.get("bind_address")?.as_str());
-        requested.is_some_and(|host| !is_wildcard(host)) && is_wildcard(&config.server.bind_address)
+        let requested_host = server.and_then(|keys| keys.get("bind_address")?.as_str());
+        requested_host.is_some_and(|host| !is_wildcard(host))
+            && is_wildcard(&config.server.bind_address)
     }
 
     fn v2_v3_variable_errors(&self) -> Vec<String> {
@@ -169,7 +169,9 @@ impl InfluxDbSettings {
 
 fn read_file(path: &str) -> Result<Table, String> {
     let text = match std::fs::read_to_string(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_FILE => String::new(),
+        Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_CONFIG_PATH => {
+            String::new()
+        }
         text => text.map_err(|error| error.to_string())?,
     };
     let text = text.trim_start_matches('\u{feff}');

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
 
-use super::observe::{Logging, Metrics, StatementSummary};
+use super::monitoring::{Logging, Metrics, StatementSummary};
 
 /// The whole configuration.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

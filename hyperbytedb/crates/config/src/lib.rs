@@ -4,13 +4,13 @@
 pub mod bootstrap;
 pub mod convert;
 mod deserialize;
+mod ignored_keys;
 mod influxdb;
 mod keys;
 mod limits;
-mod observe;
+mod monitoring;
 pub mod origins;
 pub mod reference;
-mod unimplemented;
 mod validate;
 mod variables;
 
@@ -31,7 +31,7 @@ pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
     Server, Storage, Subscriptions, Udp, Wal, Write,
 };
-pub use observe::{Logging, Metrics, StatementSummary};
+pub use monitoring::{Logging, Metrics, StatementSummary};
 pub use proto::config::{Cluster, HintedHandoff};
 pub use validate::parse_positive_duration;
 
@@ -57,15 +57,15 @@ pub struct MirrorSettings {
 
 /// How long a delete waits for its emptied series to leave the index before it responds. The remaining series are
 /// removed in the background.
-const DELETE_WAIT: Duration = Duration::from_millis(30);
+const DELETE_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// The timeout for one attempt of an S3 request: enough for 16 MiB over a slow link.
-const BUCKET_TIMEOUT: Duration = Duration::from_secs(60);
+const S3_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of cores at or above which two compactions run concurrently.
 const MIN_CORES_FOR_TWO_COMPACTIONS: usize = 8;
 
-fn cores() -> usize {
+fn core_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
@@ -95,12 +95,12 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<(Config, Vec<String>), 
     }
     figment = figment.merge(Env::prefixed(ENV_PREFIX).split("__"));
     let mut errors = Vec::new();
-    let figment = validate::filter_known_keys(&figment, &mut errors);
+    let settings = validate::filter_known_keys(&figment, &mut errors);
     if !errors.is_empty() {
         return Err(ConfigError(errors));
     }
-    let mut warnings = validate::ignored_key_warnings(&figment);
-    let config = deserialize::to_config(&figment).map_err(ConfigError)?;
+    let mut warnings = validate::ignored_key_warnings(&settings);
+    let config = deserialize::to_config(&settings).map_err(ConfigError)?;
     warnings.extend(influxdb.warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));
@@ -129,7 +129,7 @@ impl Config {
         engine.flush_bytes = self.flush.wal_size_threshold_mb << 20;
         engine.flush_age = Duration::from_secs(self.flush.interval_secs);
         engine.write_timeout = Duration::from_millis(self.flush.wal_enqueue_timeout_ms);
-        engine.delete_timeout = DELETE_WAIT;
+        engine.delete_timeout = DELETE_TIMEOUT;
         engine.measurements_max = self.cardinality.max_measurements_per_database;
         engine.tag_values_max = self.cardinality.max_tag_values_per_measurement;
         engine.string_bytes_max = self.write.max_string_bytes;
@@ -161,7 +161,7 @@ impl Config {
             idle_time: Duration::from_secs(compaction.rest_secs),
             memory_bytes_max: compaction.memory_max_mb << 20,
             threads_max: match compaction.max_threads {
-                0 => 1 + usize::from(cores() >= MIN_CORES_FOR_TWO_COMPACTIONS),
+                0 => 1 + usize::from(core_count() >= MIN_CORES_FOR_TWO_COMPACTIONS),
                 threads => threads,
             },
             bytes_per_second_max: compaction.max_mb_per_sec << 20,
@@ -179,10 +179,10 @@ impl Config {
     pub fn mirror(&self) -> Option<MirrorSettings> {
         let section = &self.storage.s3;
         // Each node of a cluster holds all data and numbers its files independently.
-        let node = format!("node-{}", self.cluster.node_id);
+        let node_prefix = format!("node-{}", self.cluster.node_id);
         let prefix = match section.prefix.trim_end_matches('/') {
-            "" => node,
-            prefix => format!("{prefix}/{node}"),
+            "" => node_prefix,
+            prefix => format!("{prefix}/{node_prefix}"),
         };
         (self.storage.backend == "s3").then(|| MirrorSettings {
             bucket: self.bucket(&section.bucket, &prefix),
@@ -222,7 +222,7 @@ impl Config {
             access_key_id: section.access_key_id.clone(),
             secret_access_key: section.secret_access_key.clone(),
             ca_path: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
-            timeout: BUCKET_TIMEOUT,
+            timeout: S3_REQUEST_TIMEOUT,
         }
     }
 
@@ -253,8 +253,8 @@ impl Config {
     /// The keys that differ from the built-in defaults, as TOML.
     #[must_use]
     pub fn changed_to_toml(&self) -> String {
-        let table = |config: &Self| toml::Table::try_from(config).unwrap_or_default();
-        let (mut changed, defaults) = (table(self), table(&Self::default()));
+        let to_table = |config: &Self| toml::Table::try_from(config).unwrap_or_default();
+        let (mut changed, defaults) = (to_table(self), to_table(&Self::default()));
         retain_changed(&mut changed, &defaults);
         toml::to_string_pretty(&changed).unwrap_or_else(|error| format!("# {error}\n"))
     }

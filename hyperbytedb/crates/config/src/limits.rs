@@ -16,11 +16,11 @@ impl Server {
     /// The certificate files of the listener, if TLS is on.
     #[must_use]
     pub fn tls_files(&self) -> Option<ServerTlsFiles> {
-        let path = |text: &str| (!text.is_empty()).then(|| text.into());
+        let optional_path = |text: &str| (!text.is_empty()).then(|| text.into());
         self.tls_enabled.then(|| ServerTlsFiles {
             certificates: self.tls_cert_path.clone().into(),
             key: self.tls_key_path.clone().into(),
-            client_authorities: path(&self.tls_client_ca_path),
+            client_authorities: optional_path(&self.tls_client_ca_path),
         })
     }
 
@@ -52,10 +52,10 @@ impl RateLimit {
 }
 
 /// Reports invalid values.
-pub fn check_limits(config: &Config, check_limits: &mut impl FnMut(bool, String)) {
+pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
     let server = &config.server;
     if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
-        check_limits(false, error.to_string());
+        check(false, error.to_string());
     }
     for (key, value) in [
         ("max_connections", server.max_connections as u64),
@@ -63,13 +63,13 @@ pub fn check_limits(config: &Config, check_limits: &mut impl FnMut(bool, String)
         ("body_timeout_secs", server.body_timeout_secs),
         ("idle_timeout_secs", server.idle_timeout_secs),
     ] {
-        check_limits(value > 0, format!("server.{key}: must be above 0"));
+        check(value > 0, format!("server.{key}: must be above 0"));
     }
-    check_limits(
+    check(
         (8192..=16 << 20).contains(&server.max_header_bytes),
         "server.max_header_bytes: must be 8192 to 16777216".into(),
     );
-    check_limits(
+    check(
         server.body_memory_max_mb << 20
             >= server
                 .max_body_size_bytes
@@ -77,7 +77,7 @@ pub fn check_limits(config: &Config, check_limits: &mut impl FnMut(bool, String)
         "server.body_memory_max_mb: must hold at least one body both as sent (server.max_body_size_bytes) and decompressed (server.max_decompressed_body_size_bytes)"
             .into(),
     );
-    check_limits(
+    check(
         server.max_concurrent_requests <= 1 << 20,
         "server.max_concurrent_requests: must be at most 1048576".into(),
     );
@@ -85,16 +85,16 @@ pub fn check_limits(config: &Config, check_limits: &mut impl FnMut(bool, String)
         ("tls_cert_path", &server.tls_cert_path),
         ("tls_key_path", &server.tls_key_path),
     ] {
-        check_limits(
+        check(
             !server.tls_enabled || !path.is_empty(),
             format!("server.{key}: must name a file when server.tls_enabled is true"),
         );
     }
-    check_limits(
+    check(
         server.tls_enabled || server.tls_client_ca_path.is_empty(),
         "server.tls_client_ca_path: needs server.tls_enabled = true".into(),
     );
-    check_limits(
+    check(
         !config.rate_limit.enabled || config.rate_limit.max_requests_per_second > 0,
         "rate_limit.max_requests_per_second: must be above 0 when rate_limit.enabled is true"
             .into(),

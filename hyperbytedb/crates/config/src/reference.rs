@@ -139,7 +139,7 @@ mod tests {
         for (key, value) in table {
             let path = format!("{prefix}{key}");
             match value {
-                Value::Table(inner) => collect_keys(inner, &format!("{path}."), keys),
+                Value::Table(section) => collect_keys(section, &format!("{path}."), keys),
                 _ => {
                     keys.insert(path);
                 }
@@ -162,7 +162,7 @@ mod tests {
 
     #[test]
     fn descriptions_match_key_units_and_effect() {
-        let ignored: Vec<&str> = super::super::unimplemented::IGNORED_KEYS
+        let ignored: Vec<&str> = super::super::ignored_keys::IGNORED_KEYS
             .iter()
             .chain(proto::config::IGNORED_KEYS)
             .copied()

@@ -20,13 +20,13 @@ fn reports_all_errors_with_their_keys() {
     )
     .unwrap_err();
     let text = error.to_string();
-    for part in [
+    for expected in [
         "server.prt: unknown key; did you mean server.port?",
         "server.port: expected a number, found text",
         "flush.interval_secs: expected a number, found true or false",
         "nosuch: unknown key",
     ] {
-        assert!(text.contains(part), "{part:?} is not in {text}");
+        assert!(text.contains(expected), "{expected:?} is not in {text}");
     }
     let error = load_text("[wal]\nsync = \"never\"\n[server]\ntls_enabled = true\n").unwrap_err();
     // TLS requires both a certificate path and a key path.

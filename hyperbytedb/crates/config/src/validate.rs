@@ -11,9 +11,9 @@ use points::line_protocol::Precision;
 use observability::secrets::redact_url;
 use observability::tracing::{check_endpoint, check_level};
 
+use super::ignored_keys::IGNORED_KEYS;
 use super::keys::{Config, ContinuousQueries, S3, Subscriptions, Udp};
 use super::limits;
-use super::unimplemented::IGNORED_KEYS;
 use proto::config::SecuritySettings;
 
 /// The maximum number of statement summary entries, each of which takes at most a few KiB.
@@ -47,8 +47,8 @@ fn filter_section(defaults: &Dict, settings: Dict, prefix: &str, errors: &mut Ve
         };
         match (default, value) {
             (Value::Dict(_, defaults), Value::Dict(tag, settings)) => {
-                let inner = filter_section(defaults, settings, &format!("{path}."), errors);
-                accepted.insert(key, Value::Dict(tag, inner));
+                let section = filter_section(defaults, settings, &format!("{path}."), errors);
+                accepted.insert(key, Value::Dict(tag, section));
             }
             // Environment variables are not quoted, so a number may be meant as a string.
             (Value::String(tag, _), Value::Num(_, number)) => {
@@ -84,7 +84,7 @@ pub fn ignored_key_warnings(settings: &Dict) -> Vec<String> {
         for (key, value) in settings {
             let path = format!("{prefix}{key}");
             match value {
-                Value::Dict(_, inner) => collect_paths(inner, &format!("{path}."), paths),
+                Value::Dict(_, section) => collect_paths(section, &format!("{path}."), paths),
                 _ => paths.push(path),
             }
         }
@@ -119,18 +119,18 @@ fn type_name(value: &Value) -> &'static str {
 /// The known key with the longest common prefix and suffix with a mistyped key.
 fn closest_key<'a>(defaults: &'a Dict, key: &str) -> Option<&'a str> {
     let similarity = |name: &str| {
-        let head = name
+        let prefix_len = name
             .bytes()
             .zip(key.bytes())
             .take_while(|(a, b)| a == b)
             .count();
-        let tail = name
+        let suffix_len = name
             .bytes()
             .rev()
             .zip(key.bytes().rev())
             .take_while(|(a, b)| a == b)
             .count();
-        head + tail
+        prefix_len + suffix_len
     };
     defaults
         .keys()
@@ -154,43 +154,43 @@ fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
         config.cluster.enabled || (1..1024).contains(&node_id),
         "cluster.node_id: must be 1 to 1023".into(),
     );
-    let context = SecuritySettings {
+    let security = SecuritySettings {
         auth_enabled: config.auth.enabled,
         tls_enabled: config.server.tls_enabled,
         has_client_ca: !config.server.tls_client_ca_path.is_empty(),
     };
-    let errors = config.cluster.validate(context);
+    let errors = config.cluster.validate(security);
     for error in errors.into_iter().chain(config.hinted_handoff.validate()) {
         check(false, error);
     }
 }
 
-fn check_udp(check_udp: &Udp, check: &mut impl FnMut(bool, String)) {
+fn check_udp(section: &Udp, check: &mut impl FnMut(bool, String)) {
     check(
-        check_udp.bind_address.parse::<SocketAddr>().is_ok(),
+        section.bind_address.parse::<SocketAddr>().is_ok(),
         format!(
             "udp.bind_address: {:?} is not an IP address with a port",
-            check_udp.bind_address
+            section.bind_address
         ),
     );
     check(
-        !check_udp.database.is_empty(),
+        !section.database.is_empty(),
         "udp.database: must name a database".into(),
     );
-    let precision = Precision::parse(&check_udp.precision);
+    let precision = Precision::parse(&section.precision);
     if let Err(error) = precision {
         check(false, format!("udp.precision: {error}"));
     }
     check(
-        parse_positive_duration(&check_udp.batch_timeout).is_some(),
+        parse_positive_duration(&section.batch_timeout).is_some(),
         format!(
             "udp.batch_timeout: {:?} is not a duration such as 1s",
-            check_udp.batch_timeout
+            section.batch_timeout
         ),
     );
     for (key, value) in [
-        ("batch_size", check_udp.batch_size),
-        ("batch_pending", check_udp.batch_pending),
+        ("batch_size", section.batch_size),
+        ("batch_pending", section.batch_pending),
     ] {
         check(value > 0, format!("udp.{key}: must be above 0"));
     }

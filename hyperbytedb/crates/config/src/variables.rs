@@ -7,7 +7,7 @@ use toml::Table;
 
 use super::bootstrap::is_first_start_variable;
 use super::convert::{key_for_variable, set_key};
-use super::influxdb::FILE_VARIABLE;
+use super::influxdb::CONFIG_PATH_VARIABLE;
 
 const PREFIX: &str = "INFLUXDB_";
 /// Directory variables are honoured, so that the data stays on the volumes mounted there.
@@ -37,7 +37,10 @@ impl InfluxDbVariables {
             };
             // Kubernetes sets these if there is a service named `influxdb`.
             let is_from_kubernetes = name.starts_with("SERVICE_") || name.starts_with("PORT");
-            if is_first_start_variable(name) || is_from_kubernetes || variable == FILE_VARIABLE {
+            if is_first_start_variable(name)
+                || is_from_kubernetes
+                || variable == CONFIG_PATH_VARIABLE
+            {
                 continue;
             }
             if let Some((_, key)) = DIRECTORIES.iter().find(|(suffix, _)| *suffix == name) {

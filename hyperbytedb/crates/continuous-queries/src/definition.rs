@@ -50,7 +50,7 @@ impl QueryDefinition {
         };
         let mut select = *create.select;
         select.pin_offsets(created_ns);
-        let depths = select
+        let lookbacks = select
             .fields
             .iter()
             .map(|field| previous_intervals(&field.expr));
@@ -60,7 +60,7 @@ impl QueryDefinition {
             resample_every: create.resample_every,
             resample_for: create.resample_for,
             zone: select.zone(),
-            previous_intervals: depths.max().unwrap_or(0),
+            previous_intervals: lookbacks.max().unwrap_or(0),
         };
         let patterns = measurements(&select)
             .into_iter()
@@ -93,16 +93,21 @@ impl QueryDefinition {
         times: &Range<i64>,
         now: i64,
     ) -> Result<SelectStatement, QueryError> {
-        let (rest, _) = split_condition(self.select.condition.as_ref(), now, self.schedule.zone)
-            .map_err(|error| QueryError::Invalid(error.to_string()))?;
+        let (other_condition, _) =
+            split_condition(self.select.condition.as_ref(), now, self.schedule.zone)
+                .map_err(|error| QueryError::Invalid(error.to_string()))?;
         let bound = |op, time| binary(op, time_column(), Expr::Integer(time));
         let mut condition = binary(
             BinaryOp::And,
             bound(BinaryOp::GtEq, times.start),
             bound(BinaryOp::Lt, times.end),
         );
-        if let Some(rest) = rest {
-            condition = binary(BinaryOp::And, condition, Expr::Paren(Box::new(rest)));
+        if let Some(other_condition) = other_condition {
+            condition = binary(
+                BinaryOp::And,
+                condition,
+                Expr::Paren(Box::new(other_condition)),
+            );
         }
         Ok(SelectStatement {
             condition: Some(condition),
@@ -142,7 +147,7 @@ fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
         for source in &select.sources {
             match source {
                 Source::Measurement(measurement) => measurements.push(measurement),
-                Source::Subquery(inner) => pending.push(inner),
+                Source::Subquery(subquery) => pending.push(subquery),
             }
         }
     }
@@ -153,8 +158,8 @@ fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
 fn previous_intervals(expr: &Expr) -> u32 {
     ensure_stack(|| match expr {
         Expr::Call { name, args } => {
-            let inner = args.iter().map(previous_intervals).max().unwrap_or(0);
-            inner + u32::from(LOOKBACK_FUNCTIONS.contains(&name.as_str()))
+            let args_lookback = args.iter().map(previous_intervals).max().unwrap_or(0);
+            args_lookback + u32::from(LOOKBACK_FUNCTIONS.contains(&name.as_str()))
         }
         Expr::Binary { lhs, rhs, .. } => previous_intervals(lhs).max(previous_intervals(rhs)),
         Expr::Paren(inner) => previous_intervals(inner),

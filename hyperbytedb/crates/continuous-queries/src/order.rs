@@ -17,12 +17,12 @@ use super::pattern::{MeasurementPattern, match_all};
 #[derive(Debug, Default)]
 pub struct DependencyOrder {
     /// All queries, writers before their readers.
-    sequence: Vec<usize>,
+    sorted_queries: Vec<usize>,
     links: Vec<DependencyLink>,
     /// For each query, the indexes of the links in which it is a reader.
-    reads: Vec<Vec<usize>>,
+    read_links: Vec<Vec<usize>>,
     /// For each query, the indexes of the links in which it is a writer.
-    writes: Vec<Vec<usize>>,
+    write_links: Vec<Vec<usize>>,
 }
 
 /// Queries that read a source, and the queries that may write to it.
@@ -57,29 +57,29 @@ impl DependencyOrder {
         }
         let links = policies
             .values()
-            .flat_map(|(read_usage, written)| policy_links(read_usage, written));
+            .flat_map(|(read_usage, write_usage)| policy_links(read_usage, write_usage));
         Self::from_links(queries.len(), links.collect())
     }
 
     /// Builds the order of `count` queries from their links.
     #[must_use]
     pub fn from_links(count: usize, links: Vec<DependencyLink>) -> Self {
-        let (mut reads, mut writes) = (vec![Vec::new(); count], vec![Vec::new(); count]);
+        let (mut read_links, mut write_links) = (vec![Vec::new(); count], vec![Vec::new(); count]);
         for (index, link) in links.iter().enumerate() {
             link.readers
                 .iter()
-                .for_each(|query| reads[*query].push(index));
+                .for_each(|query| read_links[*query].push(index));
             link.writers
                 .iter()
-                .for_each(|query| writes[*query].push(index));
+                .for_each(|query| write_links[*query].push(index));
         }
         let mut order = Self {
-            sequence: Vec::new(),
+            sorted_queries: Vec::new(),
             links,
-            reads,
-            writes,
+            read_links,
+            write_links,
         };
-        order.sequence = order.topological_order();
+        order.sorted_queries = order.topological_order();
         order
     }
 
@@ -88,12 +88,12 @@ impl DependencyOrder {
     pub fn min_over_writers<T: Ord + Copy>(&self, values: &[Option<T>]) -> Vec<Option<T>> {
         let mut link_minimums: Vec<Option<T>> = vec![None; self.links.len()];
         let mut minimums = vec![None; values.len()];
-        for &query in &self.sequence {
-            minimums[query] = self.reads[query]
+        for &query in &self.sorted_queries {
+            minimums[query] = self.read_links[query]
                 .iter()
                 .filter_map(|link| link_minimums[*link])
                 .min();
-            for &link in &self.writes[query] {
+            for &link in &self.write_links[query] {
                 link_minimums[link] = link_minimums[link].into_iter().chain(values[query]).min();
             }
         }
@@ -102,22 +102,22 @@ impl DependencyOrder {
 
     /// Sorts the strongly connected components topologically with Kosaraju's algorithm, and each one's queries by age.
     fn topological_order(&self) -> Vec<usize> {
-        let count = self.reads.len();
+        let count = self.read_links.len();
         // The nodes of the graph are the queries, followed by the links.
         let forward = |node: usize, nth: usize| match node.checked_sub(count) {
-            None => self.writes[node].get(nth).map(|link| count + link),
+            None => self.write_links[node].get(nth).map(|link| count + link),
             Some(link) => self.links[link].readers.get(nth).copied(),
         };
         let backward = |node: usize, nth: usize| match node.checked_sub(count) {
-            None => self.reads[node].get(nth).map(|link| count + link),
+            None => self.read_links[node].get(nth).map(|link| count + link),
             Some(link) => self.links[link].writers.get(nth).copied(),
         };
-        let mut seen = vec![false; count + self.links.len()];
-        let finished = (0..count).flat_map(|query| postorder(query, &mut seen, forward));
+        let mut visited = vec![false; count + self.links.len()];
+        let finished = (0..count).flat_map(|query| postorder(query, &mut visited, forward));
         let finished: Vec<usize> = finished.collect();
-        seen.fill(false);
+        visited.fill(false);
         let components = finished.into_iter().rev().flat_map(|node| {
-            let mut component = postorder(node, &mut seen, backward);
+            let mut component = postorder(node, &mut visited, backward);
             component.retain(|node| *node < count);
             component.sort_unstable();
             component
@@ -129,11 +129,11 @@ impl DependencyOrder {
 /// Returns the unvisited nodes reachable from `root`, in postorder. `successor` returns a node's nth successor.
 fn postorder(
     root: usize,
-    seen: &mut [bool],
+    visited: &mut [bool],
     successor: impl Fn(usize, usize) -> Option<usize>,
 ) -> Vec<usize> {
     let (mut finished, mut path) = (Vec::new(), Vec::new());
-    if !std::mem::replace(&mut seen[root], true) {
+    if !std::mem::replace(&mut visited[root], true) {
         path.push((root, 0));
     }
     while let Some((node, nth)) = path.pop() {
@@ -142,7 +142,7 @@ fn postorder(
             continue;
         };
         path.push((node, nth + 1));
-        if !std::mem::replace(&mut seen[next], true) {
+        if !std::mem::replace(&mut visited[next], true) {
             path.push((next, 0));
         }
     }
@@ -186,7 +186,7 @@ impl<'a> PolicyUsage<'a> {
     }
 
     /// For each pattern, its queries and the queries of `other` whose measurement name matches it.
-    fn matching(&self, other: &PolicyUsage<'_>) -> Vec<(Vec<usize>, Vec<usize>)> {
+    fn match_patterns(&self, other: &PolicyUsage<'_>) -> Vec<(Vec<usize>, Vec<usize>)> {
         let patterns: Vec<&MeasurementPattern> = self
             .by_pattern
             .values()
@@ -195,24 +195,25 @@ impl<'a> PolicyUsage<'a> {
         let (names, queries_by_name): (Vec<&str>, Vec<&Vec<usize>>) = other.by_name.iter().unzip();
         let matched = self.by_pattern.values().zip(match_all(&patterns, &names));
         let pairs = matched.map(|((_, queries), names)| {
-            let others = names.into_iter().flat_map(|name| queries_by_name[name]);
-            (queries.clone(), others.copied().collect())
+            let other_queries = names.into_iter().flat_map(|name| queries_by_name[name]);
+            (queries.clone(), other_queries.copied().collect())
         });
         pairs.collect()
     }
 }
 
 /// The links within one retention policy.
-fn policy_links(read_usage: &PolicyUsage<'_>, written: &PolicyUsage<'_>) -> Vec<DependencyLink> {
+fn policy_links(
+    read_usage: &PolicyUsage<'_>,
+    write_usage: &PolicyUsage<'_>,
+) -> Vec<DependencyLink> {
     // Any two patterns may match the same name.
-    let mut pairs = vec![(written.pattern_queries(), read_usage.pattern_queries())];
-    pairs.extend(
-        read_usage.by_name.iter().filter_map(|(name, readers)| {
-            Some((written.by_name.get(name)?.clone(), readers.clone()))
-        }),
-    );
-    pairs.extend(written.matching(read_usage));
-    let by_read_pattern = read_usage.matching(written).into_iter();
+    let mut pairs = vec![(write_usage.pattern_queries(), read_usage.pattern_queries())];
+    pairs.extend(read_usage.by_name.iter().filter_map(|(name, readers)| {
+        Some((write_usage.by_name.get(name)?.clone(), readers.clone()))
+    }));
+    pairs.extend(write_usage.match_patterns(read_usage));
+    let by_read_pattern = read_usage.match_patterns(write_usage).into_iter();
     pairs.extend(by_read_pattern.map(|(readers, writers)| (writers, readers)));
     pairs.retain(|(writers, readers)| !writers.is_empty() && !readers.is_empty());
     let links = pairs
@@ -262,13 +263,13 @@ mod tests {
         fn query_waits_for_writers_except_younger_in_cycle(
             pairs in vec((vec(0..8_usize, 0..3), vec(0..8_usize, 0..3)), 0..8),
         ) {
-            let feeds = |from, to| pairs.iter().any(|(writers, readers)| writers.contains(&from) && readers.contains(&to));
-            let mut reaches: Vec<Vec<bool>> = (0..8).map(|from| (0..8).map(|to| feeds(from, to)).collect()).collect();
+            let has_edge = |from, to| pairs.iter().any(|(writers, readers)| writers.contains(&from) && readers.contains(&to));
+            let mut reaches: Vec<Vec<bool>> = (0..8).map(|from| (0..8).map(|to| has_edge(from, to)).collect()).collect();
             for (via, from, to) in (0..512).map(|n| (n / 64, n / 8 % 8, n % 8)) {
                 reaches[from][to] |= reaches[from][via] && reaches[via][to];
             }
             let expected: Vec<Vec<usize>> = (0..8)
-                .map(|to| (0..8).filter(|from| feeds(*from, to) && (*from < to || !reaches[to][*from])).collect())
+                .map(|to| (0..8).filter(|from| has_edge(*from, to) && (*from < to || !reaches[to][*from])).collect())
                 .collect();
             let links = pairs.iter().cloned().map(|(writers, readers)| DependencyLink { writers, readers });
             prop_assert_eq!(direct_dependencies(&DependencyOrder::from_links(8, links.collect()), 8), expected);
@@ -285,12 +286,12 @@ mod tests {
         });
         let definitions: Vec<QueryDefinition> = definitions.collect();
         let order = DependencyOrder::new(&definitions.iter().collect::<Vec<_>>());
-        let members = order
+        let link_sizes = order
             .links
             .iter()
             .map(|link| link.writers.len() + link.readers.len());
-        assert_eq!(members.sum::<usize>(), 400);
-        assert_eq!(order.sequence, (0..200).collect::<Vec<_>>());
+        assert_eq!(link_sizes.sum::<usize>(), 400);
+        assert_eq!(order.sorted_queries, (0..200).collect::<Vec<_>>());
     }
 
     #[test]

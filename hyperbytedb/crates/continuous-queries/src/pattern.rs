@@ -29,9 +29,9 @@ impl MeasurementPattern {
 /// The prefixes or the suffixes of all matches, whichever are longer; `None` if they are unknown.
 fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
     // The compiled regex holds the pattern in the syntax of the `regex` crate, which differs from Go's.
-    let tree = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
+    let hir = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
     let affixes = [ExtractKind::Prefix, ExtractKind::Suffix];
-    let affixes = affixes.map(|kind| Extractor::new().kind(kind).extract(&tree));
+    let affixes = affixes.map(|kind| Extractor::new().kind(kind).extract(&hir));
     let longest = affixes.iter().max_by_key(|affix| affix.min_literal_len())?;
     let literals = longest.literals()?.iter();
     Some(
@@ -90,7 +90,7 @@ mod tests {
 
     use super::*;
 
-    const PARTS: &[&str] = &[
+    const REGEX_PARTS: &[&str] = &[
         "a", "b", "ab", "ä", "^", "$", ".*", ".", "|", "(a|b1)", "a?", "b+", "[ab]", r"\d", r"\b",
         "(?i)A", r"\Qa.\E",
     ];
@@ -98,7 +98,7 @@ mod tests {
     proptest! {
         #[test]
         fn match_all_agrees_with_brute_force(
-            texts in vec(vec(select(PARTS), 0..4).prop_map(|parts| parts.concat()), 1..4),
+            texts in vec(vec(select(REGEX_PARTS), 0..4).prop_map(|parts| parts.concat()), 1..4),
             names in vec("[abä1.]{0,4}", 0..12),
         ) {
             let patterns: Vec<MeasurementPattern> = texts.iter().map(|text| MeasurementPattern::new(text)).collect();

@@ -65,7 +65,7 @@ pub fn plan(
 ) -> RunPlan {
     let catch_up_from = now.saturating_sub(catch_up_max);
     let wait_cutoff = now.saturating_sub(catch_up_max / 2);
-    let pending: Vec<Option<i64>> = queries
+    let pending_due: Vec<Option<i64>> = queries
         .iter()
         .map(|query| {
             let due = query.next_due(now, catch_up_from);
@@ -74,7 +74,7 @@ pub fn plan(
         })
         .collect();
     let mut runs: Vec<(usize, PlannedRun)> = Vec::new();
-    let writers_due = order.min_over_writers(&pending);
+    let writers_due = order.min_over_writers(&pending_due);
     for (index, query) in queries.iter().enumerate() {
         let due = query.next_due(now, catch_up_from);
         let until = writers_due[index].map_or(now, |due| wait_cutoff.max(due.saturating_sub(1)));
@@ -87,7 +87,7 @@ pub fn plan(
         }
     }
     runs.sort_by_key(|(_, run)| run.due);
-    let earliest_due = pending.iter().flatten().min();
+    let earliest_due = pending_due.iter().flatten().min();
     RunPlan {
         runs,
         lag: earliest_due.map_or(0, |due| now - due),
@@ -106,15 +106,15 @@ impl RunCandidate {
                 .schedule
                 .next_due(self.schedule.checkpoint_for(catch_up_from)),
             // The record is in the future, because the clock was wrong. A run now replaces it.
-            Some(last) if last > now => now,
+            Some(last_run) if last_run > now => now,
             // A record older than the query belongs to an earlier query of the same name. A creation time in the future
             // comes from a wrong clock and is ignored.
-            Some(last) => {
+            Some(last_run) => {
                 let created = Some(self.created).filter(|created| *created <= now);
                 let min_checkpoint = self
                     .schedule
                     .checkpoint_for(created.unwrap_or(catch_up_from).max(catch_up_from));
-                self.schedule.next_due(last.max(min_checkpoint))
+                self.schedule.next_due(last_run.max(min_checkpoint))
             }
         }
     }
@@ -252,9 +252,9 @@ mod tests {
 
     #[test]
     fn query_created_with_clock_ahead_still_runs() {
-        let future_query = |last| RunCandidate {
+        let future_query = |last_run| RunCandidate {
             created: 5 * HOUR,
-            ..minutely(last)
+            ..minutely(last_run)
         };
         let first = single_run(future_query(None), 7 * MINUTE + 1).unwrap();
         assert_eq!((first.times, first.checkpoint), (None, 7 * MINUTE));
@@ -303,9 +303,9 @@ mod tests {
 
     #[test]
     fn partly_expired_intervals_are_not_recomputed() {
-        let with_retention = |last, retained_since| RunCandidate {
+        let with_retention = |last_run, retained_since| RunCandidate {
             retained_since,
-            ..minutely(Some(last))
+            ..minutely(Some(last_run))
         };
         let now = 20 * HOUR;
         let run = single_run(with_retention(0, 17 * HOUR), now).unwrap();
@@ -350,24 +350,27 @@ mod tests {
     #[test]
     fn reader_runs_after_writer() {
         let now = 10 * MINUTE;
-        let reader = |last| minutely(Some(last));
+        let reader = |last_run| minutely(Some(last_run));
         let planned = |queries: &[RunCandidate]| {
             let runs = plan(queries, &chain(), now, DAY).runs;
             runs.into_iter()
                 .map(|(index, run)| (index, run.times.unwrap()))
                 .collect::<Vec<_>>()
         };
-        let last = now - MINUTE;
-        let both = [minutely(Some(last)), reader(last)];
-        assert_eq!(planned(&both), [(0, last..now)]);
-        let first_has_run = [minutely(Some(now)), reader(last)];
-        assert_eq!(planned(&first_has_run), [(1, last..now)]);
-        let first_fails = RunCandidate {
+        let last_run = now - MINUTE;
+        let both_due = [minutely(Some(last_run)), reader(last_run)];
+        assert_eq!(planned(&both_due), [(0, last_run..now)]);
+        let writer_has_run = [minutely(Some(now)), reader(last_run)];
+        assert_eq!(planned(&writer_has_run), [(1, last_run..now)]);
+        let failing_writer = RunCandidate {
             state: RunState::BackingOff,
-            ..minutely(Some(last))
+            ..minutely(Some(last_run))
         };
-        let reader_is_behind = [first_fails, reader(last - 3 * MINUTE)];
-        assert_eq!(planned(&reader_is_behind), [(1, last - 3 * MINUTE..last)]);
+        let reader_is_behind = [failing_writer, reader(last_run - 3 * MINUTE)];
+        assert_eq!(
+            planned(&reader_is_behind),
+            [(1, last_run - 3 * MINUTE..last_run)]
+        );
     }
 
     #[test]
@@ -466,7 +469,7 @@ mod tests {
             queries[1].schedule.interval = Period::Fixed(minutes * factor as i64 * MINUTE);
             let created = DAY + created * SECOND;
             queries.iter_mut().for_each(|query| query.created = created);
-            let first = queries[1].schedule.first_start_from(created);
+            let first_start = queries[1].schedule.first_start_from(created);
             let mut simulation = Simulation {
                 now: created,
                 queries,
@@ -482,7 +485,7 @@ mod tests {
                 simulation.poll([true, true]);
             }
             let schedule = simulation.queries[1].schedule;
-            let mut start = first;
+            let mut start = first_start;
             while start + schedule.interval.mean_nanos() <= simulation.now {
                 prop_assert_eq!(simulation.points[1].get(&start), Some(&factor), "from {}", start);
                 start += schedule.interval.mean_nanos();

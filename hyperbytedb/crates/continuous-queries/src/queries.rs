@@ -125,7 +125,7 @@ impl TrackedQuery {
     /// Records the end of a run. Returns false if the run will be retried.
     pub fn finish_run(&mut self, outcome: Result<CompletedRun, RunFailure>, now: Instant) -> bool {
         self.is_running = false;
-        let failure = match outcome {
+        let is_permanent_failure = match outcome {
             Ok(completed) => {
                 self.last_success = Some(completed);
                 self.error = None;
@@ -137,7 +137,7 @@ impl TrackedQuery {
                 Some(is_permanent)
             }
         };
-        if failure == Some(false) {
+        if is_permanent_failure == Some(false) {
             let doublings = self.failures.min(16);
             let backoff = MIN_BACKOFF.saturating_mul(1 << doublings).min(MAX_BACKOFF);
             self.failures += 1;

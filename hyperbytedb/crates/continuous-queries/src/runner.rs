@@ -16,7 +16,7 @@ use super::queries::{ContinuousQueryId, FailureCause, RunFailure};
 pub struct QueryRunner {
     pub service: QueryService,
     /// Needed to run each query with the privileges of its owner.
-    pub users: Arc<Authenticator>,
+    pub authenticator: Arc<Authenticator>,
     pub timeout: Option<Duration>,
 }
 
@@ -70,8 +70,8 @@ impl QueryRunner {
         if let Some(select) = selects.first() {
             self.check_privileges(select, id)?;
         }
-        let cancel = CancelOnDrop(Arc::default());
-        let (cancelled, service) = (cancel.0.clone(), self.service.clone());
+        let cancel_guard = CancelOnDrop(Arc::default());
+        let (cancelled, service) = (cancel_guard.0.clone(), self.service.clone());
         let (database, timeout) = (id.database.clone(), self.timeout);
         let span = tracing::debug_span!("continuous_query", database, name = id.query.name);
         let run = move || {
@@ -94,10 +94,13 @@ impl QueryRunner {
             cause: FailureCause::Blocked,
         };
         let owner = id.query.owner.as_deref();
-        let identity = self.users.identity_by_name(owner).map_err(|error| {
-            let owner = owner.unwrap_or_default();
-            blocked(format!("cannot run as its owner {owner:?}: {error}"))
-        })?;
+        let identity = self
+            .authenticator
+            .identity_by_name(owner)
+            .map_err(|error| {
+                let owner = owner.unwrap_or_default();
+                blocked(format!("cannot run as its owner {owner:?}: {error}"))
+            })?;
         let query = Query {
             statements: vec![Statement::Select(Box::new(select.clone()))],
         };

@@ -52,7 +52,7 @@ impl Schedule {
 
     /// The earliest time that a run covers if its latest interval begins at `start`.
     #[must_use]
-    pub fn covers_from(&self, start: i64) -> i64 {
+    pub fn covered_start(&self, start: i64) -> i64 {
         if !self.covers_earlier_intervals() {
             return start;
         }
@@ -62,8 +62,8 @@ impl Schedule {
 
     /// The time at which the next run is due, given the [`Schedule::checkpoint_for`] of the previous run.
     #[must_use]
-    pub fn next_due(&self, last: i64) -> i64 {
-        self.window(last, self.run_period()).1
+    pub fn next_due(&self, checkpoint: i64) -> i64 {
+        self.window(checkpoint, self.run_period()).1
     }
 
     /// The time to record for a run at `now`: the latest time at which a run was due.
@@ -76,9 +76,10 @@ impl Schedule {
     /// includes the intervals missed between the two.
     #[must_use]
     pub fn run_range(&self, due: i64, now: i64) -> Option<Range<i64>> {
-        let unfinished = self.interval_start(self.checkpoint_for(due.saturating_sub(1)));
-        let resampled = self.first_start_from(self.subtract_period(due, self.covered_period()));
-        let range = unfinished.min(resampled)..self.run_end(now);
+        let unfinished_start = self.interval_start(self.checkpoint_for(due.saturating_sub(1)));
+        let resample_start =
+            self.first_start_from(self.subtract_period(due, self.covered_period()));
+        let range = unfinished_start.min(resample_start)..self.run_end(now);
         (!range.is_empty()).then_some(range)
     }
 
@@ -151,15 +152,15 @@ impl Schedule {
     }
 
     /// The start and the end of the calendar months that contain a time.
-    fn month_window(&self, month_window: u32, time: i64) -> (i64, i64) {
+    fn month_window(&self, months: u32, time: i64) -> (i64, i64) {
         let (start, end) = self
-            .calendar(month_window)
+            .month_buckets(months)
             .window(time.saturating_sub(self.offset));
         let shift = |time: i64| time.saturating_add(self.offset);
         (shift(start), shift(end))
     }
 
-    fn calendar(&self, months: u32) -> MonthBuckets {
+    fn month_buckets(&self, months: u32) -> MonthBuckets {
         MonthBuckets {
             length: months.into(),
             zone: self.zone.map(ZoneOffsets::get),
@@ -173,19 +174,23 @@ impl Schedule {
             Period::Fixed(length) => {
                 let earlier = time.saturating_sub(length);
                 let utc_offset = |time| self.zone.map_or(0, |zone| zone_offset(zone, time));
-                let change = utc_offset(time) - utc_offset(earlier);
-                earlier.saturating_add(if change.abs() < length { change } else { 0 })
+                let offset_change = utc_offset(time) - utc_offset(earlier);
+                earlier.saturating_add(if offset_change.abs() < length {
+                    offset_change
+                } else {
+                    0
+                })
             }
         }
     }
 
     fn subtract_months(&self, time: i64, months: i64) -> i64 {
-        let calendar = self.calendar(1);
-        let month = calendar.index(time);
-        let offset_in_month = time.saturating_sub(calendar.start(month));
+        let buckets = self.month_buckets(1);
+        let month = buckets.index(time);
+        let offset_in_month = time.saturating_sub(buckets.start(month));
         let (start, end) = (
-            calendar.start(month - months),
-            calendar.start(month - months + 1),
+            buckets.start(month - months),
+            buckets.start(month - months + 1),
         );
         // The earlier month may be too short to have that day.
         start

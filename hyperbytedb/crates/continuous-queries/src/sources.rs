@@ -136,8 +136,8 @@ impl SourceTables {
             let from = shard_group(times.start, *duration).first;
             let to = shard_group(times.end - 1, *duration).last;
             for (name, field_type) in table.fields_in(TimeSpan::new(from, to)) {
-                let common = types.entry((None, name.clone())).or_insert(field_type);
-                *common = field_type.min(*common);
+                let common_type = types.entry((None, name.clone())).or_insert(field_type);
+                *common_type = field_type.min(*common_type);
                 types.insert((Some(index), name), field_type);
             }
         }

@@ -60,7 +60,7 @@ impl ContinuousQueryWorker {
     pub fn new(
         engine: Arc<Engine>,
         cluster: Option<Arc<Cluster>>,
-        (service, users): (QueryService, Arc<Authenticator>),
+        (service, authenticator): (QueryService, Arc<Authenticator>),
         statistics: Arc<Statistics>,
         settings: ContinuousQuerySettings,
         queries: Arc<Mutex<QueryRegistry>>,
@@ -70,7 +70,7 @@ impl ContinuousQueryWorker {
             cluster,
             runner: QueryRunner {
                 service,
-                users,
+                authenticator,
                 timeout: settings.timeout,
             },
             settings,

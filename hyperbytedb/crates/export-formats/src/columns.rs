@@ -150,7 +150,7 @@ impl ExportColumn {
 }
 
 impl FileContext {
-    fn reserves(self, name: &str) -> bool {
+    fn is_reserved(self, name: &str) -> bool {
         match self {
             Self::Standalone => name == TIME,
             Self::Partitioned => {
@@ -163,9 +163,9 @@ impl FileContext {
 
 /// The names that a new column must avoid. Letter case is ignored, as DuckDB, Spark and Trino ignore it.
 #[derive(Debug)]
-pub struct TakenNames(HashSet<String>);
+pub struct UsedNames(HashSet<String>);
 
-impl TakenNames {
+impl UsedNames {
     /// Starts with the given names, `time` and the partition keys.
     pub fn new<'a>(names: impl Iterator<Item = &'a str>) -> Self {
         let reserved = PARTITION_KEYS.into_iter().chain([TIME]);
@@ -173,13 +173,13 @@ impl TakenNames {
     }
 
     /// Adds a name. Returns false if it is already in use.
-    pub fn take(&mut self, name: &str) -> bool {
+    pub fn insert(&mut self, name: &str) -> bool {
         self.0.insert(name.to_lowercase())
     }
 
     /// Adds a name, appending underscores until it is unique, and returns the result.
-    pub fn take_unique(&mut self, mut name: String) -> String {
-        while !self.take(&name) {
+    pub fn insert_unique(&mut self, mut name: String) -> String {
+        while !self.insert(&name) {
             name.push('_');
         }
         name
@@ -195,7 +195,7 @@ pub fn name_columns(
 ) -> Vec<ExportColumn> {
     let field_keys: HashSet<&str> = fields.iter().map(|(key, _)| key.as_str()).collect();
     let keys = tags.iter().map(String::as_str);
-    let mut taken = TakenNames::new(keys.chain(field_keys.iter().copied()));
+    let mut used_names = UsedNames::new(keys.chain(field_keys.iter().copied()));
     let tags = tags
         .iter()
         .map(|key| (ColumnSource::Tag(key.clone()), ColumnType::String));
@@ -204,9 +204,9 @@ pub fn name_columns(
         .map(|(key, field_type)| (ColumnSource::Field(key.clone()), (*field_type).into()));
     let columns = tags.chain(fields).map(|(source, column_type)| {
         let key = source.key();
-        let yields_to_field = matches!(source, ColumnSource::Tag(_)) && field_keys.contains(key);
-        let name = if yields_to_field || context.reserves(key) {
-            taken.take_unique(source.prefixed_name())
+        let clashes_with_field = matches!(source, ColumnSource::Tag(_)) && field_keys.contains(key);
+        let name = if clashes_with_field || context.is_reserved(key) {
+            used_names.insert_unique(source.prefixed_name())
         } else {
             key.to_string()
         };

@@ -45,7 +45,8 @@ pub struct ExportDays {
     days: Vec<ExportDay>,
     measurements: Vec<MeasurementColumns>,
     /// For each policy, the day before which points have expired; null if none expire.
-    kept_since: BTreeMap<String, Option<String>>,
+    #[serde(rename = "kept_since")]
+    retained_since: BTreeMap<String, Option<String>>,
     policies: BTreeMap<String, PolicyLifetime>,
     /// See [`expired_before`].
     expired_before: BTreeMap<String, i64>,
@@ -82,7 +83,7 @@ pub fn expired_before(
 pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays, StorageError> {
     engine.flush()?;
     let (database, tables) = selected_tables(engine, request)?;
-    let date = |ns| {
+    let format_date = |ns| {
         DateTime::from_timestamp_nanos(ns)
             .format("%Y-%m-%d")
             .to_string()
@@ -91,7 +92,7 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         let cutoff = policy.cutoff(engine.now_ns());
         (
             policy.name.clone(),
-            (cutoff > i64::MIN).then(|| date(cutoff)),
+            (cutoff > i64::MIN).then(|| format_date(cutoff)),
         )
     });
     let table_days = |(name, _): super::ExportedTable| {
@@ -99,7 +100,7 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         days.map(move |day| ExportDay {
             policy: name.policy.clone(),
             measurement: name.measurement.clone(),
-            date: date(day.start),
+            date: format_date(day.start),
             state: day.fingerprint,
         })
     };
@@ -122,6 +123,6 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         days: tables.into_iter().flat_map(table_days).collect(),
         expired_before: expired_before(engine, &request.database)?,
         unknown_measurement: is_measurement_unknown(engine, request),
-        kept_since: retained_since.collect(),
+        retained_since: retained_since.collect(),
     })
 }

@@ -38,10 +38,10 @@ pub fn write_digests(
         text: Vec::new(),
         is_connected: true,
     };
-    for (name, exported) in &tables {
+    for (name, stored_table) in &tables {
         let mut total = ValueDigest::default();
         let (mut series, mut fields) = (TagSet::default(), FieldDigests::new());
-        engine.visit_points(exported, request.time, &mut |table| {
+        engine.visit_points(stored_table, request.time, &mut |table| {
             visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);
                 if granularity == DigestGranularity::Field {
@@ -58,7 +58,7 @@ pub fn write_digests(
         match granularity {
             DigestGranularity::Field => lines.push_series(name, &series, &fields),
             DigestGranularity::Measurement if total.values > 0 => {
-                lines.push(name, &json!({}), total)
+                lines.push(name, &json!({}), total);
             }
             DigestGranularity::Measurement => {}
         }
@@ -81,15 +81,15 @@ impl LineBuffer<'_> {
     fn push_series(&mut self, name: &TableName, series: &TagSet, fields: &FieldDigests) {
         for ((field, field_type), digest) in fields {
             let tags: BTreeMap<&str, &str> = series.0.iter().map(|(k, v)| (&**k, &**v)).collect();
-            let part = json!({"tags": tags, "field": field, "type": field_type.to_string()});
-            self.push(name, &part, *digest);
+            let labels = json!({"tags": tags, "field": field, "type": field_type.to_string()});
+            self.push(name, &labels, *digest);
         }
     }
 
-    /// Adds a line with a digest. `part` identifies the series and field, and is empty for a whole measurement.
-    fn push(&mut self, name: &TableName, part: &Value, digest: ValueDigest) {
+    /// Adds a line with a digest. `labels` identifies the series and field, and is empty for a whole measurement.
+    fn push(&mut self, name: &TableName, labels: &Value, digest: ValueDigest) {
         let mut line = json!({"rp": name.policy, "measurement": name.measurement});
-        if let (Some(line), Some(part)) = (line.as_object_mut(), part.as_object()) {
+        if let (Some(line), Some(part)) = (line.as_object_mut(), labels.as_object()) {
             line.extend(part.clone());
             line.insert("values".into(), digest.values.into());
             line.insert("sum".into(), format!("{:032x}", digest.sum).into());

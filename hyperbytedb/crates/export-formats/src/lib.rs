@@ -16,7 +16,7 @@ use storage::{Database, Engine, Policy, StorageError, TableName, TimeSpan};
 
 pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
-    TakenNames, arrow_schema,
+    UsedNames, arrow_schema,
 };
 pub use days::{MeasurementColumns, PolicyLifetime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
@@ -69,7 +69,7 @@ fn selected_tables(
     tables.retain(|(name, _)| request.includes(name));
     // An empty response would make a scheduled export delete its copy.
     if let Some(name) = request.measurement.as_ref().filter(|_| tables.is_empty())
-        && database.measurement_names.is_old(name)
+        && database.measurement_names.is_old_name(name)
     {
         return Err(StorageError::ConcurrentRename(name.clone()));
     }
@@ -89,7 +89,7 @@ pub fn is_measurement_unknown(engine: &Engine, request: &ExportRequest) -> bool 
         let database = schema.database(&request.database);
         !tables.is_empty()
             && tables.iter().all(|table| table.name().measurement != *name)
-            && database.is_ok_and(|database| !database.measurement_names.is_old(name))
+            && database.is_ok_and(|database| !database.measurement_names.is_old_name(name))
     })
 }
 
@@ -110,12 +110,12 @@ pub fn write_lines(
     }
     let (mut lines, mut is_connected, mut skipped) = (Vec::new(), true, 0_u64);
     let mut policy = None;
-    for (name, exported) in &tables {
+    for (name, stored_table) in &tables {
         if policy != Some(&name.policy) && !request.lines_only {
             lines.extend_from_slice(context_header(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points(exported, request.time, &mut |table: Table| {
+        engine.visit_points(stored_table, request.time, &mut |table: Table| {
             for row in 0..table.rows() {
                 match table.write_row(row, &mut lines) {
                     Ok(()) => lines.push(b'\n'),
@@ -150,33 +150,33 @@ pub fn write_lines(
 fn ddl_header(database: &Database) -> String {
     let mut text = String::from("# INFLUXDB EXPORT\n# DDL\n");
     let name = quote_ident(&database.name);
-    let default = database
+    let default_policy = database
         .policies
         .iter()
         .find(|policy| policy.name == database.default_policy);
-    let describe = |policy: &Policy| {
+    let policy_clauses = |policy: &Policy| {
         let duration = match policy.duration_ns {
             0 => "INF".to_string(),
             duration => influxql::format_duration(duration),
         };
-        let shard = influxql::format_duration(policy.shard_duration_ns);
-        let limit = |phrase: &str, limit_ns: i64| match limit_ns {
+        let shard_duration = influxql::format_duration(policy.shard_duration_ns);
+        let limit_clause = |keyword: &str, limit_ns: i64| match limit_ns {
             0 => String::new(),
-            limit_ns => format!(" {phrase} LIMIT {}", influxql::format_duration(limit_ns)),
+            limit_ns => format!(" {keyword} LIMIT {}", influxql::format_duration(limit_ns)),
         };
         format!(
-            "DURATION {duration} REPLICATION {} SHARD DURATION {shard}{}{}",
+            "DURATION {duration} REPLICATION {} SHARD DURATION {shard_duration}{}{}",
             policy.replication,
-            limit("FUTURE", policy.future_limit_ns),
-            limit("PAST", policy.past_limit_ns)
+            limit_clause("FUTURE", policy.future_limit_ns),
+            limit_clause("PAST", policy.past_limit_ns)
         )
     };
     // Writing to a string cannot fail.
-    let _written = match default {
+    let _written = match default_policy {
         Some(policy) => writeln!(
             text,
             "CREATE DATABASE {name} WITH {} NAME {}",
-            describe(policy),
+            policy_clauses(policy),
             quote_ident(&policy.name)
         ),
         None => writeln!(text, "CREATE DATABASE {name}"),
@@ -184,13 +184,13 @@ fn ddl_header(database: &Database) -> String {
     for policy in database
         .policies
         .iter()
-        .filter(|policy| Some(*policy) != default)
+        .filter(|policy| Some(*policy) != default_policy)
     {
         let _written = writeln!(
             text,
             "CREATE RETENTION POLICY {} ON {name} {}",
             quote_ident(&policy.name),
-            describe(policy)
+            policy_clauses(policy)
         );
     }
     for query in &database.continuous_queries {

@@ -99,7 +99,7 @@ fn write_points(
             writer.insert(new_writer)
         }
     };
-    writer.write(&columns.batch(points)?)
+    writer.write(&columns.to_batch(points)?)
 }
 
 impl FileColumns {
@@ -119,7 +119,7 @@ impl FileColumns {
         }
     }
 
-    fn batch(&self, points: &Table) -> Result<RecordBatch, ArrowError> {
+    fn to_batch(&self, points: &Table) -> Result<RecordBatch, ArrowError> {
         let times = points.times.iter();
         let time: ArrayRef = match self.unit {
             TimeUnit::Nanosecond => {
@@ -131,14 +131,14 @@ impl FileColumns {
             }
         };
         let mut arrays = vec![time];
-        let series = UInt32Array::from(points.series_indexes.clone());
+        let series_indexes = UInt32Array::from(points.series_indexes.clone());
         for tag in &self.tags {
             let values: StringArray = points.series.iter().map(|tags| tags.get(tag)).collect();
-            arrays.push(take(&values, &series, None)?);
+            arrays.push(take(&values, &series_indexes, None)?);
         }
-        for (name, kind) in &self.fields {
+        for (name, field_type) in &self.fields {
             let columns = points.fields.iter().filter(|column| column.name == *name);
-            arrays.push(merge_field_columns(columns, *kind, points.rows())?);
+            arrays.push(merge_field_columns(columns, *field_type, points.rows())?);
         }
         RecordBatch::try_new(self.schema.clone(), arrays)
     }
@@ -147,28 +147,28 @@ impl FileColumns {
 /// Merges the columns of a field into values of a single type.
 fn merge_field_columns<'a>(
     columns: impl Iterator<Item = &'a FieldColumn>,
-    kind: FieldType,
+    target_type: FieldType,
     rows: usize,
 ) -> Result<ArrayRef, ArrowError> {
-    let is_number = |kind| {
+    let is_number = |field_type| {
         matches!(
-            kind,
+            field_type,
             FieldType::Float | FieldType::Integer | FieldType::Unsigned
         )
     };
     let mut values: Option<ArrayRef> = None;
     for column in columns {
         let column_type = column.field_type();
-        if column_type != kind && !(is_number(column_type) && is_number(kind)) {
+        if column_type != target_type && !(is_number(column_type) && is_number(target_type)) {
             continue;
         }
-        let next = convert(&to_array(column), &arrow_type(kind))?;
+        let converted = convert(&to_array(column), &arrow_type(target_type))?;
         values = Some(match values {
-            None => next,
-            Some(merged) => coalesce(&merged, &next)?,
+            None => converted,
+            Some(merged) => coalesce(&merged, &converted)?,
         });
     }
-    Ok(values.unwrap_or_else(|| new_null_array(&arrow_type(kind), rows)))
+    Ok(values.unwrap_or_else(|| new_null_array(&arrow_type(target_type), rows)))
 }
 
 fn to_array(column: &FieldColumn) -> ArrayRef {
@@ -233,7 +233,7 @@ mod tests {
             TimeUnit::Microsecond,
             FileContext::Standalone,
         );
-        let batch = columns.batch(&points).unwrap();
+        let batch = columns.to_batch(&points).unwrap();
         let names: Vec<_> = columns
             .schema
             .fields()

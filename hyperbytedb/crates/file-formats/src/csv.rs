@@ -5,7 +5,7 @@
 //!
 //! 1. The survey ([`CsvPlan::new`]) determines the time format, the decimal separator and the type of each field. If
 //!    one of them is ambiguous, it fails with an error that names the column and the option that resolves it.
-//! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and counts the [`Overwrites`].
+//! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and counts the [`OverwriteStats`].
 //!
 //! Memory does not grow with the number of rows.
 
@@ -35,14 +35,14 @@ use std::io::BufRead;
 
 use ::points::FieldType;
 
-pub(crate) use dialect::Dialect;
+pub(crate) use dialect::CsvDialect;
 pub use error::{CsvError, ExampleCell, RowError};
 pub use number::DecimalMark;
-pub use overwrites::{Conflicts, Overwrites};
+pub use overwrites::{OverwriteStats, RowConflicts};
 pub use plan::CsvPlan;
 pub use points::{ConvertedRow, CsvCounts, PointReader, RowCounts};
 pub use series::format_series;
-pub use time::Occurrence;
+pub use time::TimeOccurrence;
 
 /// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells
 /// would be compiled with the calling crate, which has a lower optimization level.
@@ -67,7 +67,7 @@ pub struct CsvOptions {
     /// The time zone of times that do not specify one, such as `Europe/Berlin` or `+01:00`. Defaults to UTC.
     pub zone: Option<String>,
     /// Resolves local times that occur twice, if the row order does not resolve them.
-    pub ambiguous_time: Option<Occurrence>,
+    pub ambiguous_time: Option<TimeOccurrence>,
     /// True if times are periods such as `06:00-06:15`. Each point gets the start of its period.
     pub period_start: bool,
     /// The column names, in place of a header. A column with an empty name is skipped.

@@ -2,7 +2,7 @@
 
 use points::{DecodeOptions, decode};
 
-use crate::csv::Dialect;
+use crate::csv::CsvDialect;
 
 /// The number of lines to inspect.
 const MAX_INSPECTED_LINES: usize = 20;
@@ -64,7 +64,7 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     }
     let text = String::from_utf8_lossy(head);
     let text = text.trim_start();
-    if Dialect::detect(text) != Dialect::Plain {
+    if CsvDialect::detect(text) != CsvDialect::Plain {
         return FileFormat::Csv;
     }
     if let Some(format) = detect_markup_format(text) {
@@ -159,7 +159,7 @@ mod tests {
 
     #[test]
     fn format_is_recognized_from_first_bytes() {
-        let name = |head: &[u8]| match recognize(head) {
+        let format_name = |head: &[u8]| match recognize(head) {
             FileFormat::Unsupported(format) => format.name,
             FileFormat::Csv => "csv",
             FileFormat::LineProtocol => "lines",
@@ -184,7 +184,12 @@ mod tests {
             (b"PK\x03\x04....a.txt", "a ZIP archive"),
             (b"ab\0\0\x01\x02", "not a text file"),
         ] {
-            assert_eq!(name(head), expected, "{}", String::from_utf8_lossy(head));
+            assert_eq!(
+                format_name(head),
+                expected,
+                "{}",
+                String::from_utf8_lossy(head)
+            );
         }
     }
 }

@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn cr_line_endings_become_newlines() {
         let line = "m v=1 1";
-        let lines = |end: &str| [line, end].concat().repeat(20_000);
+        let lines = |ending: &str| [line, ending].concat().repeat(20_000);
         for (line_ending, expected) in [("\r", "\n"), ("\n", "\n"), ("\r\n", "\r\n")] {
             let (input, mut output) = (lines(line_ending), String::new());
             let mut text = TextReader::new(input.as_bytes(), None).unwrap();

@@ -31,7 +31,7 @@ pub use finish::{FinishFuture, FinishResponse};
 pub use guarded_body::{AttachGuard, GuardedBody};
 pub use head::{HeadError, LongQuery, query_string};
 pub use identify::{Identify, IdentifyLayer, VERSION};
-pub use in_flight::{InFlight, InFlightLayer, InFlightService, RunningRequest};
+pub use in_flight::{InFlightLayer, InFlightRequests, InFlightService, RunningRequest};
 pub use loop_guard::{
     CLUSTER_SECRET, ForgedReplicationHeader, LoopGuard, LoopGuardLayer, PeerAuth, REPLICATED,
     Replicated, secrets_match,

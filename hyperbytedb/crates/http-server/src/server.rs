@@ -20,6 +20,6 @@ mod unix;
 
 pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings, listen};
 pub use activity::ConnectionTimeouts;
-pub use metrics::{BACKUP_TAKEN, CERTIFICATE_EXPIRES, CONNECTIONS, CONNECTIONS_MAX};
-pub use open_files::raise_open_files;
+pub use metrics::{CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_MAX, LAST_BACKUP_TIME};
+pub use open_files::raise_open_file_limit;
 pub use unix::UnixSocket;

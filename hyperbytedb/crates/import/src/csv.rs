@@ -3,7 +3,7 @@
 use std::io;
 
 use clap::Args;
-use file_formats::csv::{CsvCounts, DecimalMark, Occurrence};
+use file_formats::csv::{CsvCounts, DecimalMark, TimeOccurrence};
 use file_formats::{CsvError, CsvOptions, PointReader};
 use points::FieldType;
 
@@ -37,7 +37,7 @@ pub struct CsvArguments {
     timezone: Option<String>,
     /// How to resolve a local time that occurs twice (DST) if the row order does not decide: `earlier` or `later`
     #[arg(long, value_name = "WHICH", value_parser = parse_occurrence)]
-    ambiguous_time: Option<Occurrence>,
+    ambiguous_time: Option<TimeOccurrence>,
     /// Times are periods such as `06:00-06:15`; store their start
     #[arg(long)]
     period_start: bool,
@@ -99,10 +99,10 @@ fn parse_decimal_mark(text: &str) -> Result<DecimalMark, &'static str> {
     }
 }
 
-fn parse_occurrence(text: &str) -> Result<Occurrence, &'static str> {
+fn parse_occurrence(text: &str) -> Result<TimeOccurrence, &'static str> {
     match text {
-        "earlier" => Ok(Occurrence::Earlier),
-        "later" => Ok(Occurrence::Later),
+        "earlier" => Ok(TimeOccurrence::Earlier),
+        "later" => Ok(TimeOccurrence::Later),
         _ => Err("use `earlier` or `later`"),
     }
 }

@@ -24,7 +24,7 @@ use client::connection::Connection;
 use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
-use file_formats::csv::Conflicts;
+use file_formats::csv::RowConflicts;
 use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
 
 use csv::{CsvArguments, CsvRecords};
@@ -82,7 +82,7 @@ pub struct ImportCommand {
     #[arg(long)]
     resume: bool,
     /// Character encoding of files without a byte order mark, such as `cp1252` or `utf-16le` (default: UTF-8)
-    #[arg(long, value_parser = encoding)]
+    #[arg(long, value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
     /// Print the first points as line protocol without writing anything
     #[arg(long)]
@@ -122,7 +122,7 @@ pub struct WriteCommand {
     #[arg(long)]
     rejected: Option<PathBuf>,
     /// Character encoding of files without a byte order mark (default: UTF-8)
-    #[arg(long, value_parser = encoding)]
+    #[arg(long, value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
     #[command(flatten)]
     connection: Connection,
@@ -144,7 +144,7 @@ impl From<WriteCommand> for ImportCommand {
     }
 }
 
-fn encoding(name: &str) -> Result<&'static Encoding, String> {
+fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     find_encoding(name).ok_or_else(|| {
         "unknown encoding; valid names include utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
     })
@@ -258,8 +258,11 @@ impl ImportCommand {
     /// Decides between CSV and line protocol. Fails for other formats, or if the command or options do not match.
     fn is_csv(&self, input: &InputFile, text: &InputText) -> Result<bool, CommandError> {
         let is_csv = match text.format {
-            FileFormat::Unsupported(other) => {
-                return Err(input.error(format!("the input is {}: {}", other.name, other.advice)));
+            FileFormat::Unsupported(unsupported) => {
+                return Err(input.error(format!(
+                    "the input is {}: {}",
+                    unsupported.name, unsupported.advice
+                )));
             }
             FileFormat::Csv => true,
             FileFormat::LineProtocol => {
@@ -377,7 +380,7 @@ struct ImportOutcome {
     read_failures: ReadFailures,
     /// True if the interrupted import that this one resumed had failures.
     was_incomplete: bool,
-    conflicts: Option<Conflicts>,
+    conflicts: Option<RowConflicts>,
 }
 
 impl ImportOutcome {

@@ -24,24 +24,24 @@ const ANY_SINGLE_FIELD: u64 = 1;
 
 /// The time range of some points.
 #[derive(Clone, Copy)]
-struct TimeSpan {
+struct TimeExtent {
     first: i64,
     last: i64,
 }
 
-impl TimeSpan {
-    fn extend(&mut self, other: TimeSpan) {
+impl TimeExtent {
+    fn extend(&mut self, other: TimeExtent) {
         self.first = self.first.min(other.first);
         self.last = self.last.max(other.last);
     }
 
-    fn overlaps(self, other: TimeSpan) -> bool {
+    fn overlaps(self, other: TimeExtent) -> bool {
         self.first <= other.last && other.first <= self.last
     }
 }
 
 /// The time ranges written by pending batches, each with its latest batch.
-type PendingRanges = HashMap<SeriesField, (u64, TimeSpan), RandomState>;
+type PendingRanges = HashMap<SeriesField, (u64, TimeExtent), RandomState>;
 
 /// Remembers the time ranges of the latest batches.
 pub struct BatchDependencies {
@@ -53,9 +53,9 @@ pub struct BatchDependencies {
     current: PendingRanges,
     previous: PendingRanges,
     /// The time ranges of the current batch.
-    batch_ranges: HashMap<SeriesField, TimeSpan, RandomState>,
+    batch_ranges: HashMap<SeriesField, TimeExtent, RandomState>,
     /// The time range of the last lines, which is not yet in `batch_ranges`.
-    latest: Option<(SeriesField, TimeSpan)>,
+    latest: Option<(SeriesField, TimeExtent)>,
     /// The last line's series key and its hash, cached because the next line often repeats it. `last_field` does the
     /// same for the field name.
     last_series: (Vec<u8>, u64),
@@ -87,7 +87,7 @@ impl BatchDependencies {
             self.hash_field(rest.trim_ascii_start()),
         );
         let time = line_timestamp(rest);
-        let span = TimeSpan {
+        let span = TimeExtent {
             first: time,
             last: time,
         };
@@ -193,15 +193,15 @@ impl BatchDependencies {
 /// The time at the end of a line. Lines without a time get the time of their arrival. They share a single value here,
 /// so that their batches are written in order.
 fn line_timestamp(line: &[u8]) -> i64 {
-    let last = memrchr(b' ', line).map_or(&b""[..], |index| &line[index + 1..]);
-    let digits = last.strip_prefix(b"-").unwrap_or(last);
+    let last_token = memrchr(b' ', line).map_or(&b""[..], |index| &line[index + 1..]);
+    let digits = last_token.strip_prefix(b"-").unwrap_or(last_token);
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return i64::MAX;
     }
     let number = digits.iter().fold(0_i64, |sum, digit| {
         sum.wrapping_mul(10).wrapping_add(i64::from(digit - b'0'))
     });
-    if digits.len() < last.len() {
+    if digits.len() < last_token.len() {
         number.wrapping_neg()
     } else {
         number
@@ -216,7 +216,7 @@ pub struct CompletionTracker {
 
 struct CompletionState {
     /// The first batch that has not finished.
-    next: u64,
+    next_batch: u64,
     finished_early: BTreeMap<u64, Checkpoint>,
     progress: Option<ProgressFile>,
     is_aborted: bool,
@@ -226,7 +226,7 @@ impl CompletionTracker {
     pub fn new(progress: Option<ProgressFile>) -> Self {
         Self {
             state: Mutex::new(CompletionState {
-                next: 0,
+                next_batch: 0,
                 finished_early: BTreeMap::new(),
                 progress,
                 is_aborted: false,
@@ -238,8 +238,9 @@ impl CompletionTracker {
     /// Waits until a batch and all before it have finished. Returns false if the import was aborted.
     pub fn wait_for(&self, batch: u64) -> bool {
         let mut state = self.state.lock();
-        self.changed
-            .wait_while(&mut state, |state| state.next <= batch && !state.is_aborted);
+        self.changed.wait_while(&mut state, |state| {
+            state.next_batch <= batch && !state.is_aborted
+        });
         !state.is_aborted
     }
 
@@ -255,12 +256,12 @@ impl CompletionTracker {
         state.finished_early.insert(batch, checkpoint);
         let mut latest_checkpoint = None;
         loop {
-            let next = state.next;
+            let next = state.next_batch;
             let Some(checkpoint) = state.finished_early.remove(&next) else {
                 break;
             };
             latest_checkpoint = Some(checkpoint);
-            state.next += 1;
+            state.next_batch += 1;
         }
         self.changed.notify_all();
         match (latest_checkpoint, &mut state.progress) {
@@ -289,12 +290,12 @@ mod tests {
 
     /// The batch that each of the given batches must wait for.
     fn dependencies(batches: &[&[&str]]) -> Vec<Option<u64>> {
-        let mut order = BatchDependencies::new(10);
+        let mut tracker = BatchDependencies::new(10);
         let dependencies = (0..).zip(batches).map(|(number, lines)| {
             lines
                 .iter()
-                .for_each(|line| order.add_line(line.as_bytes()));
-            order.finish_batch(number)
+                .for_each(|line| tracker.add_line(line.as_bytes()));
+            tracker.finish_batch(number)
         });
         dependencies.collect()
     }
@@ -362,7 +363,7 @@ mod tests {
             seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             choices[(seed >> 33) as usize % choices.len()]
         };
-        let mut order = BatchDependencies::new(1000);
+        let mut tracker = BatchDependencies::new(1000);
         let mut written: HashMap<String, u64> = HashMap::new();
         let (mut wait_count, mut expected) = (0, None);
         for number in 0..20_000 {
@@ -389,9 +390,9 @@ mod tests {
                 previous.filter(|previous| *previous != batch)
             });
             expected = expected.max(others.max());
-            order.add_line(line.as_bytes());
+            tracker.add_line(line.as_bytes());
             if number % 3 == 2 {
-                let actual = order.finish_batch(batch);
+                let actual = tracker.finish_batch(batch);
                 assert!(
                     actual >= expected,
                     "{batch} {line:?}: {actual:?}, not {expected:?}"
@@ -404,14 +405,14 @@ mod tests {
 
     #[test]
     fn old_batch_ranges_are_discarded() {
-        let mut order = BatchDependencies::new(4);
+        let mut tracker = BatchDependencies::new(4);
         for batch in 0..1000 {
-            order.add_line(b"m v=1 10\n");
+            tracker.add_line(b"m v=1 10\n");
             for series in 0..100 {
-                order.add_line(format!("m,s={batch}-{series} v=1 10\n").as_bytes());
+                tracker.add_line(format!("m,s={batch}-{series} v=1 10\n").as_bytes());
             }
-            assert_eq!(order.finish_batch(batch), batch.checked_sub(1));
-            assert!(order.current.len() + order.previous.len() <= 2 * 2 * 4 * 101);
+            assert_eq!(tracker.finish_batch(batch), batch.checked_sub(1));
+            assert!(tracker.current.len() + tracker.previous.len() <= 2 * 2 * 4 * 101);
         }
     }
 

@@ -28,7 +28,8 @@ pub struct Checkpoint {
     pub policy: Option<String>,
     /// The database in the file that `--db` replaces.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub source: Option<String>,
+    #[serde(rename = "source")]
+    pub source_database: Option<String>,
     /// True if `--db` supplied the database for points before the first `# CONTEXT-DATABASE`. It is then only a
     /// default, and later points go to the database that the file names.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -46,7 +47,8 @@ pub struct Checkpoint {
 struct FileFingerprint {
     bytes: u64,
     /// The CRC-32 of its first bytes.
-    beginning: u32,
+    #[serde(rename = "beginning")]
+    prefix_crc: u32,
 }
 
 impl FileFingerprint {
@@ -59,7 +61,7 @@ impl FileFingerprint {
         crc.update(&prefix);
         Ok(Self {
             bytes,
-            beginning: crc.sum(),
+            prefix_crc: crc.sum(),
         })
     }
 }
@@ -67,22 +69,25 @@ impl FileFingerprint {
 /// The contents of the progress file.
 #[derive(Serialize, Deserialize)]
 struct SavedProgress {
-    file: FileFingerprint,
+    #[serde(rename = "file")]
+    fingerprint: FileFingerprint,
     /// The option `--db`, on which the checkpoint's target depends.
     #[serde(default)]
     database_option: Option<String>,
     /// The CRC-32 of the other options that affect the points.
     #[serde(default)]
-    options: Option<u32>,
-    mark: Checkpoint,
+    #[serde(rename = "options")]
+    options_crc: Option<u32>,
+    #[serde(rename = "mark")]
+    checkpoint: Checkpoint,
 }
 
 /// Writes the progress file.
 pub struct ProgressFile {
     path: PathBuf,
-    file: FileFingerprint,
+    fingerprint: FileFingerprint,
     database_option: Option<String>,
-    options: u32,
+    options_crc: u32,
     /// Batches finish in any order, so the checkpoint of a later one may not reflect a rejection in an earlier one.
     pub is_incomplete: bool,
 }
@@ -113,7 +118,7 @@ impl ProgressFile {
         };
         if saved
             .as_ref()
-            .is_some_and(|saved| saved.file != fingerprint)
+            .is_some_and(|saved| saved.fingerprint != fingerprint)
         {
             return Err(io::Error::other(format!(
                 "{} belongs to a different version of the file: remove it to start over",
@@ -125,34 +130,34 @@ impl ProgressFile {
             .as_ref()
             .filter(|saved| saved.database_option != database_option)
         {
-            let earlier = saved.database_option.as_ref();
+            let saved_database = saved.database_option.as_ref();
             return Err(io::Error::other(format!(
                 "{} belongs to an import {}: resume with the same option, or remove it to start over",
                 path.display(),
-                earlier.map_or("without --db".to_string(), |name| format!(
+                saved_database.map_or("without --db".to_string(), |name| format!(
                     "with --db {name:?}"
                 ))
             )));
         }
         let mut crc = Crc::new();
         crc.update(options.as_bytes());
-        let options = crc.sum();
+        let options_crc = crc.sum();
         if saved
             .as_ref()
-            .and_then(|saved| saved.options)
-            .is_some_and(|earlier| earlier != options)
+            .and_then(|saved| saved.options_crc)
+            .is_some_and(|saved_crc| saved_crc != options_crc)
         {
             return Err(io::Error::other(format!(
                 "{} belongs to an import with other options: resume with the same ones, or remove it to start over",
                 path.display()
             )));
         }
-        let checkpoint = saved.map(|saved| saved.mark).unwrap_or_default();
+        let checkpoint = saved.map(|saved| saved.checkpoint).unwrap_or_default();
         let progress = Self {
             path,
-            file: fingerprint,
+            fingerprint,
             database_option,
-            options,
+            options_crc,
             is_incomplete: checkpoint.is_incomplete,
         };
         Ok((Some(progress), checkpoint))
@@ -166,10 +171,10 @@ impl ProgressFile {
         let mut temporary_path = self.path.clone();
         temporary_path.as_mut_os_string().push(".new");
         let saved = SavedProgress {
-            file: self.file.clone(),
+            fingerprint: self.fingerprint.clone(),
             database_option: self.database_option.clone(),
-            options: Some(self.options),
-            mark: Checkpoint {
+            options_crc: Some(self.options_crc),
+            checkpoint: Checkpoint {
                 is_incomplete: self.is_incomplete,
                 ..checkpoint
             },

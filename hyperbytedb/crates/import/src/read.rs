@@ -111,7 +111,7 @@ pub fn read_all(
 
 impl BatchReader<'_> {
     fn add_point(&mut self, line_number: u64, start: usize) -> Result<(), CommandError> {
-        self.checkpoint.used_default |= self.checkpoint.source.is_none();
+        self.checkpoint.used_default |= self.checkpoint.source_database.is_none();
         self.dependencies.add_line(&self.text[start..]);
         let end = self.text.len();
         self.lines.push(BatchLine {
@@ -203,7 +203,7 @@ impl BatchReader<'_> {
     /// The redirect to `--db`; `None` if points go to the database that the file names.
     fn redirect(&mut self) -> Option<DatabaseRedirect<'_>> {
         let target = self.import.database.as_deref()?;
-        let source = &mut self.checkpoint.source;
+        let source = &mut self.checkpoint.source_database;
         (!self.checkpoint.used_default).then_some(DatabaseRedirect { target, source })
     }
 
@@ -214,7 +214,7 @@ impl BatchReader<'_> {
         };
         let reason = match redirected.map(|text| execute(&mut self.session, &text)) {
             Ok(Err(ConnectionError::Rejected(reason))) => reason,
-            Err(skipped @ RedirectError::Statement(_)) => skipped.to_string(),
+            Err(skipped @ RedirectError::UnsupportedStatement(_)) => skipped.to_string(),
             other => return Ok(other??),
         };
         warn(&format!("line {line_number}: {reason}"));
@@ -258,8 +258,9 @@ impl BatchReader<'_> {
             .send(batch)
             .map_err(|_| "all workers have stopped")?;
         if self.import.pps > 0 {
-            let due = Duration::from_secs_f64(self.queued_lines as f64 / self.import.pps as f64);
-            std::thread::sleep(due.saturating_sub(self.started_at.elapsed()));
+            let min_elapsed =
+                Duration::from_secs_f64(self.queued_lines as f64 / self.import.pps as f64);
+            std::thread::sleep(min_elapsed.saturating_sub(self.started_at.elapsed()));
         }
         Ok(())
     }

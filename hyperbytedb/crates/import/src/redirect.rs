@@ -17,7 +17,7 @@ pub enum RedirectError {
     )]
     SeveralPolicies(String, String),
     #[error("{0}: not run, because --db cannot be applied to it; run it with `hyperbytedb query`")]
-    Statement(String),
+    UnsupportedStatement(String),
 }
 
 /// Replaces the database that a file names with another one.
@@ -62,7 +62,7 @@ impl DatabaseRedirect<'_> {
                 {
                     continue;
                 }
-                other => return Err(RedirectError::Statement(other.to_string())),
+                other => return Err(RedirectError::UnsupportedStatement(other.to_string())),
             };
             *name = self.map_database(name)?;
         }
@@ -110,7 +110,7 @@ mod tests {
         let lines = ["CREATE DATABASE d", "SELECT v INTO d..m FROM d..n"];
         assert!(matches!(
             redirect("copy", &lines),
-            Err(RedirectError::Statement(_))
+            Err(RedirectError::UnsupportedStatement(_))
         ));
         assert_eq!(redirect("d", &lines).unwrap(), lines);
     }

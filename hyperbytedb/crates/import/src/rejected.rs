@@ -82,7 +82,7 @@ impl RejectedLines {
     pub fn first_reasons(&self) -> Vec<(u64, u64, String)> {
         let reasons = self.reasons.iter();
         let mut reasons: Vec<_> = reasons
-            .map(|(text, reason)| (reason.first_line, reason.line_count, text.clone()))
+            .map(|(message, stats)| (stats.first_line, stats.line_count, message.clone()))
             .collect();
         reasons.sort();
         reasons.truncate(MAX_PRINTED_REASONS);
@@ -96,12 +96,12 @@ impl RejectedLines {
 
     /// Prints the first reasons. Returns the number of rejected lines.
     pub fn print_reasons(&self) -> u64 {
-        for (line, lines, text) in self.first_reasons() {
-            let suffix = match lines {
+        for (line, line_count, reason) in self.first_reasons() {
+            let suffix = match line_count {
                 1 => String::new(),
-                lines => format!(" (and {})", format_count(lines - 1, "other")),
+                line_count => format!(" (and {})", format_count(line_count - 1, "other")),
             };
-            warn(&format!("line {line}: {text}{suffix}"));
+            warn(&format!("line {line}: {reason}{suffix}"));
         }
         if self.reasons.contains_key("invalid UTF-8") {
             warn("use --encoding to set the character encoding of the file, such as windows-1252");

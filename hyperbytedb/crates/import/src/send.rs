@@ -160,10 +160,10 @@ impl BatchSender<'_> {
             413 => count,
             // The other lines of the request are stored.
             400 if is_partial_write(&response.message) => {
-                let counted = response
+                let reported_count = response
                     .rejected_lines
                     .unwrap_or_else(|| parse_rejected_count(&response.message));
-                counted.clamp(1, count)
+                reported_count.clamp(1, count)
             }
             404 => {
                 let message = response.message;

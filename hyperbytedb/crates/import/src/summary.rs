@@ -18,10 +18,10 @@ pub struct NodeRejections {
 
 impl NodeRejections {
     /// Records that the node rejected some lines of a request.
-    pub fn add(&mut self, rejected: u64, request: &[u8]) {
-        self.lines += rejected;
-        let decoded = decode(request, &DecodeOptions::default());
-        if decoded.points as u64 != rejected || decoded.failed_lines > 0 {
+    pub fn add(&mut self, rejected_count: u64, body: &[u8]) {
+        self.lines += rejected_count;
+        let decoded = decode(body, &DecodeOptions::default());
+        if decoded.points as u64 != rejected_count || decoded.failed_lines > 0 {
             self.is_incomplete = true;
             return;
         }

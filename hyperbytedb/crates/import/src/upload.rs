@@ -57,7 +57,8 @@ pub struct UploadResult {
     /// The first points as line protocol, in a dry run.
     pub points: Vec<String>,
     pub written: u64,
-    pub refused: u64,
+    #[serde(rename = "refused")]
+    pub rejected: u64,
     pub reasons: Vec<RejectionReason>,
     pub warnings: Vec<String>,
     /// The row counts of a CSV file; absent in a dry run.
@@ -128,7 +129,7 @@ impl FileUpload {
                             line,
                             lines: 1,
                             reason,
-                        })
+                        });
                     }
                     Some((_, record)) => warn_ignored_directives(&record, &mut preview.warnings),
                 }
@@ -140,7 +141,7 @@ impl FileUpload {
                     .iter()
                     .flat_map(dry_run_warnings),
             );
-            preview.refused = preview.reasons.len() as u64;
+            preview.rejected = preview.reasons.len() as u64;
             Ok(())
         })
     }
@@ -172,7 +173,7 @@ impl FileUpload {
             );
             result.written = shared.written.into_inner();
             let rejected = shared.rejected.into_inner();
-            result.refused = rejected.count();
+            result.rejected = rejected.count();
             let reasons = rejected.first_reasons().into_iter();
             let reasons = reasons.map(|(line, lines, reason)| RejectionReason {
                 line,
@@ -206,8 +207,8 @@ impl FileUpload {
 fn warn_ignored_directives(record: &Record, warnings: &mut Vec<String>) {
     const WARNING: &str = "the statements, databases and retention policies in the file are ignored, and all points go to the \
         chosen database; `hyperbytedb import` applies them";
-    let is_comment = matches!(record, Record::Comment(text) if !text.starts_with("CONTEXT-"));
-    if !is_comment && !warnings.iter().any(|warning| warning == WARNING) {
+    let is_plain_comment = matches!(record, Record::Comment(text) if !text.starts_with("CONTEXT-"));
+    if !is_plain_comment && !warnings.iter().any(|warning| warning == WARNING) {
         warnings.push(WARNING.to_string());
     }
 }
@@ -239,7 +240,7 @@ fn write_all(
                     shared.reject(reason, *number, 1, &line)?;
                 }
                 Record::Statement(_) | Record::Comment(_) => {
-                    warn_ignored_directives(record, warnings)
+                    warn_ignored_directives(record, warnings);
                 }
             }
         }

@@ -61,9 +61,9 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
     if archives.clone().any(|archives| archives.len() > 1) {
         contents.warnings.push(MULTIPLE_BACKUPS_WARNING.to_string());
     }
-    let newest = archives.filter_map(|archives| Some(archives.last()?.taken_at));
-    let taken_at = newest.fold(contents.meta_taken_at, i64::min);
-    let (shards, incomplete) = contents.list_shards(path, scratch_dir);
+    let newest_times = archives.filter_map(|archives| Some(archives.last()?.taken_at));
+    let taken_at = newest_times.fold(contents.meta_taken_at, i64::min);
+    let (shards, incomplete_policies) = contents.list_shards(path, scratch_dir);
     contents.unread.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(Dataset {
         schema: contents.meta.schema,
@@ -71,7 +71,7 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
         unread: contents.unread,
         taken_at: Some(taken_at),
         warnings: contents.warnings,
-        incomplete,
+        incomplete_policies,
     })
 }
 
@@ -110,14 +110,14 @@ impl BackupContents {
         let assessment = base::assess(&live, &self.archives);
         let (mut shards, mut incomplete) = (Vec::new(), HashSet::new());
         let mut omitted = BTreeSet::new();
-        for policy in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
-            let ids = policy.iter().map(|shard| shard.id);
+        for policy_shards in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
+            let ids = policy_shards.iter().map(|shard| shard.id);
             let activity = PolicyActivity {
                 meta_changed_at: self.meta_taken_at,
                 shards_changed_at: self.meta_taken_at,
                 last_written_id: ids.filter(|id| self.archives.contains_key(id)).max(),
             };
-            for shard in policy {
+            for shard in policy_shards {
                 let mut is_complete = !assessment.partial.contains(&shard.id);
                 let (bytes, location) = match self.archives.remove(&shard.id) {
                     Some(archives) => {
@@ -181,11 +181,11 @@ struct BackupScope<'a> {
 impl<'a> BackupScope<'a> {
     fn infer(shards: &[&'a ShardMeta], archives: &HashMap<u64, Vec<ShardArchive>>) -> Self {
         let mut scope = Self::default();
-        let mut first_of_backup = HashMap::new();
+        let mut first_policy_by_backup = HashMap::new();
         for shard in shards {
             for archive in archives.get(&shard.id).into_iter().flatten() {
                 let (database, policy) = shard.policy_key();
-                let first = *first_of_backup
+                let first = *first_policy_by_backup
                     .entry(&archive.backup_key)
                     .or_insert((database, policy));
                 scope.policies.insert((database, policy));

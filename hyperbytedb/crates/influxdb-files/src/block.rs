@@ -44,7 +44,7 @@ impl FieldPoints {
             Values::Integer(output) => integer::decode(values, count, output)?,
             Values::Boolean(output) => boolean::decode(values, count, output)?,
             Values::String(output) => {
-                invalid_count = string::decode(values, count, buffer, output)?
+                invalid_count = string::decode(values, count, buffer, output)?;
             }
             Values::Unsigned(output) => {
                 let mut signed = Vec::new();

@@ -62,7 +62,7 @@ fn words(bytes: &[u8]) -> Result<impl ExactSizeIterator<Item = u64>, CorruptionK
 }
 
 /// Decodes a zigzag-encoded integer, whose lowest bit is the sign.
-fn zigzag(value: u64) -> i64 {
+fn zigzag_decode(value: u64) -> i64 {
     (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
@@ -85,8 +85,8 @@ mod tests {
 
     #[test]
     fn zigzag_decodes_sign_from_lowest_bit() {
-        assert_eq!([0, 1, 2, 3].map(zigzag), [0, -1, 1, -2]);
-        assert_eq!(zigzag(u64::MAX), i64::MIN);
-        assert_eq!(zigzag(u64::MAX - 1), i64::MAX);
+        assert_eq!([0, 1, 2, 3].map(zigzag_decode), [0, -1, 1, -2]);
+        assert_eq!(zigzag_decode(u64::MAX), i64::MIN);
+        assert_eq!(zigzag_decode(u64::MAX - 1), i64::MAX);
     }
 }

@@ -25,7 +25,7 @@ pub struct Dataset {
     /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,
     /// The retention policies whose shards may be incomplete, as database and policy name.
-    pub(crate) incomplete: HashSet<(String, String)>,
+    pub(crate) incomplete_policies: HashSet<(String, String)>,
 }
 
 impl Dataset {
@@ -41,7 +41,7 @@ impl Dataset {
         };
         self.unread.iter().all(is_meta_reliable)
             && !self
-                .incomplete
+                .incomplete_policies
                 .contains(&(database.to_string(), policy.to_string()))
     }
 }

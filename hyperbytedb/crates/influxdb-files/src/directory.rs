@@ -46,7 +46,7 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
         unread,
         taken_at: None,
         warnings: warnings(meta, data, wal),
-        incomplete: HashSet::new(),
+        incomplete_policies: HashSet::new(),
     })
 }
 
@@ -70,41 +70,41 @@ fn warnings(meta: &Path, data: &Path, wal: &Path) -> Vec<String> {
 
 /// Finds the live shards of a retention policy. `roots` are the data and the WAL directory.
 fn find_shards(
-    policy: &[ShardMeta],
+    policy_shards: &[ShardMeta],
     roots: [&Path; 2],
     meta_changed_at: i64,
 ) -> Result<Vec<Shard>, Error> {
     let directories = |shard: &ShardMeta| roots.map(|root| root.join(shard.directory()));
-    let mut written = HashSet::new();
+    let mut written_ids = HashSet::new();
     let mut shards_changed_at = i64::MIN;
-    for shard in policy {
+    for shard in policy_shards {
         for directory in directories(shard) {
             if directory.is_symlink() || metadata(&directory)?.is_some() {
-                written.insert(shard.id);
+                written_ids.insert(shard.id);
             }
         }
     }
     // A directory is modified when an entry is added to it or removed.
-    for mut parent in policy.first().map(directories).into_iter().flatten() {
+    for mut parent in policy_shards.first().map(directories).into_iter().flatten() {
         parent.pop();
         let changed_at = metadata(&parent)?.map_or(i64::MAX, |parent| modified_at(&parent));
         shards_changed_at = shards_changed_at.max(changed_at);
     }
-    let evidence = PolicyActivity {
+    let activity = PolicyActivity {
         meta_changed_at,
         shards_changed_at,
-        last_written_id: written.iter().max().copied(),
+        last_written_id: written_ids.iter().max().copied(),
     };
     let mut shards = Vec::new();
-    for shard in policy.iter().filter(|shard| !shard.is_deleted) {
+    for shard in policy_shards.iter().filter(|shard| !shard.is_deleted) {
         let [data, wal] = directories(shard);
         let files = [list_directory(&data)?, list_directory(&wal)?].concat();
         let files = files
             .iter()
             .filter(|file| file.has_extension("tsm") || file.has_extension("wal"));
-        let location = if written.contains(&shard.id) {
+        let location = if written_ids.contains(&shard.id) {
             ShardLocation::Directories { data, wal }
-        } else if was_never_written(shard, evidence) {
+        } else if was_never_written(shard, activity) {
             ShardLocation::NeverWritten
         } else {
             ShardLocation::Missing(data)
@@ -151,23 +151,23 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
 /// Opens the files of a shard. Open files stay readable after InfluxDB removes them, so it is enough to check that the
 /// directory listing is the same before and after.
 pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
-    let before = (list_directory(data)?, list_directory(wal)?);
-    let mut corruptions = find_gaps((data, &before.0), (wal, &before.1))?;
+    let listings = (list_directory(data)?, list_directory(wal)?);
+    let mut corruptions = find_gaps((data, &listings.0), (wal, &listings.1))?;
     let mut files = Vec::new();
-    for entry in before.0.iter().filter(|entry| entry.has_extension("tsm")) {
+    for entry in listings.0.iter().filter(|entry| entry.has_extension("tsm")) {
         let file = File::open(&entry.path).map_err(listed_file_error(&entry.path))?;
         let modified = modified_at(&file.metadata().map_err(Error::read(&entry.path))?);
         // Rounded as in a backup.
         let modified =
             u64::try_from(modified).map_or(0, |time| (time + 500_000_000) / 1_000_000_000);
-        let tombstones = read_tombstones(&before.0, &entry.path, &mut corruptions)?;
+        let tombstones = read_tombstones(&listings.0, &entry.path, &mut corruptions)?;
         match TsmFile::new(entry.path.clone(), file, modified, tombstones) {
             Ok(file) => files.push(file),
             Err(corruption) => corruptions.push(corruption),
         }
     }
     files.sort_by_cached_key(|file| TsmId::parse(&file.path));
-    let shard_wal = read_wal(&before.1, &mut corruptions)?;
+    let shard_wal = read_wal(&listings.1, &mut corruptions)?;
     // The WAL may grow meanwhile.
     let identity = |entry: &FileInfo| {
         (
@@ -175,8 +175,8 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
             entry.bytes * u64::from(!entry.has_extension("wal")),
         )
     };
-    for (path, before) in [(data, &before.0), (wal, &before.1)] {
-        if !before
+    for (path, listing) in [(data, &listings.0), (wal, &listings.1)] {
+        if !listing
             .iter()
             .map(identity)
             .eq(list_directory(path)?.iter().map(identity))

@@ -106,8 +106,11 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
     let mut write = |value: u64, count: u32| {
         bits.extend((0..count).rev().map(|bit| value >> bit & 1 == 1));
     };
-    let end = 0x7ff8_0000_0000_0001;
-    let mut words = values.iter().map(|value| value.to_bits()).chain([end]);
+    let end_marker = 0x7ff8_0000_0000_0001;
+    let mut words = values
+        .iter()
+        .map(|value| value.to_bits())
+        .chain([end_marker]);
     let mut previous = words.next().expect("a value");
     write(previous, 64);
     let mut window = None;

@@ -74,16 +74,16 @@ impl FieldCursor {
         while self.points.times.len() < BUFFER_VALUES
             && self.points.values.string_bytes() < BUFFER_STRING_BYTES
         {
-            let Some(first) = self.earliest_source(files) else {
+            let Some(earliest) = self.earliest_source(files) else {
                 return;
             };
-            if !self.sources[first].has_buffered_points() {
+            if !self.sources[earliest].has_buffered_points() {
                 if self.points.times.is_empty() {
                     // Reuse the buffer: one is enough if nothing is merged, which matters with thousands of fields.
-                    std::mem::swap(&mut self.points, &mut self.sources[first].points);
+                    std::mem::swap(&mut self.points, &mut self.sources[earliest].points);
                     self.points.clear();
                 }
-                let source = &mut self.sources[first];
+                let source = &mut self.sources[earliest];
                 source.position = 0;
                 files.read(&mut source.origin, &self.key, &mut source.points);
                 source.skip_through(self.last_time);
@@ -91,10 +91,10 @@ impl FieldCursor {
             }
             let others = self.sources.iter().enumerate();
             let limit = others
-                .filter(|(index, _)| *index != first)
+                .filter(|(index, _)| *index != earliest)
                 .filter_map(|(_, source)| source.next_time(files))
                 .min();
-            self.sources[first].take(limit, &mut self.points);
+            self.sources[earliest].take(limit, &mut self.points);
             self.last_time = self.points.times.last().copied();
             for source in &mut self.sources {
                 source.skip_through(self.last_time);
@@ -106,8 +106,8 @@ impl FieldCursor {
     fn earliest_source(&self, files: &ShardFiles) -> Option<usize> {
         let sources = self.sources.iter().enumerate();
         let times = sources.filter_map(|(index, source)| Some((source.next_time(files)?, index)));
-        let first = times.min_by_key(|(time, index)| (*time, usize::MAX - index));
-        first.map(|(_, index)| index)
+        let earliest = times.min_by_key(|(time, index)| (*time, usize::MAX - index));
+        earliest.map(|(_, index)| index)
     }
 }
 

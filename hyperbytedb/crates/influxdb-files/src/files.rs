@@ -66,7 +66,7 @@ impl ShardFiles {
     pub fn fingerprint(&self) -> io::Result<Fingerprint> {
         let mut fingerprint = self.base_fingerprint;
         for file in &self.tsm {
-            file.add_to(&mut fingerprint)?;
+            file.add_to_fingerprint(&mut fingerprint)?;
         }
         Ok(fingerprint)
     }
@@ -137,7 +137,7 @@ impl ShardFiles {
     pub fn next_time(&self, origin: &ValueOrigin) -> Option<i64> {
         match origin {
             ValueOrigin::File { blocks, .. } => blocks.peek().map(|entry| entry.min_time),
-            ValueOrigin::Wal(values) => values.next_time(&self.wal),
+            ValueOrigin::Wal(cursor) => cursor.next_time(&self.wal),
         }
     }
 
@@ -145,8 +145,8 @@ impl ShardFiles {
     pub fn read(&mut self, origin: &mut ValueOrigin, key: &str, points: &mut FieldPoints) {
         let (blocks, deleted) = match origin {
             ValueOrigin::File { blocks, deleted } => (blocks, deleted),
-            ValueOrigin::Wal(values) => {
-                let invalid_count = values.read(&self.wal, points);
+            ValueOrigin::Wal(cursor) => {
+                let invalid_count = cursor.read(&self.wal, points);
                 if invalid_count > 0 {
                     self.report_corruption(
                         self.wal_dir.clone(),
@@ -208,11 +208,11 @@ impl ShardFiles {
     /// Returns the number of invalid UTF-8 strings.
     fn decode_block(
         &mut self,
-        file: usize,
+        file_index: usize,
         entry: &IndexEntry,
         points: &mut FieldPoints,
     ) -> Result<usize, CorruptionKind> {
-        let block = self.tsm[file].read_block(entry)?;
+        let block = self.tsm[file_index].read_block(entry)?;
         let invalid_count = points.decode(block, &mut self.buffer)?;
         // The merge relies on the times in the index, so they must be correct.
         if points.times.first() < Some(&entry.min_time) {

@@ -15,24 +15,22 @@ use crate::series_key::SeriesKey;
 use crate::tombstones::Tombstones;
 use crate::tsm::TsmFile;
 use crate::wal::{ShardWal, WalReader};
-use crate::{FieldType, Strings, Values, encode, schema};
+use crate::{FieldType, StringValues, Values, encode, schema};
 
 /// Random bytes, or valid ones with some changes.
-fn mutated_bytes(random: &mut SeededRng, valid: &[u8]) -> Vec<u8> {
-    if random.below(4) == 0 {
-        return (0..random.below(40))
-            .map(|_| random.next_u64() as u8)
-            .collect();
+fn mutated_bytes(rng: &mut SeededRng, valid: &[u8]) -> Vec<u8> {
+    if rng.below(4) == 0 {
+        return (0..rng.below(40)).map(|_| rng.next_u64() as u8).collect();
     }
     let mut bytes = valid.to_vec();
-    for _ in 0..1 + random.below(4) {
-        let offset = random.below(bytes.len() + 1);
-        let end = (offset + random.below(9)).min(bytes.len());
-        match random.below(4) {
+    for _ in 0..1 + rng.below(4) {
+        let offset = rng.below(bytes.len() + 1);
+        let end = (offset + rng.below(9)).min(bytes.len());
+        match rng.below(4) {
             0 => bytes.truncate(offset),
             1 => drop(bytes.drain(offset..end)),
-            2 => drop(bytes.splice(offset..offset, [0, 0xff, random.next_u64() as u8])),
-            _ => bytes[offset..end].fill_with(|| random.next_u64() as u8),
+            2 => drop(bytes.splice(offset..offset, [0, 0xff, rng.next_u64() as u8])),
+            _ => bytes[offset..end].fill_with(|| rng.next_u64() as u8),
         }
     }
     bytes
@@ -49,7 +47,7 @@ fn fuzz(default_iterations: u64, mut check: impl FnMut(&mut SeededRng)) {
 /// One column of each type, all with the same timestamps.
 fn columns() -> (Vec<i64>, [Values; 5]) {
     let times: Vec<i64> = (0..40).map(|index| index * index * 1000).collect();
-    let mut strings = Strings::default();
+    let mut strings = StringValues::default();
     times
         .iter()
         .for_each(|time| strings.push(&time.to_string()));

@@ -64,4 +64,4 @@ pub use schema::{
 };
 pub use shard::{Shard, ShardBatches};
 pub use source::{FindOptions, InfluxSource};
-pub use values::{FieldType, Strings, Values};
+pub use values::{FieldType, StringValues, Values};

@@ -64,26 +64,26 @@ mod tests {
         let mut file = tempfile::tempfile().expect("a file");
         let content: Vec<u8> = (0..200_000_u32).map(|index| (index / 7) as u8).collect();
         file.write_all(&content).expect("its content");
-        let mut window = ReadAhead::default();
+        let mut buffer = ReadAhead::default();
         let end = content.len() as u64;
         for (start, length) in [(0, 10), (10, 70_000), (70_010, 5), (9, 3), (199_990, 10)] {
             let expected = &content[start..start + length];
-            let actual = window.get(&file, start as u64, length as u64, end);
+            let actual = buffer.get(&file, start as u64, length as u64, end);
             assert_eq!(actual, Ok(expected));
         }
         assert_eq!(
-            window.get(&file, end - 1, 2, end),
+            buffer.get(&file, end - 1, 2, end),
             Err(CorruptionKind::Truncated)
         );
         assert_eq!(
-            window.get(&file, u64::MAX, 2, end),
+            buffer.get(&file, u64::MAX, 2, end),
             Err(CorruptionKind::Truncated)
         );
         // The file has been truncated.
         assert_eq!(
-            window.get(&file, end, 2, end + 2),
+            buffer.get(&file, end, 2, end + 2),
             Err(CorruptionKind::Truncated)
         );
-        assert_eq!(window.get(&file, 0, 2, end), Ok(&content[..2]));
+        assert_eq!(buffer.get(&file, 0, 2, end), Ok(&content[..2]));
     }
 }

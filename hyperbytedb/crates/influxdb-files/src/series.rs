@@ -78,7 +78,7 @@ impl SeriesReader {
         let empty_column = |field: &FieldCursor| Column::new(Values::new(field.field_type()));
         let mut columns: Vec<Column> = self.fields.iter().map(empty_column).collect();
         let mut times = Vec::new();
-        while times.len() < max_rows && text_size(&columns) < MAX_BATCH_STRING_BYTES {
+        while times.len() < max_rows && string_bytes(&columns) < MAX_BATCH_STRING_BYTES {
             for field in &mut self.fields {
                 field.refill(files);
             }
@@ -141,30 +141,32 @@ impl SeriesReader {
         let Some(last_time) = last_times.min().copied() else {
             return false;
         };
-        let rows = &mut self.times;
-        rows.clear();
+        let row_times = &mut self.times;
+        row_times.clear();
         for field in &self.fields {
             // No more than `capacity` can fit, whatever the timestamps of the other fields.
             let buffered = field.times().iter().take(capacity);
-            rows.extend(buffered.take_while(|time| **time <= last_time));
+            row_times.extend(buffered.take_while(|time| **time <= last_time));
         }
-        rows.sort();
-        rows.dedup();
-        rows.truncate(capacity);
-        times.extend_from_slice(rows);
+        row_times.sort();
+        row_times.dedup();
+        row_times.truncate(capacity);
+        times.extend_from_slice(row_times);
         for (field, column) in self.fields.iter_mut().zip(columns) {
-            append_field_values(field, rows, column);
+            append_field_values(field, row_times, column);
         }
         true
     }
 }
 
 /// Appends a field's value, or a missing value, for each row timestamp.
-fn append_field_values(field: &mut FieldCursor, rows: &[i64], column: &mut Column) {
+fn append_field_values(field: &mut FieldCursor, row_times: &[i64], column: &mut Column) {
     let mut row = 0;
-    while row < rows.len() {
-        let pairs = rows[row..].iter().zip(field.times());
-        let match_count = pairs.take_while(|(row, time)| row == time).count();
+    while row < row_times.len() {
+        let pairs = row_times[row..].iter().zip(field.times());
+        let match_count = pairs
+            .take_while(|(row_time, time)| row_time == time)
+            .count();
         column.append(
             &field.points.values,
             field.position..field.position + match_count,
@@ -172,14 +174,16 @@ fn append_field_values(field: &mut FieldCursor, rows: &[i64], column: &mut Colum
         field.position += match_count;
         row += match_count;
         let next = field.times().first();
-        let missing = rows[row..].iter().take_while(|row| Some(*row) != next);
+        let missing = row_times[row..]
+            .iter()
+            .take_while(|row_time| Some(*row_time) != next);
         let missing = missing.count();
         column.append_missing(missing);
         row += missing;
     }
 }
 
-fn text_size(columns: &[Column]) -> usize {
+fn string_bytes(columns: &[Column]) -> usize {
     columns
         .iter()
         .map(|column| column.values.string_bytes())

@@ -121,7 +121,7 @@ impl ShardBatches {
         let (Some(first), Some(last)) = (rows.times.first(), rows.times.last()) else {
             return;
         };
-        let is_outside = |times: &mut Range<i64>| !times.contains(first) || !times.contains(last);
+        let is_outside = |range: &mut Range<i64>| !range.contains(first) || !range.contains(last);
         if self.time_range.take_if(is_outside).is_some() {
             self.files.corruptions.push_back(Corruption {
                 times: Some((*first, *last)),

@@ -28,8 +28,8 @@ struct Tombstone {
     /// The offset of the key in `keys`.
     key_offset: u32,
     key_length: u16,
-    min: i64,
-    max: i64,
+    min_time: i64,
+    max_time: i64,
 }
 
 impl Tombstones {
@@ -38,7 +38,7 @@ impl Tombstones {
         let mut tombstones = Self::default();
         let result = tombstones.read_file(&mut file);
         let Self { keys, entries } = &mut tombstones;
-        entries.sort_unstable_by(|a, b| (a.key(keys), a.min).cmp(&(b.key(keys), b.min)));
+        entries.sort_unstable_by(|a, b| (a.key(keys), a.min_time).cmp(&(b.key(keys), b.min_time)));
         (tombstones, result.err())
     }
 
@@ -50,15 +50,15 @@ impl Tombstones {
         self.entries[start..]
             .iter()
             .take_while(|tombstone| tombstone.key(&self.keys) == key)
-            .map(|tombstone| (tombstone.min, tombstone.max))
+            .map(|tombstone| (tombstone.min_time, tombstone.max_time))
             .collect()
     }
 
-    pub fn add_to(&self, fingerprint: &mut Fingerprint) {
+    pub fn add_to_fingerprint(&self, fingerprint: &mut Fingerprint) {
         for tombstone in &self.entries {
             fingerprint.add(tombstone.key(&self.keys));
             fingerprint.add(
-                [tombstone.min, tombstone.max]
+                [tombstone.min_time, tombstone.max_time]
                     .map(i64::to_le_bytes)
                     .as_flattened(),
             );
@@ -98,24 +98,25 @@ impl Tombstones {
         loop {
             let mut length = [0; 4];
             // End of file is valid only between records.
-            if file.read(&mut length[..1]).map_err(gzip_reason)? == 0 {
+            if file.read(&mut length[..1]).map_err(classify_gzip_error)? == 0 {
                 return Ok(());
             }
-            file.read_exact(&mut length[1..]).map_err(gzip_reason)?;
+            file.read_exact(&mut length[1..])
+                .map_err(classify_gzip_error)?;
             // No TSM file has longer keys.
             let length =
                 u16::try_from(u32::from_be_bytes(length)).map_err(|_| CorruptionKind::TooLarge)?;
             key.resize(usize::from(length), 0);
-            file.read_exact(&mut key).map_err(gzip_reason)?;
+            file.read_exact(&mut key).map_err(classify_gzip_error)?;
             let mut range = [[0; 8]; 2];
             file.read_exact(range.as_flattened_mut())
-                .map_err(gzip_reason)?;
+                .map_err(classify_gzip_error)?;
             let [min, max] = range.map(i64::from_be_bytes);
             self.add(&key, min, max)?;
         }
     }
 
-    fn add(&mut self, key: &[u8], min: i64, max: i64) -> Result<(), CorruptionKind> {
+    fn add(&mut self, key: &[u8], min_time: i64, max_time: i64) -> Result<(), CorruptionKind> {
         if self.keys.len() + key.len() > MAX_KEY_BYTES {
             return Err(CorruptionKind::TooLarge);
         }
@@ -123,8 +124,8 @@ impl Tombstones {
         self.entries.push(Tombstone {
             key_offset: self.keys.len() as u32,
             key_length,
-            min,
-            max,
+            min_time,
+            max_time,
         });
         self.keys.extend_from_slice(key);
         Ok(())
@@ -137,7 +138,7 @@ impl Tombstone {
     }
 }
 
-fn gzip_reason(error: std::io::Error) -> CorruptionKind {
+fn classify_gzip_error(error: std::io::Error) -> CorruptionKind {
     match error.kind() {
         ErrorKind::InvalidInput | ErrorKind::InvalidData => CorruptionKind::DecompressionFailed,
         _ => error.into(),
@@ -151,7 +152,7 @@ mod tests {
     use super::*;
     use crate::encode;
 
-    const ALL: (i64, i64) = (i64::MIN, i64::MAX);
+    const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 
     fn record(key: &str, min: i64, max: i64) -> Vec<u8> {
         let length = (key.len() as u32).to_be_bytes();
@@ -179,8 +180,8 @@ mod tests {
         }
         let (tombstones, corruption) = Tombstones::read(&b"b#!~#v\n\na\n"[..]);
         assert_eq!(corruption, None);
-        assert_eq!(tombstones.ranges_for(b"b#!~#v"), [ALL]);
-        assert_eq!(tombstones.ranges_for(b"a"), [ALL]);
+        assert_eq!(tombstones.ranges_for(b"b#!~#v"), [ALL_TIME]);
+        assert_eq!(tombstones.ranges_for(b"a"), [ALL_TIME]);
     }
 
     #[test]
@@ -194,8 +195,8 @@ mod tests {
     #[test]
     fn tombstones_before_corruption_are_retained() {
         let mut file = encode::tombstones(&[("a#!~#v", 1, 2), ("b#!~#v", 3, 4)]);
-        let last = file.len() - 20;
-        file[last] ^= 0x55;
+        let offset = file.len() - 20;
+        file[offset] ^= 0x55;
         let (tombstones, corruption) = Tombstones::read(&file[..]);
         assert!(corruption.is_some());
         assert_eq!(tombstones.ranges_for(b"a#!~#v"), [(1, 2)]);

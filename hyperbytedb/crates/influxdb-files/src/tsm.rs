@@ -29,7 +29,7 @@ pub(crate) struct TsmFile {
     file: File,
     /// In seconds since 1970.
     modified: u64,
-    blocks: ReadAhead,
+    block_buffer: ReadAhead,
     /// Where the blocks end and the index begins.
     blocks_end: u64,
     pub index: IndexCursor,
@@ -51,7 +51,7 @@ impl TsmFile {
             path,
             file,
             modified,
-            blocks: ReadAhead::default(),
+            block_buffer: ReadAhead::default(),
             blocks_end: start,
             index: IndexCursor::new(start, end),
             tombstones,
@@ -60,9 +60,9 @@ impl TsmFile {
 
     /// Adds the name, the index and the tombstones, plus all blocks of a small file. For a large file, even reading the
     /// checksums would touch every page, so samples and the modification time are used instead; TSM files never change.
-    pub fn add_to(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
+    pub fn add_to_fingerprint(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
         fingerprint.add(self.path.file_name().unwrap_or_default().as_encoded_bytes());
-        self.tombstones.add_to(fingerprint);
+        self.tombstones.add_to_fingerprint(fingerprint);
         let mut ranges = vec![(self.blocks_end, self.file.metadata()?.len())];
         if self.blocks_end <= SAMPLED_BYTES {
             ranges.push((0, self.blocks_end));
@@ -111,7 +111,7 @@ impl TsmFile {
         }
         let size = u64::from(entry.size);
         let bytes = self
-            .blocks
+            .block_buffer
             .get(&self.file, entry.offset, size, self.blocks_end)?;
         let (checksum, block) = bytes.split_first_chunk().ok_or(CorruptionKind::Truncated)?;
         if crc32fast::hash(block) != u32::from_be_bytes(*checksum) {

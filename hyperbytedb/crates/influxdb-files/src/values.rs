@@ -28,13 +28,13 @@ pub enum Values {
     Float(Vec<f64>),
     Integer(Vec<i64>),
     Boolean(Vec<bool>),
-    String(Strings),
+    String(StringValues),
     Unsigned(Vec<u64>),
 }
 
 /// Concatenated strings: string `i` is `data[offsets[i]..offsets[i + 1]]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Strings {
+pub struct StringValues {
     pub offsets: Vec<i32>,
     pub data: String,
 }
@@ -58,7 +58,7 @@ impl Values {
             FieldType::Float => Self::Float(Vec::new()),
             FieldType::Integer => Self::Integer(Vec::new()),
             FieldType::Boolean => Self::Boolean(Vec::new()),
-            FieldType::String => Self::String(Strings::default()),
+            FieldType::String => Self::String(StringValues::default()),
             FieldType::Unsigned => Self::Unsigned(Vec::new()),
         }
     }
@@ -104,7 +104,7 @@ impl Values {
             Self::Integer(values) => values.resize(length, 0),
             Self::Boolean(values) => values.resize(length, false),
             Self::Unsigned(values) => values.resize(length, 0),
-            Self::String(strings) => strings.append_missing(length),
+            Self::String(strings) => strings.pad_to(length),
         }
     }
 
@@ -113,13 +113,13 @@ impl Values {
         match (self, other) {
             (Self::Float(values), Self::Float(other)) => values.extend_from_slice(&other[range]),
             (Self::Integer(values), Self::Integer(other)) => {
-                values.extend_from_slice(&other[range])
+                values.extend_from_slice(&other[range]);
             }
             (Self::Boolean(values), Self::Boolean(other)) => {
-                values.extend_from_slice(&other[range])
+                values.extend_from_slice(&other[range]);
             }
             (Self::Unsigned(values), Self::Unsigned(other)) => {
-                values.extend_from_slice(&other[range])
+                values.extend_from_slice(&other[range]);
             }
             (Self::String(values), Self::String(other)) => values.append(other, range),
             _ => unreachable!("each type of a field has a column of its own"),
@@ -127,7 +127,7 @@ impl Values {
     }
 }
 
-impl Default for Strings {
+impl Default for StringValues {
     fn default() -> Self {
         Self {
             offsets: vec![0],
@@ -136,7 +136,7 @@ impl Default for Strings {
     }
 }
 
-impl Strings {
+impl StringValues {
     /// The maximum total size of all strings: the range of an offset.
     pub(crate) const MAX_BYTES: usize = i32::MAX as usize;
 
@@ -150,7 +150,7 @@ impl Strings {
         self.len() == 0
     }
 
-    /// The string at `index`, which must be below [`Strings::len`].
+    /// The string at `index`, which must be below [`StringValues::len`].
     pub fn get(&self, index: usize) -> &str {
         &self.data[self.offsets[index] as usize..self.offsets[index + 1] as usize]
     }
@@ -166,7 +166,7 @@ impl Strings {
         self.data.clear();
     }
 
-    fn append_missing(&mut self, length: usize) {
+    fn pad_to(&mut self, length: usize) {
         self.offsets.resize(length + 1, self.data.len() as i32);
     }
 

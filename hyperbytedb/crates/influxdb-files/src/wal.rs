@@ -35,7 +35,7 @@ type WalKey = (Box<[u8]>, FieldType);
 #[derive(Debug)]
 struct WalValue {
     /// The ID of the key.
-    key: u32,
+    key_id: u32,
     /// How many values were written before this one.
     sequence: u32,
     time: i64,
@@ -76,10 +76,10 @@ impl ShardWal {
 
     /// Returns a cursor over the values of the current key, and moves to the next key.
     pub fn take(&mut self) -> WalCursor {
-        let key = self.next_key as u32;
+        let key_id = self.next_key as u32;
         let remaining = &self.values[self.next_value..];
         let start = self.next_value;
-        self.next_value += remaining.partition_point(|value| value.key == key);
+        self.next_value += remaining.partition_point(|value| value.key_id == key_id);
         self.next_key += 1;
         WalCursor {
             next: start,
@@ -138,11 +138,11 @@ pub(crate) struct WalReader {
 /// A time range deleted from a key.
 #[derive(Debug)]
 struct WalDelete {
-    key: u32,
+    key_id: u32,
     /// How many values were written before this delete.
     sequence: u32,
-    min: i64,
-    max: i64,
+    min_time: i64,
+    max_time: i64,
 }
 
 impl WalReader {
@@ -210,10 +210,10 @@ impl WalReader {
             sorted_indexes[*id as usize] = index as u32;
         }
         for value in &mut values {
-            value.key = sorted_indexes[value.key as usize];
+            value.key_id = sorted_indexes[value.key_id as usize];
         }
-        values.sort_unstable_by_key(|value| (value.key, value.time, u32::MAX - value.sequence));
-        values.dedup_by_key(|value| (value.key, value.time));
+        values.sort_unstable_by_key(|value| (value.key_id, value.time, u32::MAX - value.sequence));
+        values.dedup_by_key(|value| (value.key_id, value.time));
         ShardWal {
             keys: keys.into_iter().map(|(key, _)| key).collect(),
             values,
@@ -228,16 +228,17 @@ impl WalReader {
     fn apply_deletes(&mut self) {
         let mut deleted: HashMap<u32, Vec<&WalDelete>> = HashMap::new();
         for range in &self.deletes {
-            deleted.entry(range.key).or_default().push(range);
+            deleted.entry(range.key_id).or_default().push(range);
         }
         if deleted.is_empty() {
             return;
         }
         self.values.retain(|value| {
             let is_deleted = |range: &&WalDelete| {
-                range.sequence > value.sequence && (range.min..=range.max).contains(&value.time)
+                range.sequence > value.sequence
+                    && (range.min_time..=range.max_time).contains(&value.time)
             };
-            let ranges = deleted.get(&value.key);
+            let ranges = deleted.get(&value.key_id);
             !ranges.is_some_and(|ranges| ranges.iter().any(is_deleted))
         });
     }

@@ -51,12 +51,12 @@ pub fn parse_duration(text: &str) -> Result<i64, DurationError> {
 pub(crate) fn parse_months(text: &str) -> Option<u32> {
     /// The whole timestamp range spans less than 600 years.
     const MAX_MONTHS: u32 = 12_000;
-    let (number, unit) = match (text.strip_suffix("mo"), text.strip_suffix('y')) {
+    let (number, months_per_unit) = match (text.strip_suffix("mo"), text.strip_suffix('y')) {
         (Some(number), _) => (number, 1),
         (_, Some(number)) => (number, 12),
         _ => return None,
     };
-    let months = number.parse::<u32>().ok()?.checked_mul(unit)?;
+    let months = number.parse::<u32>().ok()?.checked_mul(months_per_unit)?;
     (1..=MAX_MONTHS).contains(&months).then_some(months)
 }
 

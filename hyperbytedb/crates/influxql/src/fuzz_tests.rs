@@ -81,36 +81,36 @@ const SNIPPETS: &[&str] = &[
 const DEEP_NESTING_ONE_IN: usize = 5_000;
 const DEEP_NESTING_REPEATS: usize = 10_000;
 
-fn pick<'a>(random: &mut SeededRng, choices: &[&'a str]) -> &'a str {
-    choices[random.below(choices.len())]
+fn pick<'a>(rng: &mut SeededRng, choices: &[&'a str]) -> &'a str {
+    choices[rng.below(choices.len())]
 }
 
-fn mutated_statement(random: &mut SeededRng) -> String {
-    let mut chars: Vec<char> = pick(random, SEEDS).chars().collect();
-    for _ in 0..=random.below(4) {
-        let start = random.below(chars.len() + 1);
-        let end = (start + random.below(12)).min(chars.len());
-        match random.below(4) {
+fn mutated_statement(rng: &mut SeededRng) -> String {
+    let mut chars: Vec<char> = pick(rng, SEEDS).chars().collect();
+    for _ in 0..=rng.below(4) {
+        let start = rng.below(chars.len() + 1);
+        let end = (start + rng.below(12)).min(chars.len());
+        match rng.below(4) {
             0 => drop(chars.drain(start..end)),
-            1 => drop(chars.splice(start..start, pick(random, SNIPPETS).chars())),
-            2 => drop(chars.splice(start..end, pick(random, SNIPPETS).chars())),
+            1 => drop(chars.splice(start..start, pick(rng, SNIPPETS).chars())),
+            2 => drop(chars.splice(start..end, pick(rng, SNIPPETS).chars())),
             _ => {
-                let other: Vec<char> = pick(random, SEEDS).chars().collect();
-                let from = random.below(other.len());
+                let other: Vec<char> = pick(rng, SEEDS).chars().collect();
+                let from = rng.below(other.len());
                 chars.truncate(start);
                 chars.extend(&other[from..]);
             }
         }
     }
-    if random.below(DEEP_NESTING_ONE_IN) == 0 {
-        let position = random.below(chars.len() + 1);
-        let repeated_snippet = pick(random, SNIPPETS).repeat(DEEP_NESTING_REPEATS);
+    if rng.below(DEEP_NESTING_ONE_IN) == 0 {
+        let position = rng.below(chars.len() + 1);
+        let repeated_snippet = pick(rng, SNIPPETS).repeat(DEEP_NESTING_REPEATS);
         chars.splice(position..position, repeated_snippet.chars());
     }
     chars.into_iter().collect()
 }
 
-fn exercise(text: &str) {
+fn run_front_end(text: &str) {
     redact_passwords(text);
     let Ok(query) = parse_query(text) else {
         return;
@@ -139,7 +139,7 @@ fn mutated_statements_do_not_panic() {
     let mut rng = SeededRng::new(seed());
     for _ in 0..setting::env_number("FUZZ_ITERATIONS", ITERATIONS) {
         let text = mutated_statement(&mut rng);
-        let outcome = std::panic::catch_unwind(|| exercise(&text));
+        let outcome = std::panic::catch_unwind(|| run_front_end(&text));
         let excerpt: String = text.chars().take(2_000).collect();
         assert!(outcome.is_ok(), "{excerpt:?}");
     }

@@ -82,7 +82,7 @@ pub enum ConditionError {
     #[error("time {0} underflows time literal")]
     Underflow(String),
     #[error("invalid time comparison operator: {0}")]
-    Operator(&'static str),
+    InvalidOperator(&'static str),
 }
 
 /// Splits a condition into its time range and the remaining condition.
@@ -169,7 +169,7 @@ fn comparison_range(
         BinaryOp::Lt => TimeRange::ending_at(time.saturating_sub(1)),
         BinaryOp::LtEq => TimeRange::ending_at(time),
         BinaryOp::Eq => TimeRange::starting_at(time).intersect(TimeRange::ending_at(time)),
-        other => return Err(ConditionError::Operator(other.symbol())),
+        other => return Err(ConditionError::InvalidOperator(other.symbol())),
     })
 }
 

@@ -148,7 +148,7 @@ fn series_to_table(
     for row in &series.values {
         match row.first() {
             Some(CellValue::Integer(time)) if row.len() == series.columns.len() => {
-                times.push(*time)
+                times.push(*time);
             }
             _ => return Err("the server returned rows without a timestamp".into()),
         }

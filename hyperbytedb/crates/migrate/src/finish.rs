@@ -128,7 +128,7 @@ impl FinishCommand {
     fn finish_on_node(
         &self,
         api: &mut NodeApi,
-        status: &migration_protocol::Status,
+        status: &migration_protocol::MigrationStatus,
     ) -> Result<Vec<String>, CommandError> {
         let blockers: Vec<String> = api.call("obstacles", &())?;
         blockers.iter().for_each(|blocker| warn(blocker));
@@ -169,7 +169,7 @@ fn redact(error: &ConnectionError) -> String {
 /// Creates the continuous queries, and backfills the period in which InfluxDB received only some writes, or none.
 fn start_continuous_queries(
     session: &mut HttpSession,
-    status: &migration_protocol::Status,
+    status: &migration_protocol::MigrationStatus,
 ) -> Result<Vec<String>, CommandError> {
     let databases = status
         .databases

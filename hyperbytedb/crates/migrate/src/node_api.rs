@@ -6,7 +6,7 @@ use bytes::Bytes;
 use client::connection::{Connection, HttpSession};
 use client::output::{CommandError, warn};
 use hyper::Method;
-use migration_protocol::{Status, StatusRequest};
+use migration_protocol::{MigrationStatus, StatusRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -28,7 +28,7 @@ impl NodeApi {
         })
     }
 
-    pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<Status, CommandError> {
+    pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<MigrationStatus, CommandError> {
         self.call("status", &StatusRequest { as_of_ns })
     }
 
@@ -66,7 +66,7 @@ impl NodeApi {
             match self.session.check_status(response) {
                 Ok(body) => return Ok(serde_json::from_slice(&self.session.read_to_end(body)?)?),
                 Err(error) if is_temporary => {
-                    warn(&format!("the node is unavailable, retrying: {error}"))
+                    warn(&format!("the node is unavailable, retrying: {error}"));
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -7,7 +7,7 @@ use client::output::{
     CommandError, escape_line, format_bytes, format_count, format_table, format_time, print,
 };
 use influxdb_files::{Database, RetentionPolicy};
-use migration_protocol::Status;
+use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
 use super::MigrationArgs;
@@ -33,7 +33,7 @@ impl PlanCommand {
         let schema = source.schema();
         self.migration
             .selection
-            .resolve(schema, &Status::default())?;
+            .resolve(schema, &MigrationStatus::default())?;
         let shards = source.shards();
         let mut rows = vec![
             [
@@ -85,10 +85,10 @@ impl PlanCommand {
         let selected: Vec<_> = shards
             .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
             .collect();
-        let small = selected
+        let small_shards = selected
             .iter()
             .filter(|(_, shard)| shard.bytes <= SAMPLE_BYTES);
-        let sample = small.max_by_key(|(_, shard)| shard.bytes);
+        let sample = small_shards.max_by_key(|(_, shard)| shard.bytes);
         let Some((_, sample)) = sample.or(selected.iter().min_by_key(|(_, shard)| shard.bytes))
         else {
             return Ok(());

@@ -63,7 +63,11 @@ pub fn split_into_ranges(
 mod tests {
     use super::*;
 
-    fn times(shards: &[(i64, i64)], is_complete: bool, selected: (i64, i64)) -> Vec<(i64, i64)> {
+    fn range_times(
+        shards: &[(i64, i64)],
+        is_complete: bool,
+        selected: (i64, i64),
+    ) -> Vec<(i64, i64)> {
         let shards = shards.iter().map(|&(start, end)| SourceShard {
             index: 0,
             database: String::new(),
@@ -80,10 +84,10 @@ mod tests {
     #[test]
     fn ranges_cover_gaps_only_if_all_shards_are_known() {
         let shards = [(50, 60), (10, 20), (15, 30)];
-        assert_eq!(times(&shards, true, (0, 100)), [(0, 29), (30, 100)]);
-        assert_eq!(times(&shards, false, (0, 100)), [(10, 29), (50, 59)]);
-        assert_eq!(times(&shards, true, (40, 55)), [(40, 55)]);
-        assert_eq!(times(&[], true, (0, 100)), [(0, 100)]);
-        assert_eq!(times(&[], false, (0, 100)), []);
+        assert_eq!(range_times(&shards, true, (0, 100)), [(0, 29), (30, 100)]);
+        assert_eq!(range_times(&shards, false, (0, 100)), [(10, 29), (50, 59)]);
+        assert_eq!(range_times(&shards, true, (40, 55)), [(40, 55)]);
+        assert_eq!(range_times(&[], true, (0, 100)), [(0, 100)]);
+        assert_eq!(range_times(&[], false, (0, 100)), []);
     }
 }

@@ -93,7 +93,7 @@ fn add_result(policy: &mut PolicyReport, job: &MigrationJob, result: &JobResult,
     policy.differences.truncate(MAX_STORED_DIFFERENCES);
 }
 
-fn describe(outcome: ValueOutcome) -> &'static str {
+fn describe_outcome(outcome: ValueOutcome) -> &'static str {
     match outcome {
         ValueOutcome::Missing => "missing",
         ValueOutcome::Different => "different",
@@ -109,7 +109,10 @@ fn describe(outcome: ValueOutcome) -> &'static str {
 ///
 /// # Errors
 /// When the node's data differs from the source, or the comparison was incomplete.
-pub fn verdict(report: &MigrationReport, allows_client_changes: bool) -> Result<(), CommandError> {
+pub fn check_outcome(
+    report: &MigrationReport,
+    allows_client_changes: bool,
+) -> Result<(), CommandError> {
     let outcomes = || {
         report
             .policies
@@ -140,11 +143,11 @@ pub fn verdict(report: &MigrationReport, allows_client_changes: bool) -> Result<
     Ok(())
 }
 
-fn summary(policy: &PolicyReport) -> String {
+fn format_comparison(policy: &PolicyReport) -> String {
     let totals = policy
         .totals
         .iter()
-        .map(|(outcome, values)| format!("{values} {}", describe(*outcome)));
+        .map(|(outcome, values)| format!("{values} {}", describe_outcome(*outcome)));
     let mut parts: Vec<String> = totals.collect();
     if policy.is_incomplete {
         parts.insert(0, "incomplete".to_string());
@@ -184,7 +187,7 @@ pub fn print_report(report: &MigrationReport, as_json: bool) {
             shards,
             values,
             format_bytes(policy.bytes),
-            summary(policy),
+            format_comparison(policy),
         ]
     }));
     let lines = detail_lines(report);
@@ -213,7 +216,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
             } = difference;
             let outcome = difference
                 .outcome
-                .map_or("values in total, with differences", describe);
+                .map_or("values in total, with differences", describe_outcome);
             format!(
                 "shard {shard}: {subject}: {} {outcome}",
                 source_values.max(node_values)
@@ -256,7 +259,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
     match (&report.endpoints, report.finished) {
         (_, Some(finished_ns)) => lines.push(format!("finished at {}", format_time(finished_ns))),
         (Some(_), None) if report.policies.is_empty() => {
-            lines.push("the last run did not verify any data".to_string())
+            lines.push("the last run did not verify any data".to_string());
         }
         (Some(_), None) => lines.push(
             "after stopping InfluxDB and completing a final run, use: hyperbytedb migrate finish"

@@ -7,7 +7,7 @@ use chrono::Utc;
 use clap::Args;
 use client::output::CommandError;
 use client::progress::ProgressDisplay;
-use migration_protocol::{CompleteRequest, DatabaseStatus, Status, SyncResponse};
+use migration_protocol::{CompleteRequest, DatabaseStatus, MigrationStatus, SyncResponse};
 use parking_lot::Mutex;
 use storage::migration::{ValueOutcome, VerifyScope};
 use storage::{TimeSpan, Version};
@@ -108,18 +108,18 @@ impl RunCommand {
         let failed = jobs.iter().zip(&results);
         let failed =
             failed.filter(|(_, result)| result.losses.is_serious() || result.findings.has_faults());
-        let failed: Vec<&String> = failed.map(|(job, _)| &job.scope.database).collect();
+        let failed_databases: Vec<&String> = failed.map(|(job, _)| &job.scope.database).collect();
         let names = request
             .databases
             .into_iter()
             .map(|database| database.name)
             .chain(request.removed_databases);
         let databases = names
-            .filter(|name| is_complete && !failed.contains(&name))
+            .filter(|name| is_complete && !failed_databases.contains(&name))
             .collect();
         api.call::<()>("complete", &CompleteRequest { run, databases })?;
         report::print_report(&state.report, false);
-        report::verdict(&state.report, true)
+        report::check_outcome(&state.report, true)
     }
 }
 
@@ -157,7 +157,7 @@ impl VerifyCommand {
             .into_iter()
             .for_each(|entry| report.add(entry));
         report::print_report(&report, false);
-        report::verdict(&report, self.allow_client_changes)
+        report::check_outcome(&report, self.allow_client_changes)
     }
 }
 
@@ -202,7 +202,7 @@ fn check_time_range(
 fn plan_jobs(
     source: &MigrationSource,
     selection: &MigrationSelection,
-    status: &Status,
+    status: &MigrationStatus,
     problems: &mut Vec<String>,
 ) -> Vec<MigrationJob> {
     // Maps InfluxDB's database and policy names to the policy's duration in InfluxDB.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use influxdb_files::{Database, RetentionPolicy, User};
-use migration_protocol::{SourceDatabase, SourceUser, Status, SyncRequest};
+use migration_protocol::{MigrationStatus, SourceDatabase, SourceUser, SyncRequest};
 use storage::{PolicyChange, Privilege, Subscription};
 
 use super::selection::MigrationSelection;
@@ -15,7 +15,7 @@ pub fn sync_request(
     args: &MigrationArgs,
     selection: &MigrationSelection,
     source: &MigrationSource,
-    status: &Status,
+    status: &MigrationStatus,
 ) -> SyncRequest {
     let schema = source.schema();
     let databases = schema.databases.iter().filter_map(|database| {

@@ -7,7 +7,7 @@ use clap::Args;
 use client::output::CommandError;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
-use migration_protocol::Status;
+use migration_protocol::MigrationStatus;
 use storage::TimeSpan;
 
 use super::PROBE_DATABASE;
@@ -61,7 +61,7 @@ impl MigrationSelection {
     ///
     /// # Errors
     /// When the selection matches nothing, or two databases would get the same name.
-    pub fn resolve(&self, schema: &Schema, status: &Status) -> Result<Self, CommandError> {
+    pub fn resolve(&self, schema: &Schema, status: &MigrationStatus) -> Result<Self, CommandError> {
         let earlier = status.databases.iter();
         let earlier = earlier
             .filter_map(|(name, database)| Some((database.source_name.clone()?, name.clone())));

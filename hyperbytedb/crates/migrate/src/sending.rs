@@ -92,7 +92,7 @@ pub fn write_body(
         warn(&format!(
             "the node is unavailable, retrying: {}",
             reason.trim()
-        ))
+        ));
     };
     let response = write_with_retry(session, &path, "application/x-msgpack", body, &on_backoff)?;
     match (response.status, response.rejected_lines) {

@@ -11,7 +11,9 @@ use client::server_url::parse_database_url;
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
 use migration_protocol::COPY_USER;
-use migration_protocol::{CopyUserRequest, SourceDatabase, Status, SyncRequest, SyncResponse};
+use migration_protocol::{
+    CopyUserRequest, MigrationStatus, SourceDatabase, SyncRequest, SyncResponse,
+};
 use observability::secrets::redact_urls_in;
 use url::Url;
 
@@ -302,7 +304,7 @@ fn unsubscribe(args: &MigrationArgs) -> Result<(), CommandError> {
     let (source, mut influxdb) = connect(args)?;
     let selection = args
         .selection
-        .resolve(source.schema(), &Status::default())?;
+        .resolve(source.schema(), &MigrationStatus::default())?;
     let mut dropped = 0;
     for (database, policy) in
         selected_policies(source.schema(), &selection).filter(|(_, policy)| is_subscribed(policy))
@@ -321,12 +323,12 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
     let (source, mut influxdb) = connect(args)?;
     let selection = args
         .selection
-        .resolve(source.schema(), &Status::default())?;
+        .resolve(source.schema(), &MigrationStatus::default())?;
     let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT)?;
-    let (copied, dropped) = count_copies(&serde_json::from_slice(&statistics)?);
+    let (forwarded, dropped) = count_forwarded(&serde_json::from_slice(&statistics)?);
     print(&format!(
         "{} copied, {} dropped\n",
-        format_count(copied, "point"),
+        format_count(forwarded, "point"),
         format_count(dropped, "write")
     ));
     let missing =
@@ -341,7 +343,7 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
         ))
         .into());
     }
-    if copied == 0 {
+    if forwarded == 0 {
         return Err(PartialFailure(
             "no point has arrived: either InfluxDB receives no writes, or forwarding fails (see its log)"
                 .to_string(),
@@ -353,8 +355,8 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
 
 /// Counts the points that our subscriptions forwarded and the writes that were dropped. InfluxDB reports queue
 /// overflows only as a total over all subscriptions.
-fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
-    let (mut copied, mut dropped, mut other_failures, mut all_failures) = (0, 0, 0, 0);
+fn count_forwarded(statistics: &serde_json::Value) -> (u64, u64) {
+    let (mut forwarded, mut dropped, mut other_failures, mut all_failures) = (0, 0, 0, 0);
     for series in statistics["results"][0]["series"]
         .as_array()
         .into_iter()
@@ -364,13 +366,13 @@ fn count_copies(statistics: &serde_json::Value) -> (u64, u64) {
         match (row.series.as_str(), series["tags"]["name"].as_str()) {
             ("write", _) => dropped += row.number("subWriteDrop"),
             ("subscriber", None) => all_failures += row.number("writeFailures"),
-            ("subscriber", Some(SUBSCRIPTION)) => copied += row.number("pointsWritten"),
+            ("subscriber", Some(SUBSCRIPTION)) => forwarded += row.number("pointsWritten"),
             ("subscriber", Some(_)) => other_failures += row.number("writeFailures"),
             _ => {}
         }
     }
     (
-        copied,
+        forwarded,
         dropped + all_failures.saturating_sub(other_failures),
     )
 }
@@ -391,7 +393,7 @@ mod tests {
             {"name": "write", "columns": ["subWriteDrop"], "values": [[4]]},
         ]);
         assert_eq!(
-            count_copies(&json!({"results": [{"series": series}]})),
+            count_forwarded(&json!({"results": [{"series": series}]})),
             (50, 7)
         );
     }

@@ -22,7 +22,7 @@ use super::server::InfluxServer;
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
 /// The maximum delay between a write and InfluxDB forwarding it to the node.
-const COPY_DELAY: Duration = Duration::from_secs(300);
+const MAX_FORWARD_DELAY: Duration = Duration::from_secs(300);
 /// The number of recent shards used to identify a server.
 const IDENTITY_SHARDS: usize = 32;
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
@@ -56,7 +56,7 @@ pub enum MigrationSource {
 }
 
 pub struct FileSource {
-    history: Dataset,
+    dataset: Dataset,
     as_of_ns: Option<i64>,
     missing_shards_are_empty: bool,
 }
@@ -137,15 +137,15 @@ impl SourceOptions {
             scratch_dir: self.scratch.clone(),
         };
         let location = influxdb_files::InfluxSource::find(path, &options)?;
-        let history = influxdb_files::open(&location)?;
+        let dataset = influxdb_files::open(&location)?;
         let as_of_ns = match &location {
             influxdb_files::InfluxSource::Directories {
                 meta, data, wal, ..
             } => snapshot_time(&[meta, data, wal]),
-            influxdb_files::InfluxSource::Backup { .. } => history.taken_at,
+            influxdb_files::InfluxSource::Backup { .. } => dataset.taken_at,
         };
         Ok(MigrationSource::Files(Box::new(FileSource {
-            history,
+            dataset,
             as_of_ns,
             missing_shards_are_empty: self.missing_shards_are_empty,
         })))
@@ -160,7 +160,7 @@ fn snapshot_time(directories: &[&PathBuf]) -> Option<i64> {
         .filter_map(|path| last_modified(path))
         .max()?;
     i64::try_from(
-        (newest + COPY_DELAY)
+        (newest + MAX_FORWARD_DELAY)
             .duration_since(UNIX_EPOCH)
             .ok()?
             .as_nanos(),
@@ -182,7 +182,7 @@ fn last_modified(directory: &Path) -> Option<SystemTime> {
 impl MigrationSource {
     pub fn schema(&self) -> &Schema {
         match self {
-            Self::Files(files) => &files.history.schema,
+            Self::Files(files) => &files.dataset.schema,
             Self::Server(server) => &server.schema,
         }
     }
@@ -197,7 +197,7 @@ impl MigrationSource {
 
     /// Returns true for a server's own directories, as opposed to a backup or a URL.
     pub fn is_directory(&self) -> bool {
-        matches!(self, Self::Files(files) if files.history.taken_at.is_none())
+        matches!(self, Self::Files(files) if files.dataset.taken_at.is_none())
     }
 
     /// Identifiers by which the node recognises the server in a later run.
@@ -208,7 +208,7 @@ impl MigrationSource {
         let shards =
             shards.map(|shard| format!("shard:{}/{}/{}", shard.database, shard.id, shard.start));
         let server = match self {
-            Self::Files(files) => format!("cluster:{}", files.history.schema.cluster_id),
+            Self::Files(files) => format!("cluster:{}", files.dataset.schema.cluster_id),
             Self::Server(server) => format!("url:{}", server.redacted_url()),
         };
         shards.chain([server]).collect()
@@ -219,7 +219,7 @@ impl MigrationSource {
             Self::Files(files) => files,
             Self::Server(server) => return server.shards.clone(),
         };
-        let shards = files.history.shards.iter().enumerate();
+        let shards = files.dataset.shards.iter().enumerate();
         let shards = shards.map(|(index, shard)| SourceShard {
             index,
             database: shard.database.clone(),
@@ -237,8 +237,8 @@ impl MigrationSource {
         let Self::Files(files) = self else {
             return true;
         };
-        let mut shards = files.history.shards.iter();
-        files.history.is_complete(database, policy)
+        let mut shards = files.dataset.shards.iter();
+        files.dataset.is_complete(database, policy)
             || files.missing_shards_are_empty
                 && shards.any(|shard| shard.database == database && shard.policy == policy)
     }
@@ -248,8 +248,8 @@ impl MigrationSource {
         let Self::Files(files) = self else {
             return Default::default();
         };
-        let (mut notes, mut problems) = (files.history.warnings.clone(), Vec::new());
-        for skipped in &files.history.unread {
+        let (mut notes, mut problems) = (files.dataset.warnings.clone(), Vec::new());
+        for skipped in &files.dataset.unread {
             let list = if skipped.is_loss() {
                 &mut problems
             } else {
@@ -270,7 +270,7 @@ impl MigrationSource {
             Self::Server(server) => return OpenShard::Server(server, shard.index),
         };
         let accepts_missing = files.missing_shards_are_empty;
-        let reason = match files.history.shards[shard.index].read() {
+        let reason = match files.dataset.shards[shard.index].read() {
             Ok(reader) => {
                 return OpenShard::Files {
                     reader: Box::new(reader),

@@ -34,7 +34,7 @@ impl SourceDigests {
         };
         let total = self.0.entry(table.measurement.clone()).or_default();
         visit_digests(&table, &mut |_, _, digest| {
-            *total = total.plus(digest.into())
+            *total = total.plus(digest.into());
         });
     }
 

@@ -86,7 +86,7 @@ pub struct StatusRequest {
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub struct Status {
+pub struct MigrationStatus {
     /// When the current or most recent migration was opened, in nanoseconds since 1970.
     pub opened_ns: Option<i64>,
     pub closed_ns: Option<i64>,
@@ -94,7 +94,7 @@ pub struct Status {
     pub databases: BTreeMap<String, DatabaseStatus>,
 }
 
-impl Status {
+impl MigrationStatus {
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.opened_ns.is_some() && self.closed_ns.is_none()

@@ -154,8 +154,8 @@ impl MirrorWorker {
     }
 
     async fn update(&mut self) -> Result<(), MirrorError> {
-        let is_first = self.contents.is_none();
-        if is_first {
+        let is_first_pass = self.contents.is_none();
+        if is_first_pass {
             self.load_contents().await?;
         }
         let started = Instant::now();
@@ -167,13 +167,13 @@ impl MirrorWorker {
         let Some(contents) = self.contents.as_mut() else {
             return Ok(());
         };
-        let before = match self.upload_after {
+        let cutoff = match self.upload_after {
             0 => i64::MAX,
-            after => backup.manifest.taken_ns.saturating_sub(after),
+            min_age => backup.manifest.taken_ns.saturating_sub(min_age),
         };
-        let manifest = &contents.select_for_upload(&backup.manifest, before);
-        let digest = digest(manifest);
-        if is_first {
+        let manifest = &contents.select_for_upload(&backup.manifest, cutoff);
+        let hash = hash_manifest(manifest);
+        if is_first_pass {
             // Abort uploads that were in progress when this node stopped and whose files were compacted or deleted
             // since.
             let needed_keys: HashSet<String> = manifest
@@ -186,7 +186,7 @@ impl MirrorWorker {
                 .await?;
         }
         upload_files(&self.bucket, &backup, manifest, contents).await?;
-        if self.manifest_hash != Some(digest) {
+        if self.manifest_hash != Some(hash) {
             // Another node may have been restored from these files in the meantime.
             self.claim().await?;
             let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
@@ -194,7 +194,7 @@ impl MirrorWorker {
                 message: error.to_string(),
             })?;
             self.bucket.put(MANIFEST_KEY, encoded).await?;
-            self.manifest_hash = Some(digest);
+            self.manifest_hash = Some(hash);
         }
         let Some(contents) = self.contents.as_mut() else {
             return Ok(());
@@ -266,7 +266,7 @@ async fn upload_file(
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
 /// of continuous queries, which change constantly.
-fn digest(manifest: &Manifest) -> u64 {
+fn hash_manifest(manifest: &Manifest) -> u64 {
     let hashed_parts = (
         &manifest.databases,
         &manifest.users,

@@ -65,7 +65,7 @@ use write::put_table;
 const VERSION: u8 = 1;
 
 /// The possible units of times, in nanoseconds.
-const UNITS: [i64; 4] = [1, 1_000, 1_000_000, 1_000_000_000];
+const TIME_UNITS: [i64; 4] = [1, 1_000, 1_000_000, 1_000_000_000];
 
 /// The maximum number of repeated tag bytes for each encoded byte.
 pub const REPEAT_LIMIT: usize = 64;

@@ -94,11 +94,11 @@ type Result<T> = std::result::Result<T, ColumnarError>;
 pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     let mut reader = MsgpackReader::new(body);
     let mut batch = Batch::default();
-    match reader.item()? {
+    match reader.read_item()? {
         MsgpackItem::Map(length) => {
             batch
                 .tables
-                .push(table::read_table(&mut reader, length, options)?)
+                .push(table::read_table(&mut reader, length, options)?);
         }
         MsgpackItem::Array(length) => {
             for index in 0..length {

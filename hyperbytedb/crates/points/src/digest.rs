@@ -27,10 +27,10 @@ impl ValueDigest {
 pub fn visit_digests(table: &Table, visit: &mut dyn FnMut(usize, &FieldColumn, ValueDigest)) {
     let keys = table.series.iter();
     let keys = keys.map(|tags| XxHash3_64::oneshot(&tags.encode_series_key(&table.measurement)));
-    let series: Vec<u64> = keys.collect();
+    let series_hashes: Vec<u64> = keys.collect();
     for field in &table.fields {
         let name = format!("{}\0{}", field.name, field.field_type());
-        let name = XxHash3_64::oneshot(name.as_bytes());
+        let field_hash = XxHash3_64::oneshot(name.as_bytes());
         let mut row = 0;
         for series_run in table.series_indexes.chunk_by(|a, b| a == b) {
             let series_index = series_run[0] as usize;
@@ -41,7 +41,7 @@ pub fn visit_digests(table: &Table, visit: &mut dyn FnMut(usize, &FieldColumn, V
                     let value = value_bits(&field.values, row);
                     digest.add(ValueDigest {
                         values: 1,
-                        sum: hash([series[series_index], name, time, value]),
+                        sum: hash([series_hashes[series_index], field_hash, time, value]),
                     });
                 }
             }

@@ -1,7 +1,7 @@
 //! Variable-length integers (LEB128), as used by the WAL and Parquet: seven bits per byte, least significant first.
 
 /// The maximum encoded length. On shorter input, [`take_varint`] can fail only because of truncation.
-pub const VARINT_BYTES_MAX: usize = 10;
+pub const MAX_VARINT_BYTES: usize = 10;
 
 /// Appends a number.
 #[inline]
@@ -50,7 +50,7 @@ mod tests {
     fn take_varint_rejects_truncation_and_overflow() {
         let mut bytes = Vec::new();
         push_varint(&mut bytes, u64::MAX);
-        assert_eq!(bytes.len(), VARINT_BYTES_MAX);
+        assert_eq!(bytes.len(), MAX_VARINT_BYTES);
         assert_eq!(take_varint(&mut &bytes[..]), Some(u64::MAX));
         assert_eq!(take_varint(&mut &bytes[..9]), None);
         for last in [2, 0x81] {

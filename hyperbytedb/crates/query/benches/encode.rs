@@ -44,13 +44,13 @@ fn options(epoch: Epoch) -> EncodeOptions {
     }
 }
 
-fn measure(bencher: Bencher, encoder: impl Fn() -> Box<dyn Encode> + Sync) {
+fn measure(bencher: Bencher, new_encoder: impl Fn() -> Box<dyn Encode> + Sync) {
     let chunk = sample_chunk();
-    let bytes = encode_statement(encoder(), &chunk).len();
+    let bytes = encode_statement(new_encoder(), &chunk).len();
     bencher
         .counter(ItemsCount::new(ROWS))
         .counter(BytesCount::new(bytes))
-        .bench(|| encode_statement(encoder(), &chunk));
+        .bench(|| encode_statement(new_encoder(), &chunk));
 }
 
 /// Encodes a statement with one series.

@@ -150,11 +150,11 @@ pub(crate) struct SeriesBuilder {
 }
 
 impl SeriesBuilder {
-    fn new(data_type: Option<DataType>, aux: usize) -> SeriesBuilder {
+    fn new(data_type: Option<DataType>, aux_count: usize) -> SeriesBuilder {
         SeriesBuilder {
             times: Vec::new(),
             values: ColumnBuilder::new(data_type),
-            aux: (0..aux).map(|_| ColumnBuilder::new(None)).collect(),
+            aux: (0..aux_count).map(|_| ColumnBuilder::new(None)).collect(),
         }
     }
 
@@ -181,10 +181,10 @@ pub(crate) struct GroupReducer {
     buckets: TimeBuckets,
     out: SeriesBuilder,
     /// Start and end of the current bucket.
-    current: Option<(i64, i64)>,
+    current_bucket: Option<(i64, i64)>,
     /// The indices of the value column and of the auxiliary columns in a block.
-    value: usize,
-    aux: Vec<usize>,
+    value_column: usize,
+    aux_columns: Vec<usize>,
     end_state: EndOfOutput,
 }
 
@@ -198,7 +198,7 @@ pub(crate) enum EndOfOutput {
     #[default]
     Never,
     /// Ends at a bucket without a value, unless the previous bucket had one.
-    AfterRows { pending: bool },
+    AtEmptyBucket { has_pending_rows: bool },
     /// `fill()` is in effect, see [`FillState`].
     Filled(FillState),
     /// The output has ended.
@@ -265,8 +265,8 @@ impl EndOfOutput {
     /// Handles a bucket; `remaining_buckets` returns the number of buckets of its group that follow it.
     fn on_bucket(&mut self, has_value: bool, remaining_buckets: impl FnOnce() -> u64) {
         let continues = match self {
-            EndOfOutput::AfterRows { pending } => {
-                std::mem::replace(pending, has_value) || has_value
+            EndOfOutput::AtEmptyBucket { has_pending_rows } => {
+                std::mem::replace(has_pending_rows, has_value) || has_value
             }
             EndOfOutput::Filled(state) if has_value => {
                 state.on_value(remaining_buckets());
@@ -309,8 +309,8 @@ impl GroupReducer {
         function: &ReduceFunction,
         data_type: Option<DataType>,
         buckets: TimeBuckets,
-        value: usize,
-        aux: Vec<usize>,
+        value_column: usize,
+        aux_columns: Vec<usize>,
         mut end_state: EndOfOutput,
         budget: &MemoryBudget,
     ) -> GroupReducer {
@@ -323,19 +323,19 @@ impl GroupReducer {
             _ => data_type,
         };
         GroupReducer {
-            reducer: element::reducer(function, data_type, buckets.ascending, budget),
+            reducer: element::new_reducer(function, data_type, buckets.ascending, budget),
             buckets,
-            out: SeriesBuilder::new(result_type, aux.len()),
-            current: None,
-            value,
-            aux,
+            out: SeriesBuilder::new(result_type, aux_columns.len()),
+            current_bucket: None,
+            value_column,
+            aux_columns,
             end_state,
         }
     }
 
     /// Adds a block of the group. Rows without a value are skipped.
     pub fn push(&mut self, block: &Block) -> Result<(), QueryError> {
-        let Some(column) = block.columns.get(self.value) else {
+        let Some(column) = block.columns.get(self.value_column) else {
             return Ok(());
         };
         if column.null_count() == column.len() {
@@ -349,7 +349,7 @@ impl GroupReducer {
             return self.push(&non_null);
         }
         let aux: Vec<Column> = self
-            .aux
+            .aux_columns
             .iter()
             .filter_map(|index| block.columns.get(*index).cloned())
             .collect();
@@ -362,12 +362,12 @@ impl GroupReducer {
         while from < rows.times.len() && !self.end_state.has_ended() {
             // A bucket contains the row that opens it, even at the latest possible time, which is the end of the last
             // bucket.
-            let min_rows = usize::from(self.current.is_none());
-            let (start, end) = match self.current {
+            let min_rows = usize::from(self.current_bucket.is_none());
+            let (start, end) = match self.current_bucket {
                 Some(bucket) => bucket,
                 None => self.buckets.window(rows.times[from]),
             };
-            self.current = Some((start, end));
+            self.current_bucket = Some((start, end));
             let rest = &rows.times[from..];
             let bucket_rows = if self.buckets.every == 0 {
                 rest.len()
@@ -389,7 +389,7 @@ impl GroupReducer {
     }
 
     fn close_bucket(&mut self) -> Result<(), QueryError> {
-        if let Some((start, _)) = self.current.take() {
+        if let Some((start, _)) = self.current_bucket.take() {
             let previous_len = self.out.times.len();
             self.reducer.finish(start, &mut self.out)?;
             let has_value = self.out.times.len() > previous_len;
@@ -482,16 +482,18 @@ mod tests {
 
     #[test]
     fn output_ends_at_empty_bucket_without_preceding_value() {
-        let rows = || EndOfOutput::AfterRows { pending: false };
-        assert_eq!(buckets_read(rows(), "vvv"), 3);
-        assert_eq!(buckets_read(rows(), "-v"), 1);
-        assert_eq!(buckets_read(rows(), "v-v--v"), 5);
-        assert_eq!(buckets_read(rows(), "v- -v"), 3);
+        let new_state = || EndOfOutput::AtEmptyBucket {
+            has_pending_rows: false,
+        };
+        assert_eq!(buckets_read(new_state(), "vvv"), 3);
+        assert_eq!(buckets_read(new_state(), "-v"), 1);
+        assert_eq!(buckets_read(new_state(), "v-v--v"), 5);
+        assert_eq!(buckets_read(new_state(), "v- -v"), 3);
         assert_eq!(buckets_read(EndOfOutput::Never, "-- -v"), 4);
     }
 
     #[test]
-    fn linear_fill_second_read_loses_current_bucket() {
+    fn linear_fill_lookahead_leaves_bucket_empty() {
         let mut end_state = EndOfOutput::Filled(FillState::new(true));
         let mut lost_buckets = Vec::new();
         for (index, bucket) in "v---v-v".chars().enumerate() {

@@ -28,7 +28,7 @@ pub struct Block {
 }
 
 /// Blocks in group order; all blocks of a group are adjacent.
-pub type Blocks<'a> = Box<dyn Iterator<Item = Result<Block, QueryError>> + Send + 'a>;
+pub type BlockStream<'a> = Box<dyn Iterator<Item = Result<Block, QueryError>> + Send + 'a>;
 
 impl Block {
     #[must_use]
@@ -136,14 +136,14 @@ pub fn apply_direction(ordering: Ordering, ascending: bool) -> Ordering {
 
 /// A stream whose next group can be inspected without consuming it.
 pub struct PeekableBlocks<'a> {
-    inner: Blocks<'a>,
+    inner: BlockStream<'a>,
     next: Option<Block>,
     ended: bool,
 }
 
 impl<'a> PeekableBlocks<'a> {
     #[must_use]
-    pub fn new(inner: Blocks<'a>) -> PeekableBlocks<'a> {
+    pub fn new(inner: BlockStream<'a>) -> PeekableBlocks<'a> {
         PeekableBlocks {
             inner,
             next: None,
@@ -187,7 +187,11 @@ pub struct BlockMerger<'a> {
 
 impl<'a> BlockMerger<'a> {
     #[must_use]
-    pub fn new(inputs: Vec<Blocks<'a>>, ascending: bool, budget: &MemoryBudget) -> BlockMerger<'a> {
+    pub fn new(
+        inputs: Vec<BlockStream<'a>>,
+        ascending: bool,
+        budget: &MemoryBudget,
+    ) -> BlockMerger<'a> {
         BlockMerger {
             inputs: inputs.into_iter().map(PeekableBlocks::new).collect(),
             ascending,
@@ -204,25 +208,27 @@ impl<'a> BlockMerger<'a> {
             }
             self.sole_input = None;
         }
-        let mut first: Option<Arc<GroupKey>> = None;
+        let mut first_key: Option<Arc<GroupKey>> = None;
         let mut input_indices = Vec::new();
         for (index, input) in self.inputs.iter_mut().enumerate() {
             let Some(key) = input.peek_key()? else {
                 continue;
             };
-            let order = first.as_ref().map_or(Ordering::Less, |f| {
-                apply_direction(key.cmp(f), self.ascending)
+            let order = first_key.as_ref().map_or(Ordering::Less, |first_key| {
+                apply_direction(key.cmp(first_key), self.ascending)
             });
             match order {
                 Ordering::Less => {
-                    first = Some(key);
+                    first_key = Some(key);
                     input_indices = vec![index];
                 }
                 Ordering::Equal => input_indices.push(index),
                 Ordering::Greater => {}
             }
         }
-        let Some(key) = first else { return Ok(None) };
+        let Some(key) = first_key else {
+            return Ok(None);
+        };
         if let [only] = input_indices[..] {
             self.sole_input = Some((only, Arc::clone(&key)));
             return self.inputs[only].next_in_group(&key);
@@ -291,7 +297,7 @@ impl Iterator for BlockMerger<'_> {
 
 /// Returns the groups of a stream in reverse and keeps the order of rows within each. Descending scans need this
 /// because readers return groups in ascending order. Buffers the whole stream.
-pub fn reverse_groups<'a>(blocks: Blocks<'a>, budget: &MemoryBudget) -> Blocks<'a> {
+pub fn reverse_groups<'a>(blocks: BlockStream<'a>, budget: &MemoryBudget) -> BlockStream<'a> {
     let budget = budget.clone();
     let mut source = Some(blocks);
     let mut groups: Vec<Vec<Block>> = Vec::new();
@@ -333,11 +339,11 @@ pub struct GroupSeries {
 
 impl GroupSeries {
     #[must_use]
-    pub fn empty(data_type: Option<DataType>, aux: usize) -> GroupSeries {
+    pub fn empty(data_type: Option<DataType>, aux_count: usize) -> GroupSeries {
         GroupSeries {
             times: Vec::new(),
             values: Column::nulls(data_type, 0),
-            aux: vec![Column::Null(0); aux],
+            aux: vec![Column::Null(0); aux_count],
         }
     }
 

@@ -31,9 +31,9 @@ pub struct QueryContext {
     /// The deadline, not counting the time the statement waits for its client.
     pub deadline: Option<Instant>,
     /// The maximum number of bytes that the statement's operators and the engine may hold.
-    pub memory_bytes_max: usize,
+    pub max_memory_bytes: usize,
     /// The maximum number of `GROUP BY time` buckets over all groups; 0 means no limit.
-    pub buckets_max: usize,
+    pub max_buckets: usize,
     /// Set when the client disconnects or the query is killed.
     pub cancelled: Arc<AtomicBool>,
     /// Counts the rows and bytes read so far.
@@ -61,6 +61,6 @@ impl QueryContext {
     #[must_use]
     pub fn time_left(&self) -> Option<Duration> {
         let deadline = self.deadline?;
-        Some((deadline + self.scan_budget.waited()).saturating_duration_since(Instant::now()))
+        Some((deadline + self.scan_budget.wait_time()).saturating_duration_since(Instant::now()))
     }
 }

@@ -91,7 +91,7 @@ pub trait Encode: Send {
     /// only the results of `SELECT` and of statements that it rewrites to a `SELECT`.
     fn disable_chunking(&mut self) {}
     /// Appends rows.
-    fn write_chunk(&mut self, write_chunk: &SeriesChunk, out: &mut Vec<u8>);
+    fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>);
     /// Ends the result of the statement, with its error message if it failed.
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>);
     /// Ends the response after the last statement.

@@ -55,7 +55,7 @@ impl From<StorageError> for QueryError {
         match error {
             StorageError::DatabaseNotFound(name) => QueryError::DatabaseNotFound(name),
             StorageError::PolicyNotFound(name) => QueryError::PolicyNotFound(name),
-            StorageError::InvalidPolicy(text) => QueryError::Invalid(text),
+            StorageError::InvalidPolicy(message) => QueryError::Invalid(message),
             StorageError::ConcurrentRename(_) | StorageError::DatabaseReplaced(_) => {
                 QueryError::Unavailable(error.to_string())
             }

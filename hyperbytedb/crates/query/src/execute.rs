@@ -8,7 +8,7 @@ use std::sync::Arc;
 use influxql::ast::{SelectStatement, Statement};
 
 use self::explain::explain;
-pub use self::into::{IntoPart, execute_into};
+pub use self::into::{SelectIntoPart, execute_into};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::{SelectOutput, StatementOutput};

@@ -16,7 +16,7 @@ use self::column::Column;
 use self::math::MathFunction;
 use self::value::Value;
 use crate::error::QueryError;
-use binary::binary;
+use binary::evaluate_binary;
 pub use pattern::compile as compile_regex;
 pub(crate) use types::{call_type, column_type, expression_type, type_name};
 
@@ -37,7 +37,7 @@ enum ExprNode {
     Binary {
         op: BinaryOp,
         /// The left and right operands.
-        sides: Box<(ExprNode, ExprNode)>,
+        operands: Box<(ExprNode, ExprNode)>,
     },
 }
 
@@ -77,7 +77,10 @@ impl Expression {
     /// # Errors
     /// [`QueryError::Invalid`] for an expression that cannot be computed per row: wildcards, aggregates that were not
     /// replaced, invalid regular expressions.
-    pub fn select(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<Expression, QueryError> {
+    pub fn compile_select(
+        expr: &Expr,
+        lookup: &mut ColumnLookup<'_>,
+    ) -> Result<Expression, QueryError> {
         Ok(Expression {
             node: ExprNode::build(expr, lookup)?,
             float_division: true,
@@ -87,8 +90,11 @@ impl Expression {
     /// Compiles a condition.
     ///
     /// # Errors
-    /// As [`Expression::select`].
-    pub fn condition(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<Expression, QueryError> {
+    /// As [`Expression::compile_select`].
+    pub fn compile_condition(
+        expr: &Expr,
+        lookup: &mut ColumnLookup<'_>,
+    ) -> Result<Expression, QueryError> {
         Ok(Expression {
             node: ExprNode::build(expr, lookup)?,
             float_division: false,
@@ -120,9 +126,9 @@ impl ExprNode {
             |child: &mut ExprNode| children.push(std::mem::replace(child, ExprNode::Column(0)));
         match self {
             ExprNode::Math(_, args) => args.iter_mut().for_each(take),
-            ExprNode::Binary { sides, .. } => {
-                take(&mut sides.0);
-                take(&mut sides.1);
+            ExprNode::Binary { operands, .. } => {
+                take(&mut operands.0);
+                take(&mut operands.1);
             }
             ExprNode::Column(_) | ExprNode::Literal(_) | ExprNode::Regex(_) => {}
         }
@@ -143,7 +149,7 @@ impl ExprNode {
             Expr::Paren(inner) => ensure_stack(|| ExprNode::build(inner, lookup))?,
             Expr::Binary { op, lhs, rhs } => ExprNode::Binary {
                 op: *op,
-                sides: Box::new((
+                operands: Box::new((
                     ensure_stack(|| ExprNode::build(lhs, lookup))?,
                     ensure_stack(|| ExprNode::build(rhs, lookup))?,
                 )),
@@ -179,14 +185,14 @@ impl ExprNode {
                     .collect();
                 function.evaluate(&args, len)
             }
-            ExprNode::Binary { op, sides } => {
-                let (lhs, rhs) = &**sides;
+            ExprNode::Binary { op, operands } => {
+                let (lhs, rhs) = &**operands;
                 let left = ensure_stack(|| lhs.evaluate(columns, len, float_division));
                 if let ExprNode::Regex(pattern) = rhs {
-                    return binary::matches(*op, &left, pattern, len);
+                    return binary::evaluate_regex(*op, &left, pattern, len);
                 }
                 let right = ensure_stack(|| rhs.evaluate(columns, len, float_division));
-                binary(*op, &left, &right, len, float_division)
+                evaluate_binary(*op, &left, &right, len, float_division)
             }
         }
     }

@@ -30,9 +30,9 @@ impl MemoryBudget {
     /// Reserves `bytes`.
     pub fn reserve(&self, bytes: usize) -> Result<(), QueryError> {
         let reserved_bytes = self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        if reserved_bytes > self.context.memory_bytes_max {
+        if reserved_bytes > self.context.max_memory_bytes {
             return Err(QueryError::MemoryLimit {
-                limit_bytes: self.context.memory_bytes_max,
+                limit_bytes: self.context.max_memory_bytes,
             });
         }
         Ok(())

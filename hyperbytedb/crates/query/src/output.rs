@@ -63,7 +63,7 @@ impl SeriesChunk {
 }
 
 /// The chunks of a result, computed on demand.
-pub type Chunks<'a> = Box<dyn Iterator<Item = Result<SeriesChunk, QueryError>> + Send + 'a>;
+pub type ChunkStream<'a> = Box<dyn Iterator<Item = Result<SeriesChunk, QueryError>> + Send + 'a>;
 
 /// The result of a `SELECT`.
 pub struct SelectOutput<'a> {
@@ -75,7 +75,7 @@ pub struct SelectOutput<'a> {
     pub written_tags: Vec<String>,
     /// The time zone in which times are printed, unless the request sets an epoch.
     pub timezone: Option<Tz>,
-    pub chunks: Chunks<'a>,
+    pub chunks: ChunkStream<'a>,
 }
 
 impl SelectOutput<'_> {
@@ -104,7 +104,7 @@ pub enum StatementOutput<'a> {
 impl<'a> StatementOutput<'a> {
     /// The chunks of the result.
     #[must_use]
-    pub fn into_chunks(self) -> Chunks<'a> {
+    pub fn into_chunks(self) -> ChunkStream<'a> {
         match self {
             StatementOutput::Select(select) => select.chunks,
             StatementOutput::Series(chunks) => Box::new(chunks.into_iter().map(Ok)),

@@ -138,30 +138,30 @@ impl Planner<'_> {
 
     fn plan_select(
         &self,
-        plan_select: &SelectStatement,
-        outermost: bool,
+        select: &SelectStatement,
+        is_outermost: bool,
     ) -> Result<SelectPlan, QueryError> {
-        let (condition, time) = self.split_time_range(plan_select)?;
-        let mut statement = plan_select.clone();
+        let (condition, time) = self.split_time_range(select)?;
+        let mut statement = select.clone();
         for field in &mut statement.fields {
             field.expr = reduce_field(&field.expr);
             rewrite_distinct(&mut field.expr);
         }
-        statement.dimensions = plan_select
+        statement.dimensions = select
             .dimensions
             .iter()
             .map(influxql::reduce_dimension)
             .collect();
         let sources = self.resolve_sources(&statement.sources)?;
-        let schema = types::SourceColumns::from_sources(&sources);
+        let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
-            schema.resolve(&mut field.expr);
+            source_columns.resolve(&mut field.expr);
         }
         let condition = condition.map(|mut condition| {
-            schema.resolve(&mut condition);
+            source_columns.resolve(&mut condition);
             condition
         });
-        fields::expand(&mut statement, &schema)?;
+        fields::expand_wildcards(&mut statement, &source_columns)?;
         let mut dimensions = dimension_keys(&statement);
         dimensions.sort();
         dimensions.dedup();
@@ -182,7 +182,7 @@ impl Planner<'_> {
             dimensions,
             fill: match statement.fill {
                 // `INTO` does not write nulls.
-                Fill::Null if outermost && statement.target.is_some() => Fill::None,
+                Fill::Null if is_outermost && statement.target.is_some() => Fill::None,
                 fill => fill,
             },
             limit: statement.limit,
@@ -250,7 +250,7 @@ pub fn is_series_call(expr: &Expr) -> bool {
 /// The arguments of `top(field, …, n)` and `bottom(field, …, n)` between the first and the last: the fields and tags to
 /// return with each value.
 #[must_use]
-pub fn companions(expr: &Expr) -> &[Expr] {
+pub fn companion_args(expr: &Expr) -> &[Expr] {
     match expr {
         Expr::Call { name, args } if name == "top" || name == "bottom" => {
             args.get(1..args.len().saturating_sub(1)).unwrap_or(&[])
@@ -305,7 +305,7 @@ impl SelectPlan {
         let mut tags = Vec::new();
         for item in self.fields.iter().filter(|_| self.has_target) {
             item.expr.walk(&mut |expr| {
-                let companion_tags = companions(expr).iter().filter_map(tag_name);
+                let companion_tags = companion_args(expr).iter().filter_map(tag_name);
                 tags.extend(companion_tags.filter(|name| !self.dimensions.contains(name)));
             });
         }
@@ -317,7 +317,7 @@ impl SelectPlan {
 
 /// Enforces the bucket limit on a bounded time range. An unbounded range is truncated when it is filled.
 fn check_buckets(select: &SelectPlan, context: &QueryContext) -> Result<(), QueryError> {
-    let limit = context.buckets_max;
+    let limit = context.max_buckets;
     let Some(interval) = select.interval else {
         return Ok(());
     };

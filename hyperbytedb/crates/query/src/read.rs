@@ -11,7 +11,7 @@ mod layout;
 mod open;
 mod plan;
 
-pub use choose::{ChoosingReader, ExecutorChoice};
+pub use choose::{DispatchingReader, ExecutorChoice};
 pub use clickhouse::ClickHouseReader;
 pub use cost::SERIES_PER_COST_UNIT;
 pub use direct::DirectReader;

@@ -231,7 +231,7 @@ impl fmt::Display for Percent {
 /// Batches in order of the dimensions' values (bytewise), then of time (descending if `Scan::descending`). Points with
 /// equal times are ordered by [`ScanOutput::leading_text_columns`] (also descending, null first in ascending order),
 /// then by their series keys. Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
-pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> + Send>;
+pub type BatchStream = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> + Send>;
 
 /// Describes how a reader would execute a scan.
 #[derive(Debug, Clone, Default)]
@@ -262,7 +262,7 @@ pub trait ScanReader: Send + Sync {
     ///
     /// # Errors
     /// When the engine, a file or a limit of `context` stops it. The iterator may also return errors.
-    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError>;
+    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError>;
 
     /// Describes how a scan would be executed, without reading rows; `None` if the measurement does not exist.
     ///

@@ -14,24 +14,24 @@ pub struct ScanBudget {
     rows: AtomicU64,
     bytes: AtomicU64,
     /// The maximum number of rows of one scan.
-    rows_max: Option<u64>,
+    max_rows: Option<u64>,
     /// Set when a scan or a result exceeds the limit.
     exceeded: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
     waited_ns: AtomicU64,
     /// The start of the statement.
     start: Option<Instant>,
-    reads_retained: bool,
+    reads_expired: bool,
     /// The statistics of the request, if the client requested them.
     stats: Option<Arc<ScanStats>>,
 }
 
 impl ScanBudget {
-    /// Limits each scan to `rows_max` rows; `None` means no limit.
+    /// Limits each scan to `max_rows` rows; `None` means no limit.
     #[must_use]
-    pub fn new(rows_max: Option<u64>) -> Self {
+    pub fn new(max_rows: Option<u64>) -> Self {
         Self {
-            rows_max,
+            max_rows,
             start: Some(Instant::now()),
             ..Self::default()
         }
@@ -59,15 +59,15 @@ impl ScanBudget {
     #[must_use]
     pub fn for_continuous_query() -> Self {
         Self {
-            reads_retained: true,
+            reads_expired: true,
             ..Self::new(None)
         }
     }
 
     /// Returns true if the statement also reads expired points that are retained for continuous queries.
     #[must_use]
-    pub fn reads_retained(&self) -> bool {
-        self.reads_retained
+    pub fn reads_expired(&self) -> bool {
+        self.reads_expired
     }
 
     /// Must be called before a scan reads and returns about `rows` rows.
@@ -75,7 +75,7 @@ impl ScanBudget {
     /// # Errors
     /// [`QueryError::ScanLimit`] if these exceed the limit. The caller must then stop.
     pub fn check(&self, rows: u64) -> Result<(), QueryError> {
-        if self.rows_max.is_some_and(|limit| rows > limit) {
+        if self.max_rows.is_some_and(|limit| rows > limit) {
             self.mark_exceeded();
             return Err(QueryError::ScanLimit);
         }
@@ -102,14 +102,14 @@ impl ScanBudget {
     }
 
     /// Adds time that the statement spent waiting for the client to read.
-    pub fn add_wait(&self, waited: Duration) {
-        let nanoseconds = u64::try_from(waited.as_nanos()).unwrap_or(u64::MAX);
+    pub fn add_wait(&self, duration: Duration) {
+        let nanoseconds = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         self.waited_ns.fetch_add(nanoseconds, Ordering::Relaxed);
     }
 
     /// The time that does not count towards the statement's deadline.
     #[must_use]
-    pub fn waited(&self) -> Duration {
+    pub fn wait_time(&self) -> Duration {
         Duration::from_nanos(self.waited_ns.load(Ordering::Relaxed))
     }
 

@@ -57,7 +57,7 @@ impl TableInfo {
 }
 
 /// A tag's key and value. A series is a list of tags sorted by key.
-pub type Tag<'a> = (Cow<'a, str>, Cow<'a, str>);
+pub type TagPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 
 /// Selects series of a measurement.
 #[derive(Debug, Clone, Copy)]
@@ -114,7 +114,7 @@ pub trait SchemaView: Send + Sync {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
+        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
     ) -> Result<(), QueryError>;
     /// The number of series over all measurements of all databases.
     fn total_series(&self) -> u64;

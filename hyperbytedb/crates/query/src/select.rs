@@ -21,15 +21,15 @@ use self::fill::fill_nulls;
 use self::functions::{CallBuilder, is_selector, result_type};
 use self::source::{ColumnRequest, ScanContext};
 use crate::aggregate::{EndOfOutput, FillState};
-use crate::blocks::{Block, Blocks, GroupKey, GroupSeries};
+use crate::blocks::{Block, BlockStream, GroupKey, GroupSeries};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::memory_budget::MemoryBudget;
-use crate::output::{Chunks, SeriesChunk, SeriesKey};
-use crate::plan::{SelectPlan, companions, is_series_call};
+use crate::output::{ChunkStream, SeriesChunk, SeriesKey};
+use crate::plan::{SelectPlan, companion_args, is_series_call};
 use crate::scan::{ScanReader, TimeBounds};
 use crate::window::MAX_TIME;
 pub(crate) use subquery::subquery_rows;
@@ -53,29 +53,29 @@ pub fn run_outermost<'a>(
     columns: &Arc<Vec<String>>,
     reader: &'a dyn ScanReader,
     context: &'a QueryContext,
-) -> Result<Chunks<'a>, QueryError> {
-    let scans = ScanContext {
+) -> Result<ChunkStream<'a>, QueryError> {
+    let scan_context = ScanContext {
         reader,
         context,
         budget: MemoryBudget::new(context),
     };
     let mut scope = SelectScope {
-        time: bounded_start(select, context),
+        time: effective_time_range(select, context),
         dimensions: select.dimensions.clone(),
         interval: select.interval,
         ascending: select.ascending,
         fill: select.fill,
         groups: None,
     };
-    scope.groups = slimit::limited_groups(select, &scope, &scans)?.map(Arc::new);
-    let blocks = run(select, &scope, &scans)?;
+    scope.groups = slimit::limited_groups(select, &scope, &scan_context)?.map(Arc::new);
+    let blocks = run(select, &scope, &scan_context)?;
     let blocks = slimit::limit_groups(select, scope.groups, blocks);
     let dimensions = select.dimensions.clone();
     let columns = Arc::clone(columns);
-    let mut last: Option<Arc<SeriesKey>> = None;
+    let mut last_key: Option<Arc<SeriesKey>> = None;
     Ok(Box::new(blocks.map(move |block| {
         let block = block?;
-        let previous_key = last.as_ref().filter(|key| {
+        let previous_key = last_key.as_ref().filter(|key| {
             key.name == block.key.name
                 && key
                     .tags
@@ -94,7 +94,7 @@ pub fn run_outermost<'a>(
                     .collect(),
             }),
         };
-        last = Some(Arc::clone(&key));
+        last_key = Some(Arc::clone(&key));
         Ok(SeriesChunk {
             key,
             columns: Arc::clone(&columns),
@@ -106,18 +106,18 @@ pub fn run_outermost<'a>(
 
 /// The time range of a `SELECT`. If it has no start and there is a bucket limit, the start is chosen so that the
 /// range has at most that many buckets.
-fn bounded_start(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
+fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
     let mut time = TimeBounds {
         min: select.time.min,
         max: select.time.max,
     };
     if let Some(interval) = select.interval
-        && context.buckets_max > 0
+        && context.max_buckets > 0
         && interval.months == 0
         && !select.time.has_min
         && !select.is_raw()
     {
-        let buckets = i64::try_from(context.buckets_max).unwrap_or(i64::MAX);
+        let buckets = i64::try_from(context.max_buckets).unwrap_or(i64::MAX);
         let span = interval.every.saturating_mul(buckets.saturating_sub(1));
         let shifted = time.max.saturating_sub(1).saturating_sub(interval.offset);
         let last = time
@@ -133,12 +133,12 @@ fn bounded_start(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
 pub fn run<'a>(
     select: &SelectPlan,
     scope: &SelectScope,
-    scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
+    scan_context: &ScanContext<'a>,
+) -> Result<BlockStream<'a>, QueryError> {
     if select.is_raw() {
-        raw::run_raw(select, scope, scans)
+        raw::run_raw(select, scope, scan_context)
     } else {
-        run_functions(select, scope, scans)
+        run_functions(select, scope, scan_context)
     }
 }
 
@@ -151,7 +151,7 @@ fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
         if select.has_target {
             continue;
         }
-        out.extend(companions(&item.expr).iter().cloned());
+        out.extend(companion_args(&item.expr).iter().cloned());
     }
     out.extend(select.written_tags().into_iter().map(|name| Expr::VarRef {
         name,
@@ -194,8 +194,8 @@ fn collect_references(expr: &Expr, outside_calls: bool, columns: &mut DistinctLi
 }
 
 /// The name that replaces a call in an expression over the calls' values. No field has such a name.
-fn placeholder(call: usize) -> String {
-    format!("\0{call}")
+fn placeholder(call_index: usize) -> String {
+    format!("\0{call_index}")
 }
 
 /// The index of the call that a [`placeholder`] stands for.
@@ -247,7 +247,7 @@ struct RowAssembler {
     types: Vec<Option<DataType>>,
     outputs: Vec<Expression>,
     /// The number of trailing outputs that are written as tags.
-    written_tags: usize,
+    written_tag_count: usize,
     limit: u64,
     offset: u64,
     fill: Fill,
@@ -258,8 +258,8 @@ struct RowAssembler {
 fn run_functions<'a>(
     select: &SelectPlan,
     scope: &SelectScope,
-    scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
+    scan_context: &ScanContext<'a>,
+) -> Result<BlockStream<'a>, QueryError> {
     let expressions = output_expressions(select);
     let mut calls = DistinctList::default();
     let rewritten: Vec<Expr> = expressions
@@ -289,7 +289,7 @@ fn run_functions<'a>(
     let outputs = rewritten
         .iter()
         .map(|expr| {
-            Expression::select(expr, &mut |name, cast| {
+            Expression::compile_select(expr, &mut |name, cast| {
                 let call = parse_placeholder(name).filter(|call| *call < calls.len());
                 call.or_else(|| {
                     let index = aux.find(name, |column| column.data_type == cast);
@@ -307,28 +307,28 @@ fn run_functions<'a>(
     };
     let leaves = &builder.leaves;
     let first_groups = if aux.is_empty() {
-        first_buckets::compute_groups(select, scope, &nodes, leaves, &grouping, scans)?
+        first_buckets::compute_groups(select, scope, &nodes, leaves, &grouping, scan_context)?
     } else {
         None
     };
     let groups: GroupStream<'a> = match first_groups {
         Some(groups) => Box::new(groups.into_iter().map(Ok)),
-        None => evaluate_leaves(select, leaves, &aux, &grouping, scans)?,
+        None => evaluate_leaves(select, leaves, &aux, &grouping, scan_context)?,
     };
     let assembler = RowAssembler {
         nodes,
         types,
         outputs,
-        written_tags: select.written_tags().len(),
+        written_tag_count: select.written_tags().len(),
         limit: select.limit,
         offset: select.offset,
         fill: scope.fill,
         ascending: scope.ascending,
-        budget: scans.budget.clone(),
+        budget: scan_context.budget.clone(),
     };
     Ok(Box::new(groups.filter_map(move |group| {
         let block = group.and_then(|group| {
-            let rows = assembler.rows(&group.leaves)?;
+            let rows = assembler.assemble_rows(&group.leaves)?;
             Ok(rows.map(|(times, columns)| Block {
                 key: group.key,
                 times: times.into(),
@@ -344,7 +344,9 @@ fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
     match calls {
         [Expr::Call { name, .. }] if name == "percentile" => {
             if scope.interval.is_none() || scope.fill == Fill::None {
-                EndOfOutput::AfterRows { pending: false }
+                EndOfOutput::AtEmptyBucket {
+                    has_pending_rows: false,
+                }
             } else {
                 EndOfOutput::Filled(FillState::new(scope.fill == Fill::Linear))
             }
@@ -358,7 +360,7 @@ fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
 fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
     for column in calls
         .iter()
-        .flat_map(|call| references(companions(call), false).into_vec())
+        .flat_map(|call| references(companion_args(call), false).into_vec())
     {
         let hidden = ColumnRequest::hidden(&column.name);
         let is_unknown = column.data_type.is_none();
@@ -374,7 +376,10 @@ fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
 impl RowAssembler {
     /// The result rows of a group, or `None` if there are none.
     #[allow(clippy::type_complexity)]
-    fn rows(&self, leaves: &[GroupSeries]) -> Result<Option<(Vec<i64>, Vec<Column>)>, QueryError> {
+    fn assemble_rows(
+        &self,
+        leaves: &[GroupSeries],
+    ) -> Result<Option<(Vec<i64>, Vec<Column>)>, QueryError> {
         let (offset, limit) = self.offset_and_limit();
         let mut series = Vec::with_capacity(self.nodes.len());
         for node in &self.nodes {
@@ -401,7 +406,7 @@ impl RowAssembler {
         // `fill()` does not apply to tags that a point lacks.
         let (fields, tags) = self
             .outputs
-            .split_at(self.outputs.len() - self.written_tags);
+            .split_at(self.outputs.len() - self.written_tag_count);
         let fields = fields
             .iter()
             .map(|output| output.evaluate(&filled, times.len()));
@@ -414,10 +419,10 @@ impl RowAssembler {
 
     /// The number of rows to skip and the maximum number of rows to return, for each function.
     fn offset_and_limit(&self) -> (usize, usize) {
-        let rows = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
+        let to_usize = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
         match self.limit {
-            0 => (rows(self.offset), usize::MAX),
-            limit => (rows(self.offset), rows(limit)),
+            0 => (to_usize(self.offset), usize::MAX),
+            limit => (to_usize(self.offset), to_usize(limit)),
         }
     }
 }

@@ -230,8 +230,8 @@ impl ShowContext<'_> {
             .filter_map(|measurement| measurement.retention_policy.as_deref());
         let policy_names: BTreeSet<&str> = policy_names.filter(|name| !name.is_empty()).collect();
         let policies = self.schema.policies(database).unwrap_or_default();
-        let missing = |name: &&&str| !policies.iter().any(|policy| policy.name == **name);
-        if let Some(missing) = policy_names.iter().find(missing) {
+        let is_missing = |name: &&&str| !policies.iter().any(|policy| policy.name == **name);
+        if let Some(missing) = policy_names.iter().find(is_missing) {
             return Err(QueryError::PolicyNotFound((*missing).to_owned()));
         }
         Ok(match policy_names.len() {
@@ -301,7 +301,7 @@ impl ShowContext<'_> {
             .iter()
             .map(|p| format_go_duration(p.duration_ns))
             .collect();
-        let shards: Vec<String> = policies
+        let shard_durations: Vec<String> = policies
             .iter()
             .map(|p| format_go_duration(p.shard_duration_ns))
             .collect();
@@ -333,7 +333,7 @@ impl ShowContext<'_> {
             vec![
                 string_column(policies.iter().map(|p| p.name.as_str())),
                 string_column(durations.iter().map(String::as_str)),
-                string_column(shards.iter().map(String::as_str)),
+                string_column(shard_durations.iter().map(String::as_str)),
                 replicas.finish(),
                 defaults.finish(),
                 string_column(future.iter().map(String::as_str)),

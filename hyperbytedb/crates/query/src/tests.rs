@@ -45,8 +45,8 @@ pub(super) fn context() -> QueryContext {
         policy: None,
         now_ns: 60 * SECOND,
         deadline: None,
-        memory_bytes_max: 1 << 26,
-        buckets_max: 0,
+        max_memory_bytes: 1 << 26,
+        max_buckets: 0,
         cancelled: Arc::new(AtomicBool::new(false)),
         scan_budget: Arc::default(),
     }
@@ -57,7 +57,7 @@ fn statement(text: &str) -> Statement {
 }
 
 /// Runs a query and returns its result with times in seconds, without the surrounding JSON, or its error.
-fn run_with(memory: &MemoryDatabase, text: &str, context: &QueryContext) -> String {
+fn run_with(db: &MemoryDatabase, text: &str, context: &QueryContext) -> String {
     let mut encoder = JsonEncoder::new(EncodeOptions {
         epoch: Epoch::Seconds,
         ..EncodeOptions::default()
@@ -66,7 +66,7 @@ fn run_with(memory: &MemoryDatabase, text: &str, context: &QueryContext) -> Stri
     let statement = statement(text);
     encoder.begin_statement(0, None, &[], &mut out);
     let mut failure = None;
-    match execute_statement(&statement, memory, memory, context) {
+    match execute_statement(&statement, db, db, context) {
         Ok(output) => {
             for chunk in output.into_chunks() {
                 match chunk {
@@ -90,13 +90,13 @@ fn run_with(memory: &MemoryDatabase, text: &str, context: &QueryContext) -> Stri
     inner.strip_prefix(',').unwrap_or(inner).to_owned()
 }
 
-fn run(memory: &MemoryDatabase, text: &str) -> String {
-    run_with(memory, text, &context())
+fn run(db: &MemoryDatabase, text: &str) -> String {
+    run_with(db, text, &context())
 }
 
 /// Two measurements with a few points.
-fn sample() -> MemoryDatabase {
-    let mut memory = MemoryDatabase::with_database("db");
+fn sample_database() -> MemoryDatabase {
+    let mut db = MemoryDatabase::with_database("db");
     let mut write = |name: &str, tags: &[(&str, &str)], fields: &[(&str, Value)], seconds: i64| {
         let tags = tags
             .iter()
@@ -106,7 +106,7 @@ fn sample() -> MemoryDatabase {
             .iter()
             .map(|(k, v)| ((*k).to_owned(), v.clone()))
             .collect();
-        memory.write("db", "autogen", name, &tags, &fields, seconds * SECOND);
+        db.write("db", "autogen", name, &tags, &fields, seconds * SECOND);
     };
     let float = |v: f64| ("v", Value::Float(v));
     let integer = |v: i64| ("i", Value::Integer(v));
@@ -142,5 +142,5 @@ fn sample() -> MemoryDatabase {
     );
     write("mem", &[("host", "a")], &[float(4.0)], 0);
     write("mem", &[("host", "b")], &[float(9.0)], 50);
-    memory
+    db
 }

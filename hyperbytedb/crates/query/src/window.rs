@@ -190,7 +190,7 @@ impl TimeBuckets {
     }
 
     /// Nanoseconds since the last multiple of the interval, in local time at a fixed offset from UTC.
-    fn since_multiple(&self, time: i64, utc_offset: i64) -> i64 {
+    fn elapsed_in_interval(&self, time: i64, utc_offset: i64) -> i64 {
         let local = i128::from(time) + i128::from(utc_offset) - i128::from(self.offset);
         // The remainder is less than `every`, so it fits.
         local.rem_euclid(i128::from(self.every)) as i64
@@ -198,13 +198,13 @@ impl TimeBuckets {
 
     /// The start of a bucket at a fixed offset from UTC.
     fn start_at_offset(&self, utc_offset: i64, time: i64) -> i64 {
-        let elapsed = self.since_multiple(time, utc_offset);
+        let elapsed = self.elapsed_in_interval(time, utc_offset);
         time.saturating_sub(elapsed).max(MIN_TIME)
     }
 
     /// The end of a bucket at a fixed offset from UTC.
     fn end_at_offset(&self, utc_offset: i64, time: i64) -> i64 {
-        let remaining = self.every - self.since_multiple(time, utc_offset);
+        let remaining = self.every - self.elapsed_in_interval(time, utc_offset);
         time.saturating_add(remaining).min(MAX_TIME)
     }
 
@@ -352,8 +352,8 @@ impl TimeBuckets {
         let mut utc_offset = 0;
         if let Some(zone) = self.timezone.map(ZoneOffsets::get) {
             // The first bucket may begin this long before the range.
-            let longest = self.every.saturating_mul(2);
-            let min = self.time.min.saturating_sub(longest);
+            let max_bucket_length = self.every.saturating_mul(2);
+            let min = self.time.min.saturating_sub(max_bucket_length);
             utc_offset = zone.offset(min);
             let moves_buckets = zone
                 .changes_after(min)

@@ -50,32 +50,32 @@ impl ZoneOffsets {
 
     fn compute(zone: Tz) -> ZoneOffsets {
         let (from, to) = (i64::MIN / SECOND, i64::MAX / SECOND);
-        let first = utc_offset_secs(zone, from);
+        let initial_offset = utc_offset_secs(zone, from);
         let mut changes = Vec::new();
-        let (mut time, mut offset) = (from, first);
+        let (mut time, mut offset) = (from, initial_offset);
         while time < to {
             let next = (time + SAMPLE_INTERVAL_SECS).min(to);
-            let after = utc_offset_secs(zone, next);
-            if after != offset {
-                let (mut old, mut new) = (time, next);
-                while new - old > 1 {
-                    let middle = old + (new - old) / 2;
+            let next_offset = utc_offset_secs(zone, next);
+            if next_offset != offset {
+                let (mut low, mut high) = (time, next);
+                while high - low > 1 {
+                    let middle = low + (high - low) / 2;
                     if utc_offset_secs(zone, middle) == offset {
-                        old = middle;
+                        low = middle;
                     } else {
-                        new = middle;
+                        high = middle;
                     }
                 }
                 changes.push(ClockChange {
-                    time: new * SECOND,
+                    time: high * SECOND,
                     offset_before: offset * SECOND,
-                    offset_after: after * SECOND,
+                    offset_after: next_offset * SECOND,
                 });
             }
-            (time, offset) = (next, after);
+            (time, offset) = (next, next_offset);
         }
         ZoneOffsets {
-            initial_offset: first * SECOND,
+            initial_offset: initial_offset * SECOND,
             changes,
         }
     }
@@ -90,15 +90,15 @@ impl ZoneOffsets {
     /// The last change at or before a time.
     #[must_use]
     pub fn last_change_at(&self, time: i64) -> Option<&ClockChange> {
-        let later = self.changes.partition_point(|change| change.time <= time);
-        self.changes.get(later.checked_sub(1)?)
+        let end = self.changes.partition_point(|change| change.time <= time);
+        self.changes.get(end.checked_sub(1)?)
     }
 
     /// The changes after a time, in chronological order.
     #[must_use]
     pub fn changes_after(&self, time: i64) -> &[ClockChange] {
-        let later = self.changes.partition_point(|change| change.time <= time);
-        &self.changes[later..]
+        let start = self.changes.partition_point(|change| change.time <= time);
+        &self.changes[start..]
     }
 }
 

@@ -50,8 +50,8 @@ fn executors_do_not_import_each_other() {
             let path = entry.unwrap().path();
             if path.is_file() {
                 let text = fs::read_to_string(&path).unwrap();
-                let uses = text.contains(&format!("{other}::"));
-                assert!(!uses, "{} uses {other}", path.display());
+                let imports_other = text.contains(&format!("{other}::"));
+                assert!(!imports_other, "{} uses {other}", path.display());
             }
         }
     }

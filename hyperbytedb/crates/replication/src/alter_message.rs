@@ -6,12 +6,12 @@ use storage::{DeclaredType, FieldChange, MeasurementRename, NameChange, QueryEdi
 
 use super::error::ChangeDecodeError;
 
-pub fn encode_database_rename(name: NameChange) -> Kind {
-    Kind::RenameDatabase(encode_name_change(name))
+pub fn encode_database_rename(change: NameChange) -> Kind {
+    Kind::RenameDatabase(encode_name_change(change))
 }
 
-pub fn decode_database_rename(name: v1::NameChange) -> SchemaChange {
-    SchemaChange::RenameDatabase(decode_name_change(name))
+pub fn decode_database_rename(change: v1::NameChange) -> SchemaChange {
+    SchemaChange::RenameDatabase(decode_name_change(change))
 }
 
 pub fn encode_measurement_rename(rename: MeasurementRename) -> Kind {
@@ -55,23 +55,23 @@ pub fn decode_field_change(alter: v1::AlterField) -> Result<SchemaChange, Change
     }))
 }
 
-fn encode_name_change(name: NameChange) -> v1::NameChange {
+fn encode_name_change(change: NameChange) -> v1::NameChange {
     let edit = |QueryEdit { old, new }| v1::QueryEdit { old, new };
     v1::NameChange {
-        from: name.from,
-        to: name.to,
-        forward_ns: name.forward_ns,
-        queries: name.queries.into_iter().map(edit).collect(),
+        from: change.from,
+        to: change.to,
+        forward_ns: change.forward_ns,
+        queries: change.queries.into_iter().map(edit).collect(),
     }
 }
 
-fn decode_name_change(name: v1::NameChange) -> NameChange {
+fn decode_name_change(change: v1::NameChange) -> NameChange {
     let edit = |v1::QueryEdit { old, new }| QueryEdit { old, new };
     NameChange {
-        from: name.from,
-        to: name.to,
-        forward_ns: name.forward_ns,
-        queries: name.queries.into_iter().map(edit).collect(),
+        from: change.from,
+        to: change.to,
+        forward_ns: change.forward_ns,
+        queries: change.queries.into_iter().map(edit).collect(),
     }
 }
 

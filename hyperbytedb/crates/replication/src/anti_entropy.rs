@@ -41,7 +41,7 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
     if request.flush && engine.unflushed_bytes() > 0 {
         engine.flush().map_err(|error| storage_status(&error))?;
     }
-    let schema_index = engine.applied().schema_index;
+    let schema_index = engine.last_applied().schema_index;
     let mut tables = engine.anti_entropy_tables();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
     let tables = tables.into_iter().map(|table| ComparedTable {
@@ -65,7 +65,7 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
 /// # Errors
 /// When a file is corrupt.
 pub fn digests(engine: &Engine, request: DigestsRequest) -> Result<DigestsResponse, Status> {
-    let schema_index = engine.applied().schema_index;
+    let schema_index = engine.last_applied().schema_index;
     let digest_scope = |scope: DigestScope| {
         let query = DigestQuery {
             hours: (scope.from_hour, scope.to_hour),
@@ -106,7 +106,7 @@ pub fn series_digests(
     engine: &Engine,
     request: SeriesDigestsRequest,
 ) -> Result<SeriesDigestsResponse, Status> {
-    let schema_index = engine.applied().schema_index;
+    let schema_index = engine.last_applied().schema_index;
     let hours = (request.from_hour, request.to_hour);
     let digests = engine.series_digests(&decode_table_name(request.id)?, hours);
     let digests = digests.map_err(|error| storage_status(&error))?;
@@ -140,8 +140,8 @@ pub fn stream_rows(
     request: RowsRequest,
 ) -> Result<impl Stream<Item = Result<RowsChunk, Status>>, Status> {
     let name = decode_table_name(request.id)?;
-    let applied = engine.applied();
-    let (chunks, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
+    let applied = engine.last_applied();
+    let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     let hours = (request.from_hour, request.to_hour);
     let series: HashSet<u64> = request.series.into_iter().collect();
     tokio::task::spawn_blocking(move || {
@@ -151,11 +151,11 @@ pub fn stream_rows(
                 schema_index: applied.schema_index,
                 purged_below: applied.purged_below.0,
             };
-            chunks.blocking_send(Ok(chunk)).is_ok()
+            sender.blocking_send(Ok(chunk)).is_ok()
         };
         if let Err(error) = engine.visit_rows(&name, hours, &series, &mut send) {
             // The receiver may be gone.
-            let _ignored = chunks.blocking_send(Err(storage_status(&error)));
+            let _ignored = sender.blocking_send(Err(storage_status(&error)));
         }
     });
     Ok(ReceiverStream::new(receiver))
@@ -167,14 +167,14 @@ pub fn stream_rows(
 /// When the rows are corrupt or cannot be stored now, or when tombstones were purged here since the rows were read.
 /// Without them, deleted points would reappear.
 pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status> {
-    if engine.applied().purged_below.0 > chunk.purged_below {
+    if engine.last_applied().purged_below.0 > chunk.purged_below {
         let message =
             "tombstones were purged on this node after these rows were read; read them again";
         return Err(ClusterError::new(ErrorCode::NotReady, message).into());
     }
     let merged = engine.write_repair_rows(chunk.entries).await;
-    let rows = merged.map_err(|error| storage_status(&error))?;
-    Ok(rows as u64)
+    let row_count = merged.map_err(|error| storage_status(&error))?;
+    Ok(row_count as u64)
 }
 
 /// Closes gaps in the WALs of other nodes, because anti-entropy has fetched the missing data.

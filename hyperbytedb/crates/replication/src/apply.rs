@@ -31,14 +31,14 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     let position = entry
         .at
         .ok_or_else(|| Status::invalid_argument("Raft log entry is missing its position"))?;
-    check_no_gap(engine.applied().index, position.index)?;
+    check_no_gap(engine.last_applied().index, position.index)?;
     let pins = match &entry.payload {
         Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
         _ => Vec::new(),
     };
     let (content, rejection) = decode_payload(engine, entry.payload)?;
     let dropped = dropped_name(&content);
-    let ordered = RaftEntry {
+    let raft_entry = RaftEntry {
         index: position.index,
         term: position.term,
         leader: position.leader,
@@ -47,7 +47,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
         content,
         pins,
     };
-    let outcome = engine.apply(&ordered).map_err(|error| {
+    let outcome = engine.apply(&raft_entry).map_err(|error| {
         tracing::error!(%error, index = position.index, "cannot apply a schema change now");
         storage_status(&error)
     })?;
@@ -63,7 +63,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     };
     Ok(ApplyResult {
         index: position.index,
-        version: engine.applied().version.0,
+        version: engine.last_applied().version.0,
         code,
         message,
     })
@@ -111,7 +111,8 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
             (RaftEntryContent::ClusterId { id, replaces }, None)
         }
         Some(Kind::SetMembers(set)) => {
-            let mut list: MemberList = decode_from_catalog(engine.applied().members.as_deref())?;
+            let mut list: MemberList =
+                decode_from_catalog(engine.last_applied().members.as_deref())?;
             update_member_list(&mut list, set);
             (RaftEntryContent::Members(encode_for_catalog(&list)), None)
         }
@@ -157,7 +158,7 @@ fn dropped_name(content: &RaftEntryContent) -> Option<String> {
         RaftEntryContent::Change(
             SchemaChange::DropDatabase { name } | SchemaChange::DropPolicy { name, .. },
         ) => Some(name.clone()),
-        RaftEntryContent::Change(SchemaChange::RenameDatabase(name)) => Some(name.from.clone()),
+        RaftEntryContent::Change(SchemaChange::RenameDatabase(rename)) => Some(rename.from.clone()),
         RaftEntryContent::Change(SchemaChange::Migration(MigrationStep::Apply {
             change, ..
         })) => dropped_name(&RaftEntryContent::Change(SchemaChange::clone(change))),

@@ -66,9 +66,9 @@ impl SchemaChanger {
     pub fn apply(&self, change: &SchemaChange) -> Result<(), ReplicationError> {
         match &self.cluster {
             Some(cluster) => block_on(cluster.propose(change, &self.pins)),
-            None if self.engine.applied().cluster_id.is_some() => Err(ReplicationError::Rejected(
-                STANDALONE_MEMBER_ERROR.to_string(),
-            )),
+            None if self.engine.last_applied().cluster_id.is_some() => Err(
+                ReplicationError::Rejected(STANDALONE_MEMBER_ERROR.to_string()),
+            ),
             None => Ok(self.engine.apply_change_pinned(change, &self.pins)?),
         }
     }

@@ -55,7 +55,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             fields,
         } => encode_drop_fields(database, measurement, fields),
         SchemaChange::AlterField(change) => alter_message::encode_field_change(change),
-        SchemaChange::RenameDatabase(name) => alter_message::encode_database_rename(name),
+        SchemaChange::RenameDatabase(rename) => alter_message::encode_database_rename(rename),
         SchemaChange::RenameMeasurement(rename) => alter_message::encode_measurement_rename(rename),
         SchemaChange::CreateUser { name, hash, admin } => {
             Kind::CreateUser(v1::CreateUser { name, hash, admin })
@@ -165,11 +165,11 @@ fn encode_grant(user: String, database: Option<String>, privilege: Privilege) ->
     })
 }
 
-fn encode_set_password(name: String, hash: String, instead_of: Option<String>) -> Kind {
+fn encode_set_password(name: String, hash: String, expected_hash: Option<String>) -> Kind {
     Kind::SetPassword(v1::SetPassword {
         name,
         hash,
-        instead_of,
+        instead_of: expected_hash,
     })
 }
 
@@ -305,7 +305,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
             fields: drop.fields,
         },
         Kind::AlterField(alter) => alter_message::decode_field_change(alter)?,
-        Kind::RenameDatabase(name) => alter_message::decode_database_rename(name),
+        Kind::RenameDatabase(rename) => alter_message::decode_database_rename(rename),
         Kind::RenameMeasurement(rename) => alter_message::decode_measurement_rename(rename)?,
         Kind::CreateUser(create) => SchemaChange::CreateUser {
             name: create.name,

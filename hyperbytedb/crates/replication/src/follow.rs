@@ -29,10 +29,10 @@ pub fn follow(
     cluster: Arc<Cluster>,
     request: FollowRequest,
 ) -> Result<impl Stream<Item = Result<FollowItem, Status>>, Status> {
-    let log_id = cluster.engine.identity().wal_id;
-    if request.log_id != log_id {
+    let wal_id = cluster.engine.identity().wal_id;
+    if request.log_id != wal_id {
         let message = format!(
-            "this node's WAL has ID {log_id:016x}, not {:016x}: it was lost or restored; restart replication",
+            "this node's WAL has ID {wal_id:016x}, not {:016x}: it was lost or restored; restart replication",
             request.log_id
         );
         return Err(ClusterError::new(ErrorCode::OtherLog, message).into());
@@ -45,7 +45,7 @@ pub fn follow(
     cluster
         .progress
         .send_modify(|progress| progress.consumed_bytes = 0);
-    let (items, receiver) = mpsc::channel(ITEM_QUEUE_CAPACITY);
+    let (sender, receiver) = mpsc::channel(ITEM_QUEUE_CAPACITY);
     tokio::spawn(async move {
         let mut generations = cluster.follow_generation.subscribe();
         let superseded = async {
@@ -58,11 +58,11 @@ pub fn follow(
             _ = superseded => {
                 Err(ClusterError::new(ErrorCode::Superseded, "superseded by a newer Follow stream").into())
             }
-            result = stream_entries(&cluster, &request, &items) => result,
+            result = stream_entries(&cluster, &request, &sender) => result,
         };
         if let Err(status) = result {
             // The receiver may be gone.
-            let _ignored = items.send(Err(status)).await;
+            let _ignored = sender.send(Err(status)).await;
         }
     });
     Ok(ReceiverStream::new(receiver))
@@ -72,7 +72,7 @@ pub fn follow(
 async fn stream_entries(
     cluster: &Arc<Cluster>,
     request: &FollowRequest,
-    items: &mpsc::Sender<Result<FollowItem, Status>>,
+    sender: &mpsc::Sender<Result<FollowItem, Status>>,
 ) -> Result<(), Status> {
     let mut after = request.after;
     let mut sent_bytes = 0_u64;
@@ -86,9 +86,9 @@ async fn stream_entries(
                 .map_err(|error| storage_status(&error))
         })
         .await?;
-        let mut parts = Vec::new();
+        let mut items = Vec::new();
         if let Some(gap) = batch.gap {
-            parts.push(Item::Gap(FollowGap {
+            items.push(Item::Gap(FollowGap {
                 after: gap.after,
                 through: gap.through,
             }));
@@ -98,18 +98,18 @@ async fn stream_entries(
                 sent_bytes += data.len() as u64;
                 Entry { position, data }
             });
-            parts.push(Item::Entries(Entries {
+            items.push(Item::Entries(Entries {
                 entries: entries.collect(),
             }));
         }
-        let is_idle = parts.is_empty();
+        let is_idle = items.is_empty();
         if is_idle && batch.through > after {
-            parts.push(Item::Advance(batch.through));
+            items.push(Item::Advance(batch.through));
         }
         after = batch.through;
-        for item in parts {
+        for item in items {
             let item = FollowItem { item: Some(item) };
-            if items.send(Ok(item)).await.is_err() {
+            if sender.send(Ok(item)).await.is_err() {
                 return Ok(());
             }
         }
@@ -122,7 +122,7 @@ async fn stream_entries(
             };
             tokio::select! {
                 _ = window_open => {}
-                () = items.closed() => return Ok(()),
+                () = sender.closed() => return Ok(()),
             }
         }
         if is_idle {
@@ -133,7 +133,7 @@ async fn stream_entries(
             };
             tokio::select! {
                 _ = new_entries => {}
-                () = items.closed() => return Ok(()),
+                () = sender.closed() => return Ok(()),
                 () = tokio::time::sleep(ADVANCE_INTERVAL) => {}
             }
         }

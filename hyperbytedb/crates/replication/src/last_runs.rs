@@ -55,7 +55,7 @@ impl RunErrors {
         })
     }
 
-    fn merge(&self, runs: &[v1::LastRun], latest_ns: i64) {
+    fn merge(&self, runs: &[v1::LastRun], max_time_ns: i64) {
         let mut outcomes = self.0.lock();
         for (run, outcome) in runs
             .iter()
@@ -63,9 +63,9 @@ impl RunErrors {
         {
             let key = (run.database.clone(), run.name.clone());
             let is_older = |existing: &RunOutcome| {
-                existing.ended_ns < outcome.ended_ns || existing.ended_ns > latest_ns
+                existing.ended_ns < outcome.ended_ns || existing.ended_ns > max_time_ns
             };
-            if outcome.ended_ns <= latest_ns && outcomes.get(&key).is_none_or(is_older) {
+            if outcome.ended_ns <= max_time_ns && outcomes.get(&key).is_none_or(is_older) {
                 outcomes.insert(key, outcome.clone());
             }
         }
@@ -82,15 +82,15 @@ pub fn collect(cluster: &Cluster) -> Vec<v1::LastRun> {
         for database in schema.databases.values() {
             for query in &database.continuous_queries {
                 let key = (database.name.clone(), query.name.clone());
-                let (at_ns, outcome) = (schema.last_runs.get(&key), previous.remove(&key));
-                if at_ns.is_none() && outcome.is_none() {
+                let (last_run_ns, outcome) = (schema.last_runs.get(&key), previous.remove(&key));
+                if last_run_ns.is_none() && outcome.is_none() {
                     continue;
                 }
                 outcomes.extend(outcome.clone().map(|outcome| (key.clone(), outcome)));
                 runs.push(v1::LastRun {
                     database: key.0,
                     name: key.1,
-                    at_ns: at_ns.copied().unwrap_or(NEVER),
+                    at_ns: last_run_ns.copied().unwrap_or(NEVER),
                     outcome,
                 });
             }
@@ -112,12 +112,12 @@ pub fn merge_reported(cluster: &Cluster, reported: &[v1::LastRun]) -> Result<()>
         .map(|run| ((run.database.as_str(), run.name.as_str()), run.at_ns))
         .collect();
     let skew_ns = i64::try_from(skew_ms.saturating_mul(1_000_000)).unwrap_or(i64::MAX);
-    let latest = engine.now_ns().saturating_add(skew_ns);
-    cluster.run_errors.merge(reported, latest);
+    let max_time_ns = engine.now_ns().saturating_add(skew_ns);
+    cluster.run_errors.merge(reported, max_time_ns);
     let is_newer = |run: &&v1::LastRun| {
         let local_time = local_runs.get(&(run.database.as_str(), run.name.as_str()));
         // A run in the future comes from a wrong clock.
-        run.at_ns <= latest && *local_time.unwrap_or(&NEVER) < run.at_ns
+        run.at_ns <= max_time_ns && *local_time.unwrap_or(&NEVER) < run.at_ns
     };
     let newer_runs = reported.iter().filter(is_newer).map(|run| LastRun {
         database: run.database.clone(),

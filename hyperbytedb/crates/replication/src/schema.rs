@@ -19,7 +19,7 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long requests wait for the first catch-up after startup. A partitioned node must still accept writes.
 const FIRST_CATCH_UP_WAIT: Duration = Duration::from_secs(5);
 /// The delay between attempts of the first catch-up.
-const FIRST_CATCH_UP_RETRY: Duration = Duration::from_millis(100);
+const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Batches concurrent reads into shared rounds.
 #[derive(Default)]
@@ -63,7 +63,7 @@ impl Cluster {
     /// Retries until the first catch-up after startup has succeeded.
     pub(super) async fn catch_up_after_start(&self) {
         while !self.read_index.has_caught_up.initialized() && self.catch_up().await.is_err() {
-            tokio::time::sleep(FIRST_CATCH_UP_RETRY).await;
+            tokio::time::sleep(CATCH_UP_RETRY_DELAY).await;
         }
     }
 
@@ -88,8 +88,8 @@ impl Cluster {
     async fn read_index(&self) -> Result<u64, ReplicationError> {
         let rounds = &self.read_index;
         let started_before = rounds.rounds_started.load(Ordering::Acquire);
-        let mut last = rounds.last_round.lock().await;
-        if let Some(round) = last.as_ref() {
+        let mut last_round = rounds.last_round.lock().await;
+        if let Some(round) = last_round.as_ref() {
             if round.number > started_before {
                 return round.index.clone();
             }
@@ -102,7 +102,7 @@ impl Cluster {
         let index = response
             .map(|response| response.into_inner().index)
             .map_err(|status| self.convert_error(status));
-        *last = Some(ReadIndexRound {
+        *last_round = Some(ReadIndexRound {
             number,
             ended_at: Instant::now(),
             index: index.clone(),

@@ -41,13 +41,14 @@ impl DatabaseService {
 impl DatabaseService {
     fn state_response(&self) -> Result<StateResponse, Status> {
         let engine = &self.cluster.engine;
-        let applied = engine.applied();
+        let applied = engine.last_applied();
         // All later versions will exceed the one taken here, so the clock must be synchronized first.
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
         // Read this before the WAL position, so that concurrent writes are above both values.
-        let written = has_cluster_time.then(|| engine.write_position());
+        let write_position = has_cluster_time.then(|| engine.write_position());
         let wal_state = engine.replication_position();
-        let (visible, version) = written.unwrap_or((wal_state.positions.visible, Version::ZERO));
+        let (visible, version) =
+            write_position.unwrap_or((wal_state.positions.visible, Version::ZERO));
         let identity = engine.identity();
         let watermarks = engine.watermarks();
         let (membership, membership_at) = membership(&applied)?;
@@ -162,7 +163,7 @@ impl Database for DatabaseService {
             engine
                 .install_schema(&snapshot)
                 .map_err(|error| storage_status(&error))?;
-            Ok(raft_position(&engine.applied()))
+            Ok(raft_position(&engine.last_applied()))
         })
         .await?;
         Ok(Response::new(InstallSnapshotResponse { applied }))

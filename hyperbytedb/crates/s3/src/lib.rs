@@ -153,8 +153,8 @@ impl Bucket {
         })
     }
 
-    fn full_key(&self, full_key: &str) -> String {
-        format!("{}{full_key}", self.prefix)
+    fn full_key(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
     }
 
     /// The `s3://` URL of a key, for use in messages.
@@ -214,16 +214,16 @@ impl Bucket {
         let mut body = response
             .map_err(|error| request_error("read", self.location(key), error))?
             .body;
-        let mut part = Vec::new();
+        let mut data = Vec::new();
         while let Some(bytes) = self.next_chunk(key, &mut body).await? {
-            part.extend_from_slice(&bytes);
+            data.extend_from_slice(&bytes);
         }
-        if part.len() as u64 == length {
-            Ok(part)
+        if data.len() as u64 == length {
+            Ok(data)
         } else {
             Err(BucketError::Interrupted {
                 location: self.location(key),
-                message: format!("received {} of {length} bytes", part.len()),
+                message: format!("received {} of {length} bytes", data.len()),
             })
         }
     }

@@ -66,7 +66,7 @@ impl FirstStart {
     /// # Errors
     /// When a file cannot be read, a statement cannot be parsed, or a cluster lacks a password.
     pub fn from_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
-        let value = |name: &str| {
+        let get_variable = |name: &str| {
             let value = std::env::var(format!("INFLUXDB_{name}")).ok();
             value.filter(|value| !value.is_empty())
         };
@@ -77,10 +77,10 @@ impl FirstStart {
                 generate_password(variable)
             }
         };
-        let mut texts = statements_from_variables(&value, with_users, &missing_password)?;
-        texts.extend(read_scripts(Path::new(SCRIPTS_DIRECTORY))?);
+        let mut sources = statements_from_variables(&get_variable, with_users, &missing_password)?;
+        sources.extend(read_scripts(Path::new(SCRIPTS_DIRECTORY))?);
         let mut first_start = Self::default();
-        for (origin, text) in texts {
+        for (origin, text) in sources {
             let query = parse_query(&text).map_err(|error| FirstStartError::Statement {
                 origin,
                 position: error
@@ -100,14 +100,14 @@ impl FirstStart {
     pub async fn run(
         self,
         engine: &Arc<Engine>,
-        (query, users): (QueryService, Arc<Authenticator>),
+        (service, authenticator): (QueryService, Arc<Authenticator>),
         cluster: Option<Arc<Cluster>>,
     ) -> std::result::Result<(), StorageError> {
         let Some(cluster) = cluster.filter(|_| !self.statements.is_empty()) else {
-            self.run_all(&query, false).await;
+            self.run_all(&service, false).await;
             return engine.finish_first_start();
         };
-        users.expect_admin(true);
+        authenticator.expect_admin(true);
         tokio::spawn(async move {
             while cluster.catch_up().await.is_err() {
                 tokio::time::sleep(RETRY_DELAY).await;
@@ -115,7 +115,7 @@ impl FirstStart {
             // By now, a node that joined an existing cluster no longer counts as new.
             let result = match cluster.engine.is_new() {
                 Ok(true) => {
-                    self.run_all(&query, true).await;
+                    self.run_all(&service, true).await;
                     cluster.engine.finish_first_start()
                 }
                 other => other.map(|_| ()),
@@ -123,17 +123,17 @@ impl FirstStart {
             if let Err(error) = result {
                 tracing::error!(%error, "cannot record the first start; the next start will repeat it");
             }
-            users.expect_admin(false);
+            authenticator.expect_admin(false);
         });
         Ok(())
     }
 
-    async fn run_all(self, query: &QueryService, in_cluster: bool) {
+    async fn run_all(self, service: &QueryService, in_cluster: bool) {
         for statement in self.statements {
             let text = redact_urls_in(&statement.to_string());
             loop {
                 let statement = statement.clone();
-                let result = query.run_blocking(move |service| service.run_internal(&statement));
+                let result = service.run_blocking(move |service| service.run_internal(&statement));
                 match result.await {
                     Ok(()) => tracing::info!("first start: {text}"),
                     Err(QueryError::Unavailable(_)) if in_cluster => {
@@ -150,28 +150,31 @@ impl FirstStart {
 
 /// The statements that the variables specify.
 fn statements_from_variables(
-    value: &dyn Fn(&str) -> Option<String>,
+    get_variable: &dyn Fn(&str) -> Option<String>,
     with_users: bool,
     missing_password: &dyn Fn(&str) -> Result<String>,
 ) -> Result<Vec<StatementSource>> {
-    let database = value("DB").map(|name| quote_ident(&name));
-    let mut texts = Vec::new();
+    let database = get_variable("DB").map(|name| quote_ident(&name));
+    let mut sources = Vec::new();
     let mut push = |variable: &str, text: String| {
-        texts.push((format!("INFLUXDB_{variable}"), text));
+        sources.push((format!("INFLUXDB_{variable}"), text));
     };
     if let Some(database) = &database {
-        let policy = value("DB_RETENTION_POLICY").unwrap_or_default();
+        let policy = get_variable("DB_RETENTION_POLICY").unwrap_or_default();
         push(
             "DB_RETENTION_POLICY",
             format!("CREATE DATABASE {database} {policy}"),
         );
     }
-    let Some(admin) = value("ADMIN_USER").filter(|_| with_users) else {
-        return Ok(texts);
+    let Some(admin) = get_variable("ADMIN_USER").filter(|_| with_users) else {
+        return Ok(sources);
     };
     let password = |variable: &str| {
-        let plain = match (value(variable), value(&format!("{variable}_FILE"))) {
-            (Some(plain), _) => plain,
+        let plaintext = match (
+            get_variable(variable),
+            get_variable(&format!("{variable}_FILE")),
+        ) {
+            (Some(plaintext), _) => plaintext,
             (None, Some(path)) => fs::read_to_string(&path).map_err(|error| {
                 unreadable(
                     &format!("INFLUXDB_{variable}_FILE"),
@@ -181,7 +184,7 @@ fn statements_from_variables(
             })?,
             (None, None) => missing_password(variable)?,
         };
-        Ok(quote_string(plain.trim_end_matches(['\r', '\n'])))
+        Ok(quote_string(plaintext.trim_end_matches(['\r', '\n'])))
     };
     let (admin, secret) = (quote_ident(&admin), password("ADMIN_PASSWORD")?);
     push(
@@ -189,7 +192,7 @@ fn statements_from_variables(
         format!("CREATE USER {admin} WITH PASSWORD {secret} WITH ALL PRIVILEGES"),
     );
     for (variable, privilege) in USERS {
-        let Some(user) = value(variable).map(|name| quote_ident(&name)) else {
+        let Some(user) = get_variable(variable).map(|name| quote_ident(&name)) else {
             continue;
         };
         let secret = password(&format!("{variable}_PASSWORD"))?;
@@ -204,7 +207,7 @@ fn statements_from_variables(
             );
         }
     }
-    Ok(texts)
+    Ok(sources)
 }
 
 fn unreadable(origin: &str, path: &Path, error: std::io::Error) -> FirstStartError {
@@ -224,7 +227,7 @@ fn read_scripts(directory: &Path) -> Result<Vec<StatementSource>> {
         .filter_map(|entry| Some(entry.ok()?.path()))
         .collect();
     paths.sort();
-    let mut texts = Vec::new();
+    let mut sources = Vec::new();
     for path in paths {
         let name = path.display().to_string();
         if path.extension().is_none_or(|extension| extension != "iql") {
@@ -233,9 +236,9 @@ fn read_scripts(directory: &Path) -> Result<Vec<StatementSource>> {
         }
         let text = fs::read_to_string(&path);
         let text = text.map_err(|error| unreadable("init script", &path, error))?;
-        texts.push((name, text));
+        sources.push((name, text));
     }
-    Ok(texts)
+    Ok(sources)
 }
 
 #[cfg(test)]
@@ -244,24 +247,25 @@ mod tests {
     use config::bootstrap::is_first_start_variable;
 
     fn statements_for(variables: &[(&str, &str)], with_users: bool) -> Vec<String> {
-        let value = |name: &str| {
+        let get_variable = |name: &str| {
             let entry = variables.iter().find(|(variable, _)| *variable == name);
             entry.map(|(_, value)| (*value).to_string())
         };
         let missing_password = |variable: &str| Ok(format!("made for {variable}"));
-        let texts = statements_from_variables(&value, with_users, &missing_password).unwrap();
-        texts.into_iter().map(|(_, text)| text).collect()
+        let sources =
+            statements_from_variables(&get_variable, with_users, &missing_password).unwrap();
+        sources.into_iter().map(|(_, text)| text).collect()
     }
 
     #[test]
     fn variables_create_database_and_users_like_influxdb() {
         assert!(statements_for(&[], true).is_empty());
-        let database = [("DB", "my-db"), ("ADMIN_USER", "root")];
+        let variables = [("DB", "my-db"), ("ADMIN_USER", "root")];
         assert_eq!(
-            statements_for(&database, false),
+            statements_for(&variables, false),
             ["CREATE DATABASE \"my-db\" "]
         );
-        let all = [
+        let variables = [
             ("DB", "d"),
             ("DB_RETENTION_POLICY", "WITH DURATION 7d"),
             ("ADMIN_USER", "root"),
@@ -270,7 +274,7 @@ mod tests {
             ("READ_USER", "r"),
             ("READ_USER_PASSWORD", "p"),
         ];
-        let statements = statements_for(&all, true);
+        let statements = statements_for(&variables, true);
         assert_eq!(
             statements,
             [
@@ -293,11 +297,11 @@ mod tests {
         let secret = directory.path().join("secret");
         fs::write(&secret, "from a file\n").unwrap();
         let secret = secret.display().to_string();
-        let user = [
+        let variables = [
             ("ADMIN_USER", "root"),
             ("ADMIN_PASSWORD_FILE", secret.as_str()),
         ];
-        assert!(statements_for(&user, true)[0].contains("'from a file'"));
+        assert!(statements_for(&variables, true)[0].contains("'from a file'"));
         for (name, text) in [("2.iql", "second"), ("1.iql", "first"), ("3.sh", "no")] {
             fs::write(directory.path().join(name), text).unwrap();
         }
@@ -307,14 +311,14 @@ mod tests {
     }
 
     #[test]
-    fn missing_password_file_is_an_error() {
-        let value = |name: &str| match name {
+    fn missing_password_file_is_rejected() {
+        let get_variable = |name: &str| match name {
             "ADMIN_USER" => Some("root".to_string()),
             "ADMIN_PASSWORD_FILE" => Some("/no/such/secret".to_string()),
             _ => None,
         };
         let missing_password = |variable: &str| Err(FirstStartError::NoPassword(variable.into()));
-        let message = statements_from_variables(&value, true, &missing_password)
+        let message = statements_from_variables(&get_variable, true, &missing_password)
             .unwrap_err()
             .to_string();
         assert!(message.contains("/no/such/secret"), "{message}");

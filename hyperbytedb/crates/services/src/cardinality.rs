@@ -101,7 +101,7 @@ pub fn cardinality(
 /// The tags of a measurement, those with the most values first.
 fn tags(tables: &[&Arc<Table>]) -> Vec<TagCardinality> {
     let keys: BTreeSet<String> = tables.iter().flat_map(|table| table.tag_keys()).collect();
-    let values = |key: &str| match tables {
+    let count_values = |key: &str| match tables {
         [table] => table.tag_value_count(key),
         // The policies of a measurement have most values in common.
         _ => {
@@ -116,7 +116,7 @@ fn tags(tables: &[&Arc<Table>]) -> Vec<TagCardinality> {
         }
     };
     let tags = keys.into_iter().map(|key| TagCardinality {
-        values: values(&key),
+        values: count_values(&key),
         key,
     });
     let mut tags: Vec<TagCardinality> = tags.collect();
@@ -130,7 +130,7 @@ fn top_values(tables: &[&Arc<Table>], top: usize) -> Vec<TagValueCardinality> {
     for table in tables {
         table.with_series(|index| {
             let mut largest = BinaryHeap::new();
-            for (key, values) in index.index().keys() {
+            for (key, values) in index.tag_index().keys() {
                 for (value, postings) in values.iter() {
                     largest.push(Reverse((postings.len(), key, value)));
                     if largest.len() > top {

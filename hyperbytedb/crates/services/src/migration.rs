@@ -11,13 +11,13 @@ mod users;
 
 use std::sync::Arc;
 
-use migration_protocol::{COPY_USER, Status, SyncRequest, SyncResponse};
+use migration_protocol::{COPY_USER, MigrationStatus, SyncRequest, SyncResponse};
 use replication::{ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, TimeSpan, Version};
 
 /// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
-const PLANS_MAX: usize = 200;
+const MAX_PLAN_ROUNDS: usize = 200;
 
 /// Changes that move the schema towards the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
@@ -33,21 +33,24 @@ struct SchemaPlan {
 #[derive(Clone)]
 pub struct MigrationService {
     engine: Arc<Engine>,
-    changes: SchemaChanger,
+    schema_changer: SchemaChanger,
 }
 
 impl MigrationService {
     #[must_use]
-    pub fn new(engine: Arc<Engine>, changes: SchemaChanger) -> Self {
-        Self { engine, changes }
+    pub fn new(engine: Arc<Engine>, schema_changer: SchemaChanger) -> Self {
+        Self {
+            engine,
+            schema_changer,
+        }
     }
 
     /// Describes the databases and the migration, for a source captured at `as_of_ns`.
     ///
     /// # Errors
     /// When the cluster does not respond.
-    pub fn status(&self, as_of_ns: Option<i64>) -> Result<Status, ReplicationError> {
-        self.changes.catch_up_for_change()?;
+    pub fn status(&self, as_of_ns: Option<i64>) -> Result<MigrationStatus, ReplicationError> {
+        self.schema_changer.catch_up_for_change()?;
         let as_of_ns = self.source_time(as_of_ns);
         Ok(self
             .engine
@@ -59,7 +62,7 @@ impl MigrationService {
     /// # Errors
     /// When the source would undo earlier work, or a change is refused.
     pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
-        self.changes.catch_up_for_change()?;
+        self.schema_changer.catch_up_for_change()?;
         let as_of_ns = self.source_time(request.as_of_ns.filter(|_| !request.is_forced));
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
@@ -103,8 +106,8 @@ impl MigrationService {
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on the change.
     pub fn set_copy_password(&self, password: &str) -> Result<(), ReplicationError> {
-        let hash = auth::hash(password).map_err(ReplicationError::Rejected)?;
-        let converged = self.converge(|schema, _| {
+        let hash = auth::hash_password(password).map_err(ReplicationError::Rejected)?;
+        let result = self.converge(|schema, _| {
             let (name, hash) = (COPY_USER.to_string(), hash.clone());
             let change = match schema.user(COPY_USER) {
                 Err(_) => Some(SchemaChange::CreateUser {
@@ -128,7 +131,7 @@ impl MigrationService {
                 ..SchemaPlan::default()
             })
         });
-        converged.map(drop)
+        result.map(drop)
     }
 
     /// The reasons why the node may not hold the old server's final state yet.
@@ -136,7 +139,7 @@ impl MigrationService {
     /// # Errors
     /// When no migration is open, or a file cannot be read.
     pub fn finish_blockers(&self) -> Result<Vec<String>, ReplicationError> {
-        self.changes.catch_up_for_change()?;
+        self.schema_changer.catch_up_for_change()?;
         let (mut blockers, mut scopes) = (Vec::new(), Vec::new());
         self.engine.with_schema(|schema| {
             let migration = schema.open_migration()?;
@@ -193,9 +196,9 @@ impl MigrationService {
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on a change.
     pub fn close(&self, is_finished: bool) -> Result<(), ReplicationError> {
-        self.changes.catch_up_for_change()?;
+        self.schema_changer.catch_up_for_change()?;
         self.converge(|schema, has_client_points| {
-            let mut plan = databases::plan_closing(schema, has_client_points)?;
+            let mut plan = databases::plan_close(schema, has_client_points)?;
             let name = COPY_USER.to_string();
             plan.changes.extend(
                 schema
@@ -212,8 +215,8 @@ impl MigrationService {
     ///
     /// # Errors
     /// When it conflicts with the state of the migration, or the cluster cannot agree on it.
-    pub fn apply_step(&self, apply_step: MigrationStep) -> Result<(), ReplicationError> {
-        self.changes.apply(&SchemaChange::Migration(apply_step))
+    pub fn apply_step(&self, step: MigrationStep) -> Result<(), ReplicationError> {
+        self.schema_changer.apply(&SchemaChange::Migration(step))
     }
 
     /// The time at which the source was captured, capped at the current time. `None` means now.
@@ -226,25 +229,25 @@ impl MigrationService {
     /// Computes and applies plans until one has no changes, and returns that plan.
     fn converge(
         &self,
-        plan: impl Fn(&Schema, databases::HasClientPoints<'_>) -> Result<SchemaPlan, StorageError>,
+        make_plan: impl Fn(&Schema, databases::HasClientPoints<'_>) -> Result<SchemaPlan, StorageError>,
     ) -> Result<SchemaPlan, ReplicationError> {
         let revision =
             |schema: &Schema| schema.open_migration().map(|migration| migration.revision);
-        for _ in 0..PLANS_MAX {
+        for _ in 0..MAX_PLAN_ROUNDS {
             let (planned_revision, mut plan) = self.engine.with_schema(|schema| {
                 let has_client_points =
                     |database: &str, policy: &str| schema.has_client_points(database, policy);
-                Ok::<_, StorageError>((revision(schema)?, plan(schema, &has_client_points)?))
+                Ok::<_, StorageError>((revision(schema)?, make_plan(schema, &has_client_points)?))
             })?;
             if plan.changes.is_empty() {
                 return Ok(plan);
             }
-            let applied = plan.changes.drain(..).try_for_each(|change| {
+            let result = plan.changes.drain(..).try_for_each(|change| {
                 let (revision, change) = (planned_revision, Box::new(change));
                 self.apply_step(MigrationStep::Apply { revision, change })
             });
             if self.engine.with_schema(revision)? == planned_revision {
-                applied?;
+                result?;
             }
         }
         Err(StorageError::from(MigrationError::SchemaChanged).into())

@@ -22,7 +22,7 @@ const VALUE_FIELD: &str = "value";
 #[derive(Debug, thiserror::Error)]
 pub enum PrometheusError {
     #[error("snappy: corrupt input")]
-    Snappy,
+    InvalidSnappy,
     #[error(
         "the body is larger than {0} bytes after decompression (server.max_decompressed_body_size_bytes)"
     )]
@@ -34,7 +34,7 @@ pub enum PrometheusError {
     #[error("proto: label reference {0} has no symbol")]
     MissingSymbol(u64),
     #[error("unknown match type {0}")]
-    Matcher(i64),
+    UnknownMatchType(i64),
     #[error("{0}")]
     Query(#[from] QueryError),
 }
@@ -48,13 +48,13 @@ pub fn decode<M: Message + Default>(body: &[u8], limit: usize) -> Result<M, Prom
 }
 
 fn decompress(body: &[u8], limit: usize) -> Result<Vec<u8>, PrometheusError> {
-    let length = snap::raw::decompress_len(body).map_err(|_| PrometheusError::Snappy)?;
+    let length = snap::raw::decompress_len(body).map_err(|_| PrometheusError::InvalidSnappy)?;
     if length > limit {
         return Err(PrometheusError::TooLarge(limit));
     }
     snap::raw::Decoder::new()
         .decompress_vec(body)
-        .map_err(|_| PrometheusError::Snappy)
+        .map_err(|_| PrometheusError::InvalidSnappy)
 }
 
 /// Encodes and compresses a response.
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn decode_rejects_invalid_or_oversized_bodies() {
         let decoded = decode::<WriteRequest>(b"garbage", 1 << 20);
-        assert!(matches!(decoded, Err(PrometheusError::Snappy)));
+        assert!(matches!(decoded, Err(PrometheusError::InvalidSnappy)));
         // A declared length of almost 4 GiB without any data.
         let decoded = decode::<WriteRequest>(&[0xff, 0xff, 0xff, 0xff, 0x0f], 100);
         assert!(matches!(decoded, Err(PrometheusError::TooLarge(100))));

@@ -24,7 +24,7 @@ pub use certificates::TlsError;
 pub use worker::{DeliverySettings, DeliveryWorker};
 
 /// Lists the identities of the servers that have already delivered a write.
-pub const PASSED_HEADER: &str = "x-hyperbytedb-passed";
+pub const DELIVERED_BY_HEADER: &str = "x-hyperbytedb-passed";
 
 /// A database and a retention policy. Backlogs are keyed by the database's stored name, which a rename does not change.
 pub type SubscriptionTarget = (String, String);
@@ -54,7 +54,7 @@ impl Subscriber {
     }
 
     /// The subscribed database and policy that a write targets, if it has subscriptions. `delivered_by` is the
-    /// [`PASSED_HEADER`] header of the write, which prevents this server from delivering it twice.
+    /// [`DELIVERED_BY_HEADER`] header of the write, which prevents this server from delivering it twice.
     #[must_use]
     pub fn subscribed_target(
         &self,
@@ -62,9 +62,9 @@ impl Subscriber {
         policy: Option<&str>,
         delivered_by: &str,
     ) -> Option<SubscriptionTarget> {
-        let shared = &self.0;
-        let (target, subscriptions) = shared.engine.with_schema(|schema| {
-            let database = schema.write_target(database, shared.engine.now_ns()).ok()?;
+        let state = &self.0;
+        let (target, subscription_count) = state.engine.with_schema(|schema| {
+            let database = schema.write_target(database, state.engine.now_ns()).ok()?;
             let policy = &database.policy(policy).ok()?.name;
             let subscriptions = database.subscriptions.iter();
             let count = subscriptions
@@ -81,8 +81,8 @@ impl Subscriber {
                 return None;
             }
         }
-        let active_count = || shared.backlogs.read().get(&target).map(|(_, count)| *count);
-        if active_count() != Some(subscriptions) {
+        let active_count = || state.backlogs.read().get(&target).map(|(_, count)| *count);
+        if active_count() != Some(subscription_count) {
             // A new subscription must get this write, and the worker only polls.
             self.update_tasks();
         }
@@ -125,7 +125,7 @@ impl Subscriber {
 
     /// The identity of the cluster, or of this server if it is standalone.
     fn identity(&self) -> String {
-        let applied = self.0.engine.applied();
+        let applied = self.0.engine.last_applied();
         let cluster = applied.cluster_id.filter(|id| !id.is_empty());
         cluster.unwrap_or_else(|| format!("{:016x}", self.0.engine.identity().db_id))
     }

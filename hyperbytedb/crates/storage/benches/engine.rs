@@ -92,7 +92,7 @@ impl BenchEngine {
             policy: None,
             batch,
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         };
         self.runtime
@@ -130,35 +130,35 @@ fn value(row: usize, field: usize) -> i64 {
 /// Checks and sorts the points, appends them to the WAL (without fsync), and makes them visible.
 #[divan::bench(sample_count = 100)]
 fn write_5000_points(bencher: Bencher) {
-    let fixture = BenchEngine::new();
+    let bench = BenchEngine::new();
     bencher
         .counter(ItemsCount::new(HOSTS * POINTS_PER_WRITE))
-        .with_inputs(|| fixture.batch(POINTS_PER_WRITE))
-        .bench_values(|batch| fixture.write(batch));
+        .with_inputs(|| bench.batch(POINTS_PER_WRITE))
+        .bench_values(|batch| bench.write(batch));
 }
 
 /// Merges, encodes, syncs and commits the points.
 #[divan::bench(sample_count = 20, sample_size = 1)]
 fn flush_100000_points(bencher: Bencher) {
-    let fixture = BenchEngine::new();
+    let bench = BenchEngine::new();
     bencher
         .counter(ItemsCount::new(HOSTS * POINTS_PER_FLUSH))
-        .with_inputs(|| fixture.write(fixture.batch(POINTS_PER_FLUSH)))
-        .bench_values(|()| fixture.engine.flush().expect("a flush"));
+        .with_inputs(|| bench.write(bench.batch(POINTS_PER_FLUSH)))
+        .bench_values(|()| bench.engine.flush().expect("a flush"));
 }
 
 /// Reads one host of a hundred, from a file whose footer is cached.
 #[divan::bench(args = [1, 10])]
 fn read_one_series(bencher: Bencher, columns: u32) {
-    let fixture = BenchEngine::new();
-    fixture.write(fixture.batch(POINTS_PER_FLUSH));
-    fixture.engine.flush().expect("a flush");
+    let bench = BenchEngine::new();
+    bench.write(bench.batch(POINTS_PER_FLUSH));
+    bench.engine.flush().expect("a flush");
     let columns: Vec<ColumnId> = (0..columns).collect();
     assert_eq!(
-        fixture.read_host("host_7", &columns)[0].len(),
+        bench.read_host("host_7", &columns)[0].len(),
         POINTS_PER_FLUSH
     );
     bencher
         .counter(ItemsCount::new(POINTS_PER_FLUSH))
-        .bench(|| fixture.read_host("host_7", &columns));
+        .bench(|| bench.read_host("host_7", &columns));
 }

@@ -62,7 +62,7 @@ pub(crate) struct TableSnapshot<'a> {
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
     /// Used only by exports; nodes compare and exchange values as they were written.
-    retyped: MultiTypeFields,
+    multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
 }
 
@@ -77,32 +77,32 @@ impl<'a> TableSnapshot<'a> {
             .tombstones
             .iter()
             .map(|entry| entry.definition.clone());
-        let (columns, retyped) = inner.read_columns();
+        let (columns, multi_type_fields) = inner.read_columns();
         Self {
             state,
             table,
             files: inner.files.clone(),
             columns,
-            retyped,
+            multi_type_fields,
             tombstones: tombstones.filter(affects_any_file).collect(),
         }
     }
 
     /// Merges the rows of `files` in a time range (nanoseconds, both ends included).
-    fn walk<'w>(
+    fn merge_rows<'w>(
         &'w self,
         files: &'w [Arc<FileHandle>],
-        time: TimeSpan,
+        time_range: TimeSpan,
         key_filter: Option<KeyFilter<'w>>,
     ) -> Result<SeriesMerger<'w>> {
         SeriesMerger::new(SeriesMergeSpec {
-            data: &self.state.data,
+            data_files: &self.state.data_files,
             files,
             runs: &[],
             filter: key_filter,
             columns: &self.columns,
             tombstones: &self.tombstones,
-            time,
+            time: time_range,
             max_rows: CHUNK_LIMITS.0,
             max_bytes: CHUNK_LIMITS.1,
         })
@@ -115,8 +115,8 @@ impl<'a> TableSnapshot<'a> {
     }
 
     /// The files that may have rows in a time range.
-    fn files_within(&self, time: TimeSpan) -> Vec<Arc<FileHandle>> {
-        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time);
+    fn files_within(&self, time_range: TimeSpan) -> Vec<Arc<FileHandle>> {
+        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time_range);
         self.files.iter().filter(overlaps).cloned().collect()
     }
 }

@@ -186,7 +186,7 @@ impl Engine {
         };
         Ok(Backup {
             manifest,
-            data: state.data.clone(),
+            data: state.data_files.clone(),
             _files: files,
         })
     }

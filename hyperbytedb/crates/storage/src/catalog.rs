@@ -19,7 +19,7 @@ use crate::clock::Version;
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
-use crate::kv::{Kv, KvPurpose};
+use crate::kv::{KvPurpose, KvStore};
 use crate::wal::{Wal, WalWatermark, Watermarks};
 
 pub mod applied;
@@ -57,7 +57,7 @@ const RESULT: u8 = b'q';
 const WATERMARKS: u8 = b'w';
 const SYNCING: u8 = b'y';
 const NEW: u8 = b'n';
-const SUMS: u8 = b'h';
+const DIGESTS: u8 = b'h';
 const COMMITS: u8 = b'm';
 const CLOCK: u8 = b'k';
 const RENAME: u8 = b'r';
@@ -65,10 +65,10 @@ const MIGRATION: u8 = b'o';
 const VERIFIED: u8 = b'e';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
-const FORMAT_VERSION: u64 = 2;
+const FORMAT_BASE: u64 = 2;
 /// Version 2 plus field deletes. Set by the first such delete, so that an older release, which cannot read it, fails
 /// with a clear error.
-const FORMAT_WITH_FIELDS: u64 = 3;
+const FORMAT_FIELD_DELETES: u64 = 3;
 /// Version 3 plus altered databases (see [`Database::is_altered`]), which an older release would misread. Set when the
 /// first database is altered.
 const FORMAT_ALTERED: u64 = 4;
@@ -115,7 +115,7 @@ struct GarbageRecord {
 
 /// The RocksDB database of the catalog.
 pub struct Catalog {
-    kv: Kv,
+    kv: KvStore,
     commits: Mutex<CommitCounter>,
 }
 
@@ -160,29 +160,29 @@ fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
 pub trait CatalogVisitor {
     /// # Errors
     /// An error aborts the scan.
-    fn table(&mut self, table: TableName, record: TableRecord) -> Result<()>;
+    fn visit_table(&mut self, table: TableName, record: TableRecord) -> Result<()>;
     /// # Errors
     /// An error aborts the scan.
-    fn series(&mut self, table: TableName, key: &[u8]) -> Result<()>;
+    fn visit_series(&mut self, table: TableName, key: &[u8]) -> Result<()>;
     /// # Errors
     /// An error aborts the scan.
-    fn file(&mut self, table: TableName, file: FileEntry) -> Result<()>;
+    fn visit_file(&mut self, table: TableName, file: FileEntry) -> Result<()>;
     /// # Errors
     /// An error aborts the scan.
-    fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()>;
+    fn visit_tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()>;
     /// # Errors
     /// An error aborts the scan.
-    fn garbage(&mut self, file: FileEntry) -> Result<()>;
+    fn visit_garbage(&mut self, file: FileEntry) -> Result<()>;
 }
 
 impl Catalog {
     /// # Errors
     /// When the directory cannot be used.
     pub fn open(path: &Path, faults: Arc<dyn FaultInjector>) -> Result<Self> {
-        Self::new(Kv::open(path, KvPurpose::Metadata, faults)?)
+        Self::new(KvStore::open(path, KvPurpose::Metadata, faults)?)
     }
 
-    fn new(kv: Kv) -> Result<Self> {
+    fn new(kv: KvStore) -> Result<Self> {
         let commits = Mutex::new(CommitCounter::load(&kv)?);
         Ok(Self { kv, commits })
     }
@@ -198,7 +198,7 @@ impl Catalog {
         faults: Arc<dyn FaultInjector>,
     ) -> Result<Self> {
         // Opening the catalog for writing would discard everything after the corruption.
-        let is_complete = match Kv::open_read_only(path, KvPurpose::Metadata)? {
+        let is_complete = match KvStore::open_read_only(path, KvPurpose::Metadata)? {
             Some(kv) => CommitCounter::load(&kv)?.check_against_wal(wal, path)?,
             None => false,
         };
@@ -212,7 +212,7 @@ impl Catalog {
     /// # Errors
     /// When no record can be read.
     pub fn repair(path: &Path) -> Result<Self> {
-        Kv::repair(path, KvPurpose::Metadata)?;
+        KvStore::repair(path, KvPurpose::Metadata)?;
         Self::open(path, Arc::new(NoFaults))
     }
 
@@ -227,10 +227,10 @@ impl Catalog {
     /// # Errors
     /// When there is no catalog, it cannot be read, or it has another format.
     pub fn open_read_only(path: &Path, scratch: &Path) -> Result<Self> {
-        let catalog = Self::new(Kv::open_secondary(path, scratch, KvPurpose::Metadata)?)?;
+        let catalog = Self::new(KvStore::open_secondary(path, scratch, KvPurpose::Metadata)?)?;
         match catalog.format()? {
-            FORMAT_VERSION..=FORMAT_LATEST => Ok(catalog),
-            format if format < FORMAT_VERSION => Err(StorageError::OlderFormat { format }),
+            FORMAT_BASE..=FORMAT_LATEST => Ok(catalog),
+            format if format < FORMAT_BASE => Err(StorageError::OlderFormat { format }),
             format => Err(StorageError::NewerFormat {
                 format,
                 supported: FORMAT_LATEST,
@@ -249,22 +249,22 @@ impl Catalog {
     ///
     /// # Errors
     /// When they cannot be written.
-    pub fn prepare(&self, changes: CatalogTransaction) -> Result<()> {
-        self.kv.write(changes.batch, false)
+    pub fn prepare(&self, transaction: CatalogTransaction) -> Result<()> {
+        self.kv.write(transaction.batch, false)
     }
 
     /// Applies changes atomically and durably.
     ///
     /// # Errors
     /// When they cannot be written.
-    pub fn commit(&self, mut changes: CatalogTransaction) -> Result<()> {
+    pub fn commit(&self, mut transaction: CatalogTransaction) -> Result<()> {
         let mut commits = self.commits.lock();
-        if changes.format > FORMAT_VERSION && changes.format > self.format()? {
-            changes.batch.put([FORMAT], encode(&changes.format));
+        if transaction.format > FORMAT_BASE && transaction.format > self.format()? {
+            transaction.batch.put([FORMAT], encode(&transaction.format));
         }
-        let number = commits.next_number(changes.identity);
-        changes.batch.put([COMMITS], encode(&number));
-        self.kv.write(changes.batch, true)?;
+        let number = commits.next_number(transaction.identity);
+        transaction.batch.put([COMMITS], encode(&number));
+        self.kv.write(transaction.batch, true)?;
         commits.record_commit();
         Ok(())
     }
@@ -279,7 +279,7 @@ impl Catalog {
 
     /// # Errors
     /// When the record cannot be read.
-    pub fn position(&self) -> Result<FlushPosition> {
+    pub fn flush_position(&self) -> Result<FlushPosition> {
         match self.kv.get(&[POSITION])? {
             None => Ok(FlushPosition::default()),
             Some(value) => decode("the flushed position", &value),
@@ -416,23 +416,23 @@ impl Catalog {
                     split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
                 let description = table.measurement.clone();
                 match kind {
-                    TABLE => visitor.table(table, decode(&description, value)?),
-                    SERIES => visitor.series(table, rest),
-                    _ => visitor.file(table, decode(&description, value)?),
+                    TABLE => visitor.visit_table(table, decode(&description, value)?),
+                    SERIES => visitor.visit_series(table, rest),
+                    _ => visitor.visit_file(table, decode(&description, value)?),
                 }
             })?;
         }
         self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
             let (database, _) =
                 split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;
-            visitor.tombstone(database, decode("a delete", value)?)
+            visitor.visit_tombstone(database, decode("a delete", value)?)
         })?;
         self.kv.scan_prefix(&[GARBAGE], |key, value| {
             let description = "a file to be removed";
             let (path, _) =
                 split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
             let garbage: GarbageRecord = decode(description, value)?;
-            visitor.garbage(FileEntry {
+            visitor.visit_garbage(FileEntry {
                 id: garbage.id,
                 path: path.to_string(),
                 ..FileEntry::default()

@@ -200,17 +200,18 @@ impl HybridClock {
     }
 
     /// Makes all later versions higher than `version`.
-    pub fn observe(&self, seen: Version) {
-        self.last.fetch_max(seen.0 >> NODE_BITS, Ordering::AcqRel);
+    pub fn observe(&self, version: Version) {
+        self.last
+            .fetch_max(version.0 >> NODE_BITS, Ordering::AcqRel);
     }
 
     /// Moves the clock past `version`, a version from another node, but no further than the bound of cluster time: one
     /// wrong clock must not advance all others. Returns false if `version` exceeds the bound.
-    pub fn observe_within_bound(&self, seen: Version) -> bool {
+    pub fn observe_within_bound(&self, version: Version) -> bool {
         let now_ns = self.cluster_now_ns().unwrap_or_else(|| self.wall.now_ns());
         let latest_ms = millis(now_ns.saturating_add(self.max_skew_ns.load(Ordering::Relaxed)));
-        if seen.millis() <= latest_ms {
-            self.observe(seen);
+        if version.millis() <= latest_ms {
+            self.observe(version);
             return true;
         }
         self.observe(Version(latest_ms << (NODE_BITS + COUNTER_BITS)));

@@ -45,19 +45,19 @@ pub(crate) struct ChangeContext<'a> {
 impl ChangeContext<'_> {
     /// Commits the changes together with the applied Raft entry. Runs under the `positions` lock, so no write
     /// gets the new schema index before the schema is in place.
-    pub fn commit(&self, state: &EngineState, mut changes: CatalogTransaction) -> Result<()> {
+    pub fn commit(&self, state: &EngineState, mut transaction: CatalogTransaction) -> Result<()> {
         for pin in self.pins {
             state.schema.read().check_pin(pin)?;
         }
         let migration = self.migration_after(state)?;
         if migration.is_some() {
-            changes.migration(migration.as_ref());
+            transaction.put_migration(migration.as_ref());
         }
         if let Some((applied, result)) = self.entry {
-            changes.applied(applied);
-            changes.applied_result(result);
+            transaction.put_last_applied(applied);
+            transaction.put_applied_result(result);
         }
-        state.catalog.commit(changes)?;
+        state.catalog.commit(transaction)?;
         if migration.is_some() {
             state.schema.write().migration = migration;
         }
@@ -79,32 +79,32 @@ impl ChangeContext<'_> {
     }
 }
 
-pub(crate) fn save(
+pub(crate) fn save_database(
     state: &EngineState,
     context: &ChangeContext<'_>,
     database: Database,
 ) -> Result<()> {
-    save_with(state, context, database, CatalogTransaction::default())
+    save_database_with(state, context, database, CatalogTransaction::default())
 }
 
 /// Saves a database together with other changes.
-fn save_with(
+fn save_database_with(
     state: &EngineState,
     context: &ChangeContext<'_>,
     database: Database,
-    mut changes: CatalogTransaction,
+    mut transaction: CatalogTransaction,
 ) -> Result<()> {
-    changes.update_database(&database);
-    context.commit(state, changes)?;
+    transaction.update_database(&database);
+    context.commit(state, transaction)?;
     state.schema.write().set_database(database);
     Ok(())
 }
 
 /// Marks the files of dropped tables for removal.
-fn mark_files_as_garbage(changes: &mut CatalogTransaction, tables: &[Arc<Table>]) {
+fn mark_files_as_garbage(transaction: &mut CatalogTransaction, tables: &[Arc<Table>]) {
     for table in tables {
         for file in &table.read().files {
-            changes.garbage(file);
+            transaction.mark_garbage(file);
         }
     }
 }

@@ -15,18 +15,18 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the disk of {} has {} MiB free, less than {} (storage.disk_min_free_mb): writes are rejected until space is freed",
-    .directory.display(), .free_bytes >> 20, .free_bytes_min >> 20
+    .directory.display(), .free_bytes >> 20, .min_free_bytes >> 20
 )]
 pub struct DiskFull {
     pub directory: PathBuf,
     pub free_bytes: u64,
-    pub free_bytes_min: u64,
+    pub min_free_bytes: u64,
 }
 
 /// Measures the free space of some directories, at most once per interval.
 pub(crate) struct DiskMonitor {
     directories: Vec<PathBuf>,
-    free_bytes_min: u64,
+    min_free_bytes: u64,
     monotonic: Arc<dyn MonotonicClock>,
     last_check: Mutex<DiskCheck>,
 }
@@ -40,12 +40,12 @@ struct DiskCheck {
 impl DiskMonitor {
     pub fn new(
         directories: Vec<PathBuf>,
-        free_bytes_min: u64,
+        min_free_bytes: u64,
         monotonic: Arc<dyn MonotonicClock>,
     ) -> Self {
         Self {
             directories,
-            free_bytes_min,
+            min_free_bytes,
             monotonic,
             last_check: Mutex::new(DiskCheck::default()),
         }
@@ -53,7 +53,7 @@ impl DiskMonitor {
 
     /// The disk that has too little free space, if any.
     pub fn full_disk(&self) -> Option<DiskFull> {
-        if self.free_bytes_min == 0 {
+        if self.min_free_bytes == 0 {
             return None;
         }
         let mut last_check = self.last_check.lock();
@@ -77,9 +77,9 @@ impl DiskMonitor {
 
     /// Returns true if a disk has less than twice the required free space.
     pub fn is_low_on_space(&self) -> bool {
-        self.free_bytes_min > 0
+        self.min_free_bytes > 0
             && self
-                .first_disk_below(self.free_bytes_min.saturating_mul(2))
+                .first_disk_below(self.min_free_bytes.saturating_mul(2))
                 .is_some()
     }
 
@@ -88,16 +88,16 @@ impl DiskMonitor {
     pub fn has_space_for(&self, directory: &Path, bytes: u64) -> bool {
         rustix::fs::statvfs(directory).map_or(true, |stats| {
             let free = stats.f_bavail.saturating_mul(stats.f_frsize);
-            free >= bytes.saturating_add(self.free_bytes_min)
+            free >= bytes.saturating_add(self.min_free_bytes)
         })
     }
 
     /// Like [`Self::full_disk`], but ignores the cached measurement.
     pub fn check_now(&self) -> Option<DiskFull> {
-        self.first_disk_below(self.free_bytes_min)
+        self.first_disk_below(self.min_free_bytes)
     }
 
-    fn first_disk_below(&self, free_bytes_min: u64) -> Option<DiskFull> {
+    fn first_disk_below(&self, min_free_bytes: u64) -> Option<DiskFull> {
         for directory in &self.directories {
             let free_bytes = match rustix::fs::statvfs(directory) {
                 Ok(stats) => stats.f_bavail.saturating_mul(stats.f_frsize),
@@ -107,11 +107,11 @@ impl DiskMonitor {
                     continue;
                 }
             };
-            if free_bytes < free_bytes_min {
+            if free_bytes < min_free_bytes {
                 return Some(DiskFull {
                     directory: directory.clone(),
                     free_bytes,
-                    free_bytes_min,
+                    min_free_bytes,
                 });
             }
         }

@@ -52,7 +52,7 @@ use crate::read::view::ReadView;
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
-    CompactionState, DeleteQueue, EngineState, FileInventory, FlushState, Positions,
+    CompactionState, DeleteQueue, EnginePositions, EngineState, FileInventory, FlushState,
     ReplicationState, RetentionState,
 };
 use crate::table::Table;
@@ -130,12 +130,12 @@ impl Engine {
             panicked,
         };
         engine.start_worker("memtable-merge", move |state| {
-            merge_loop(state, &merge_queue)
+            merge_loop(state, &merge_queue);
         })?;
         engine.start_worker("wal-writer", move |state| write_loop(state, &commit_queue))?;
         engine.start_worker("flush", flush_loop)?;
         engine.start_worker("deletes", move |state| {
-            delete_cleanup_loop(state, &delete_queue)
+            delete_cleanup_loop(state, &delete_queue);
         })?;
         if engine.state.config.compaction.enabled {
             for _ in 0..engine.state.config.compaction.threads_max {
@@ -164,9 +164,9 @@ impl Engine {
     ///
     /// # Errors
     /// When the policy does not exist.
-    pub fn read_view(&self, name: &TableName, time: TimeSpan) -> Result<Option<ReadView>> {
+    pub fn read_view(&self, name: &TableName, time_range: TimeSpan) -> Result<Option<ReadView>> {
         let now_ns = self.state.clock.now_ns();
-        self.view_from(name, time, |policy| policy.cutoff(now_ns))
+        self.view_from(name, time_range, |policy| policy.cutoff(now_ns))
     }
 
     /// The earliest time at which a continuous query planned now finds points of a policy, in nanoseconds since 1970.
@@ -185,10 +185,10 @@ impl Engine {
     pub fn read_view_with_expired(
         &self,
         name: &TableName,
-        time: TimeSpan,
+        time_range: TimeSpan,
     ) -> Result<Option<ReadView>> {
         let now_ns = self.state.clock.now_ns();
-        self.view_from(name, time, |policy| {
+        self.view_from(name, time_range, |policy| {
             self.state.retained_since(policy, now_ns)
         })
     }
@@ -196,7 +196,7 @@ impl Engine {
     fn view_from(
         &self,
         name: &TableName,
-        time: TimeSpan,
+        time_range: TimeSpan,
         earliest_time: impl FnOnce(&Policy) -> i64,
     ) -> Result<Option<ReadView>> {
         let (table, policy) = {
@@ -210,8 +210,11 @@ impl Engine {
         let Some(table) = table else {
             return Ok(None);
         };
-        let time = TimeSpan::new(time.first.max(earliest_time(&policy)), time.last);
-        let data = self.state.data.clone();
+        let time = TimeSpan::new(
+            time_range.first.max(earliest_time(&policy)),
+            time_range.last,
+        );
+        let data = self.state.data_files.clone();
         Ok(Some(ReadView::new(table, time, data)))
     }
 
@@ -283,7 +286,7 @@ impl Engine {
 
     /// The positions of the WAL.
     #[must_use]
-    pub fn positions(&self) -> Positions {
+    pub fn positions(&self) -> EnginePositions {
         *self.state.positions.lock()
     }
 
@@ -346,7 +349,10 @@ fn build_state(
     let data = data.with_remote(environment.remote)?;
     let wal = Arc::new(Wal::open(&config.wal_dir, faults.clone())?);
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, faults.clone())?;
-    let wal_position = catalog.position()?.flushed.max(wal.last().unwrap_or(0));
+    let wal_position = catalog
+        .flush_position()?
+        .flushed
+        .max(wal.last().unwrap_or(0));
     catalog.upgrade(wal_position)?;
     // A cluster member that runs standalone for a while receives older points when it rejoins.
     config.layout.keep_versions |= catalog.applied()?.0.cluster_id.is_some();
@@ -360,21 +366,21 @@ fn build_state(
     }
     Ok(EngineState {
         identity: RwLock::new(CatalogIdentity::default()),
-        positions_sender: watch::Sender::new(Positions::default()),
+        positions_sender: watch::Sender::new(EnginePositions::default()),
         replication: ReplicationState::new(config.replication),
         applied: AppliedState::default(),
         clock,
         catalog,
         wal,
         faults,
-        data: Arc::new(data),
+        data_files: Arc::new(data),
         inventory: FileInventory::new(purge),
         wal_entries_lost: AtomicU64::new(0),
         schema: RwLock::new(Schema::default()),
-        positions: Mutex::new(Positions::default()),
+        positions: Mutex::new(EnginePositions::default()),
         flush: FlushState::default(),
         deletes,
-        work: BackgroundCounters::default(),
+        background_counters: BackgroundCounters::default(),
         compaction: CompactionState::default(),
         retention: RetentionState::default(),
         scrub: WorkerSignal::default(),

@@ -17,7 +17,7 @@ pub trait FaultInjector: Send + Sync {
     fn synced(&self, _target: SyncTarget<'_>) {}
 
     /// Returns true if the engine should violate an invariant on purpose. Tests use it to prove that they detect bugs.
-    fn violates(&self, _rule: Invariant) -> bool {
+    fn violates(&self, _invariant: Invariant) -> bool {
         false
     }
 }

@@ -11,7 +11,7 @@ mod checksum;
 mod handle;
 mod local;
 mod name;
-mod open;
+mod open_cache;
 mod remote;
 mod slot;
 
@@ -19,9 +19,9 @@ pub use checksum::{ChecksumWriter, first_corrupt_offset};
 pub use handle::{FileHandle, PurgeMessage, PurgeQueue};
 pub use local::{EVICTED_SUFFIX, LocalStore, PendingFile};
 pub use name::{data_file_path, parse_file_id};
-pub use open::OpenFileCache;
+pub use open_cache::OpenFileCache;
 pub use remote::{PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
-pub use slot::{FAN_OUT, Slot};
+pub use slot::{FAN_OUT, TimeSlot};
 
 use std::io;
 

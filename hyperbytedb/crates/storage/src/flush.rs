@@ -37,7 +37,7 @@ pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
     let _guard = state.flush.running.lock();
     let started = state.monotonic.now();
     let result = tracing::debug_span!("flush").in_scope(|| flush_locked(state));
-    crate::metrics::flush(state.elapsed_since(started), result.is_ok());
+    crate::metrics::record_flush(state.elapsed_since(started), result.is_ok());
     state
         .flush
         .has_failed
@@ -58,7 +58,7 @@ fn flush_locked(state: &EngineState) -> Result<()> {
     let written = write_all(state, frozen)?;
     let files = || written.iter().flat_map(|(_, files)| files);
     let names = files().map(|file| file.path.as_str());
-    if let Err(error) = state.data.store().sync_directories(names) {
+    if let Err(error) = state.data_files.store().sync_directories(names) {
         remove_files(state, files());
         return Err(error);
     }
@@ -75,12 +75,12 @@ fn write_all(
     state: &EngineState,
     frozen: Vec<FrozenTable>,
 ) -> Result<Vec<(FrozenTable, Vec<FileEntry>)>> {
-    let (next, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let (next_index, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
     let results: Vec<Mutex<Result<Vec<FileEntry>>>> =
         frozen.iter().map(|_| Mutex::new(Ok(Vec::new()))).collect();
     let write_tables = || {
         while !has_failed.load(Ordering::Relaxed) {
-            let index = next.fetch_add(1, Ordering::Relaxed);
+            let index = next_index.fetch_add(1, Ordering::Relaxed);
             let Some(frozen) = frozen.get(index) else {
                 return;
             };
@@ -95,9 +95,9 @@ fn write_all(
             for _ in 0..FLUSH_THREADS {
                 scope.spawn(write_tables);
             }
-        })
+        });
     } else {
-        write_tables()
+        write_tables();
     }
     let results = results.into_iter().map(Mutex::into_inner);
     let (mut written, mut outcome) = (Vec::with_capacity(frozen.len()), Ok(()));
@@ -119,7 +119,7 @@ fn write_all(
 /// Removes files that are not in the catalog. A file that cannot be removed is orphaned, and the next start removes it.
 fn remove_files<'a>(state: &EngineState, files: impl Iterator<Item = &'a FileEntry>) {
     for file in files {
-        if let Err(error) = state.data.remove(file) {
+        if let Err(error) = state.data_files.remove(file) {
             tracing::warn!(%error, "cannot remove file; it stays until the next start");
         }
     }

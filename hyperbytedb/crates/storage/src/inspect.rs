@@ -11,12 +11,12 @@ mod verify;
 mod wal;
 
 pub use catalog::{
-    CatalogReport, DatabaseReport, MeasurementReport, PolicyReport, QueryReport, SlotReport,
-    TombstoneReport,
+    CatalogReport, ContinuousQueryReport, DatabaseReport, MeasurementReport, PolicyReport,
+    SlotReport, TombstoneReport,
 };
 pub use file::{ColumnReport, FileReport, inspect_file};
 pub use orphans::OrphanReport;
-pub(crate) use usage::largest;
+pub(crate) use usage::largest_measurements;
 pub use usage::{DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage};
 pub use verify::{FileVerdict, FileVerification};
 pub use wal::{EntriesReport, WalReport};
@@ -37,7 +37,7 @@ pub struct Inspector {
     meta_dir: PathBuf,
     wal_dir: PathBuf,
     store: LocalStore,
-    scratch: PathBuf,
+    scratch_dir: PathBuf,
     /// The number of catalogs and WALs opened so far, which names their scratch directories.
     open_count: AtomicUsize,
     /// The length of the longest partitions in nanoseconds.
@@ -45,16 +45,16 @@ pub struct Inspector {
 }
 
 impl Inspector {
-    /// Opens the directories of an engine that may be running. `scratch` is an empty directory for temporary files.
+    /// Opens the directories of an engine that may be running. `scratch_dir` is an empty directory for temporary files.
     ///
     /// # Errors
     /// When there is no catalog, or it cannot be read.
-    pub fn open(config: &EngineConfig, scratch: &Path) -> Result<Self> {
+    pub fn open(config: &EngineConfig, scratch_dir: &Path) -> Result<Self> {
         let inspector = Self {
             meta_dir: config.meta_dir.clone(),
             wal_dir: config.wal_dir.clone(),
             store: LocalStore::open_read_only(&config.data_dir)?,
-            scratch: scratch.to_path_buf(),
+            scratch_dir: scratch_dir.to_path_buf(),
             open_count: AtomicUsize::new(0),
             partition_ns: config.layout.partition_ns,
         };
@@ -69,7 +69,7 @@ impl Inspector {
 
     fn new_scratch_dir(&self) -> PathBuf {
         let number = self.open_count.fetch_add(1, Ordering::Relaxed);
-        self.scratch.join(number.to_string())
+        self.scratch_dir.join(number.to_string())
     }
 }
 
@@ -105,27 +105,27 @@ impl CatalogRecords {
 }
 
 impl CatalogVisitor for CatalogRecords {
-    fn table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
+    fn visit_table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
         self.tables.entry(table).or_default().columns = record.columns.len();
         Ok(())
     }
 
-    fn series(&mut self, table: TableName, _key: &[u8]) -> Result<()> {
+    fn visit_series(&mut self, table: TableName, _key: &[u8]) -> Result<()> {
         self.tables.entry(table).or_default().series += 1;
         Ok(())
     }
 
-    fn file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
+    fn visit_file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
         self.tables.entry(table).or_default().files.push(file);
         Ok(())
     }
 
-    fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
+    fn visit_tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
         self.tombstones.push((database.to_string(), tombstone));
         Ok(())
     }
 
-    fn garbage(&mut self, file: FileEntry) -> Result<()> {
+    fn visit_garbage(&mut self, file: FileEntry) -> Result<()> {
         self.garbage.push(file.path);
         Ok(())
     }

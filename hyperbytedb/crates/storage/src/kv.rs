@@ -18,7 +18,7 @@ type Database = DBWithThreadMode<MultiThreaded>;
 pub const DEFAULT_FAMILY: &str = "default";
 
 /// A RocksDB database in one directory.
-pub struct Kv {
+pub struct KvStore {
     db: Database,
     purpose: KvPurpose,
     path: PathBuf,
@@ -105,14 +105,14 @@ fn corruption_error(purpose: KvPurpose, path: &Path, message: String) -> Storage
 }
 
 /// The file that marks a complete database: RocksDB writes it last when it creates one.
-const CURRENT: &str = "CURRENT";
+const CURRENT_FILE: &str = "CURRENT";
 
 /// Returns true if there is a database in a directory.
 ///
 /// # Errors
-/// When the database has data but no `CURRENT` file: RocksDB would create a new database and remove the old files.
+/// When the database has data but no `CURRENT_FILE` file: RocksDB would create a new database and remove the old files.
 fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
-    if path.join(CURRENT).exists() {
+    if path.join(CURRENT_FILE).exists() {
         return Ok(true);
     }
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
@@ -124,7 +124,7 @@ fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
         Err(corruption_error(
             purpose,
             path,
-            format!("its file {CURRENT} is missing"),
+            format!("its file {CURRENT_FILE} is missing"),
         ))
     } else {
         Ok(false)
@@ -150,7 +150,7 @@ fn check_files(path: &Path, purpose: KvPurpose) -> Result<()> {
     Ok(())
 }
 
-impl Kv {
+impl KvStore {
     /// Opens or creates the database in `path`.
     ///
     /// # Errors
@@ -220,11 +220,11 @@ impl Kv {
     }
 
     /// Opens the database in `path` for reading in its current state, while another process may write to it. Temporary
-    /// files go into the directory `scratch`.
+    /// files go into the directory `scratch_dir`.
     ///
     /// # Errors
     /// When there is no database, or it cannot be read.
-    pub fn open_secondary(path: &Path, scratch: &Path, purpose: KvPurpose) -> Result<Self> {
+    pub fn open_secondary(path: &Path, scratch_dir: &Path, purpose: KvPurpose) -> Result<Self> {
         /// A column family or file may disappear between listing and opening.
         const MAX_ATTEMPTS: usize = 5;
         let to_error =
@@ -239,8 +239,12 @@ impl Kv {
             let mut families = Database::list_cf(&options, path).map_err(to_error)?;
             let descriptor = |name| ColumnFamilyDescriptor::new(name, self::options(purpose));
             let descriptors = families.iter().map(descriptor);
-            let opened =
-                Database::open_cf_descriptors_as_secondary(&options, path, scratch, descriptors);
+            let opened = Database::open_cf_descriptors_as_secondary(
+                &options,
+                path,
+                scratch_dir,
+                descriptors,
+            );
             attempts += 1;
             match opened {
                 Err(_) if attempts < MAX_ATTEMPTS => {}
@@ -325,7 +329,7 @@ impl Kv {
     /// Writes records into a column family, all or none; with `sync` they are durable afterwards.
     ///
     /// # Errors
-    /// As [`Kv::write`].
+    /// As [`KvStore::write`].
     pub fn write_into<'a, K: AsRef<[u8]>>(
         &self,
         family: &str,
@@ -426,7 +430,7 @@ impl Kv {
     /// Calls `visit` for all keys of the default column family that begin with `prefix`.
     ///
     /// # Errors
-    /// As [`Kv::scan`].
+    /// As [`KvStore::scan`].
     pub fn scan_prefix(
         &self,
         prefix: &[u8],

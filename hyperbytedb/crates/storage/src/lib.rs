@@ -95,7 +95,7 @@ pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
 pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::tag_index::SeriesSet;
 pub use series::{SeriesId, SeriesIndex, tag_pairs};
-pub use state::Positions;
+pub use state::EnginePositions;
 pub use table::Table;
 pub use table::schema::Schema;
 pub use time_span::TimeSpan;

@@ -28,51 +28,52 @@ enum WorkKind {
     },
     Background {
         started_at: Instant,
-        waits: u64,
+        cpu_wait_count: u64,
     },
 }
 
 thread_local! {
-    static CURRENT: Cell<WorkKind> = const { Cell::new(WorkKind::Short) };
+    static CURRENT_WORK: Cell<WorkKind> = const { Cell::new(WorkKind::Short) };
 }
 
 /// Marks the work of this thread as long from now on.
 pub fn begin() {
-    CURRENT.set(WorkKind::Long {
+    CURRENT_WORK.set(WorkKind::Long {
         started_at: Instant::now(),
     });
 }
 
 /// Marks the work of this thread as background work from now on.
 pub(crate) fn begin_background_work() {
-    CURRENT.set(WorkKind::Background {
+    CURRENT_WORK.set(WorkKind::Background {
         started_at: Instant::now(),
-        waits: CPU_WAIT_COUNT.load(Ordering::Relaxed),
+        cpu_wait_count: CPU_WAIT_COUNT.load(Ordering::Relaxed),
     });
 }
 
 /// Sleeps briefly, because Linux looks for an idle processor when a thread wakes. A new thread may otherwise share the
 /// processor of its parent for 10 ms or more, since Linux avoids moving threads that yield often.
-pub fn seek_idle_processor() {
+pub fn move_to_idle_processor() {
     std::thread::sleep(Duration::from_micros(1));
 }
 
 /// Yields if the time slice of this thread is over. Long loops call it periodically, without holding a lock.
 pub fn yield_if_due() {
-    match CURRENT.get() {
+    match CURRENT_WORK.get() {
         WorkKind::Long { started_at } if started_at.elapsed() >= TIME_SLICE => {
             let yielded_at = Instant::now();
             std::thread::yield_now();
             if yielded_at.elapsed() >= TIME_SLICE {
                 CPU_WAIT_COUNT.fetch_add(1, Ordering::Relaxed);
-                seek_idle_processor();
+                move_to_idle_processor();
             }
             begin();
         }
-        WorkKind::Background { started_at, waits }
-            if started_at.elapsed() >= BACKGROUND_TIME_SLICE =>
-        {
-            if waits != CPU_WAIT_COUNT.load(Ordering::Relaxed) {
+        WorkKind::Background {
+            started_at,
+            cpu_wait_count,
+        } if started_at.elapsed() >= BACKGROUND_TIME_SLICE => {
+            if cpu_wait_count != CPU_WAIT_COUNT.load(Ordering::Relaxed) {
                 std::thread::sleep(BACKGROUND_PAUSE);
             }
             begin_background_work();

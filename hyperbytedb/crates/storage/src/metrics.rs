@@ -22,7 +22,7 @@ pub const VERSIONS_BEYOND_CLOCK: &str = "hyperbytedb_versions_beyond_clock_total
 pub const FILES_QUARANTINED: &str = "hyperbytedb_files_put_aside_total";
 
 /// Counts a corrupt file that was quarantined.
-pub(crate) fn file_quarantined() {
+pub(crate) fn record_quarantined_file() {
     counter!(FILES_QUARANTINED).increment(1);
 }
 
@@ -30,17 +30,17 @@ pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged_total";
 pub const SCRUB_BYTES: &str = "hyperbytedb_scrub_bytes_total";
 
 /// Counts a file of `bytes` bytes that was verified against its checksums.
-pub(crate) fn file_scrubbed(bytes: u64) {
+pub(crate) fn record_scrubbed_file(bytes: u64) {
     counter!(SCRUB_BYTES).increment(bytes);
 }
 
 /// Counts a file that was found corrupt or missing.
-pub(crate) fn file_corrupt() {
+pub(crate) fn record_corrupt_file() {
     counter!(FILES_CORRUPT).increment(1);
 }
 
 /// Counts a version from another node that is too far ahead of cluster time.
-pub(crate) fn version_beyond_clock() {
+pub(crate) fn record_future_version() {
     counter!(VERSIONS_BEYOND_CLOCK).increment(1);
 }
 
@@ -92,19 +92,24 @@ impl BackgroundCounters {
     }
 
     /// Counts a completed compaction.
-    pub fn stats(&self, kind: &'static str, duration: Duration, stats: &CompactionStats) {
+    pub fn record_compaction(
+        &self,
+        kind: &'static str,
+        duration: Duration,
+        merged: &CompactionStats,
+    ) {
         counter!(COMPACTION_RUNS, "kind" => kind).increment(1);
         histogram!(COMPACTION_SECONDS).record(duration);
-        counter!(COMPACTION_ROWS).increment(stats.rows);
-        counter!(COMPACTION_BYTES_READ).increment(stats.bytes_read);
-        counter!(COMPACTION_BYTES_WRITTEN).increment(stats.bytes_written);
-        counter!(COMPACTION_FILES).increment(stats.files);
+        counter!(COMPACTION_ROWS).increment(merged.rows);
+        counter!(COMPACTION_BYTES_READ).increment(merged.bytes_read);
+        counter!(COMPACTION_BYTES_WRITTEN).increment(merged.bytes_written);
+        counter!(COMPACTION_FILES).increment(merged.files);
         let mut totals = self.0.lock();
         totals.compactions += 1;
-        totals.files_compacted += stats.files;
-        totals.rows_compacted += stats.rows;
-        totals.compaction_bytes_read += stats.bytes_read;
-        totals.compaction_bytes_written += stats.bytes_written;
+        totals.files_compacted += merged.files;
+        totals.rows_compacted += merged.rows;
+        totals.compaction_bytes_read += merged.bytes_read;
+        totals.compaction_bytes_written += merged.bytes_written;
     }
 
     /// Counts a failed compaction.
@@ -121,7 +126,7 @@ impl BackgroundCounters {
 }
 
 /// Records a group of entries that was appended to the WAL.
-pub(crate) fn wal_commit(entries: usize, bytes: usize, duration: Duration, succeeded: bool) {
+pub(crate) fn record_wal_commit(entries: usize, bytes: usize, duration: Duration, succeeded: bool) {
     if !succeeded {
         counter!(WAL_ERRORS).increment(1);
         return;
@@ -133,12 +138,12 @@ pub(crate) fn wal_commit(entries: usize, bytes: usize, duration: Duration, succe
 }
 
 /// Counts a write that was rejected because the memtables are full.
-pub(crate) fn write_rejected() {
+pub(crate) fn record_rejected_write() {
     counter!(WRITES_REJECTED).increment(1);
 }
 
 /// Records a completed flush.
-pub(crate) fn flush(duration: Duration, succeeded: bool) {
+pub(crate) fn record_flush(duration: Duration, succeeded: bool) {
     counter!(FLUSH_RUNS).increment(1);
     histogram!(FLUSH_SECONDS).record(duration);
     if !succeeded {
@@ -157,7 +162,7 @@ pub(crate) struct CompactionStats {
 }
 
 /// Counts a new file in the catalog, with its bytes and rows.
-pub(crate) fn file_written(bytes: u64, rows: u64) {
+pub(crate) fn record_file_written(bytes: u64, rows: u64) {
     counter!(FILES_WRITTEN).increment(1);
     counter!(FILE_BYTES_WRITTEN).increment(bytes);
     counter!(FLUSH_POINTS).increment(rows);

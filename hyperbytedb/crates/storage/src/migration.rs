@@ -2,7 +2,7 @@
 //!
 //! Versions show where each value came from (`clock/migrated.rs`), which distinguishes a client's change from a loss.
 //! `digests` hashes a time range by origin, which decides the usual case without moving any points. Where the digests
-//! differ, `compare` looks up each value of the source server, and `surplus` finds the copied values that the source no
+//! differ, `compare` looks up each value of the source server, and `find_surplus` finds the copied values that the source no
 //! longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
 
 mod compare;
@@ -18,7 +18,7 @@ pub use crate::catalog::migration::{
 };
 pub use crate::clock::migrated::MigrationVersions;
 pub use compare::{BatchComparison, FieldFinding, FieldMatches, ValueOutcome};
-pub(crate) use compare::{compare, surplus};
+pub(crate) use compare::{compare, find_surplus};
 pub use digests::OriginDigests;
 pub(crate) use digests::{digests, has_later_copies};
 
@@ -83,7 +83,7 @@ impl OriginClassifier {
 }
 
 /// The tables of a scope's policy.
-fn tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
+fn scope_tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
     let schema = state.schema.read();
     schema
         .database(&scope.database)?
@@ -95,14 +95,14 @@ fn tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
 
 /// Returns true if a file with points of a scope is missing or truncated.
 pub(crate) fn has_lost_files(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
-    let tables = tables(state, scope)?;
+    let tables = scope_tables(state, scope)?;
     let files = tables.iter().flat_map(|table| table.files());
     let mut files = files.filter(|file| file.time_span().overlaps(scope.time));
-    Ok(files.any(|file| state.data.check_length(&file).is_err()))
+    Ok(files.any(|file| state.data_files.check_length(&file).is_err()))
 }
 
 /// Visits the rows of a table in files and in memory, series by series.
-fn visit_chunks(
+fn visit_batches(
     state: &EngineState,
     table: &Table,
     time: TimeSpan,
@@ -133,13 +133,13 @@ fn visit_chunks(
     let columns = inner.columns.clone();
     drop(inner);
 
-    let key = |id| table.read().series.key(id).to_vec();
+    let series_key = |id| table.read().series.key(id).to_vec();
     let runs: Vec<_> = runs
         .iter()
-        .map(|run| (run.rows.as_ref(), &key as SeriesKeyFn<'_>))
+        .map(|run| (run.rows.as_ref(), &series_key as SeriesKeyFn<'_>))
         .collect();
-    let mut walk = SeriesMerger::new(SeriesMergeSpec {
-        data: &state.data,
+    let mut merger = SeriesMerger::new(SeriesMergeSpec {
+        data_files: &state.data_files,
         files: &files,
         runs: &runs,
         filter: key_filter,
@@ -149,8 +149,8 @@ fn visit_chunks(
         max_rows: CHUNK_LIMITS.0,
         max_bytes: CHUNK_LIMITS.1,
     })?;
-    while let Some(chunk) = walk.next_batch()? {
-        visit(chunk, &columns);
+    while let Some(batch) = merger.next_batch()? {
+        visit(batch, &columns);
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()
     for table in state.tables() {
         cataloged.extend(table.read().files.iter().map(|file| file.path.clone()));
     }
-    let store = state.data.store();
+    let store = state.data_files.store();
     let is_complete = state.catalog.is_complete();
     let mut orphans = Vec::new();
     for path in store.list()? {
@@ -93,7 +93,7 @@ pub(crate) fn expire(state: &EngineState) -> Result<()> {
     let Some(now) = state.expiry_time_ns().map(system_time) else {
         return Ok(());
     };
-    let store = state.data.store();
+    let store = state.data_files.store();
     let is_expired = |path: &String| {
         let modified = std::fs::metadata(store.path(path)).and_then(|metadata| metadata.modified());
         modified.is_ok_and(|modified| {

@@ -18,7 +18,7 @@ pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<PurgeMessage>) {
 }
 
 fn purge(state: &EngineState, file: &FileEntry) -> Result<()> {
-    state.data.remove(file)?;
+    state.data_files.remove(file)?;
     let mut changes = CatalogTransaction::default();
     changes.remove_garbage(file);
     // If this change is lost, the next start finds no file to remove.

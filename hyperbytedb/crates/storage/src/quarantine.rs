@@ -32,7 +32,7 @@ pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
     for table in state.tables() {
         let files = table.read().files.clone();
         for file in files {
-            match state.data.check_length(&file) {
+            match state.data_files.check_length(&file) {
                 Err(error) if state.replication.source.is_some() => {
                     quarantine_file(state, &table, &file, &error.to_string())?;
                 }
@@ -45,7 +45,7 @@ pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
 
 /// Fails when the data directory is empty: an unmounted disk must not cause all its files to be dropped.
 fn check_mounted(state: &EngineState) -> Result<()> {
-    let root = state.data.store().path("");
+    let root = state.data_files.store().path("");
     let mut entries = std::fs::read_dir(&root)
         .map_err(|error| StorageError::io("cannot list directory", &root, error))?;
     match entries.next() {
@@ -60,7 +60,7 @@ fn check_mounted(state: &EngineState) -> Result<()> {
 /// When the file is missing or corrupt; the message names it.
 pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
     if !state.inventory.digests.is_verified(file.id) {
-        state.data.verify(file)?;
+        state.data_files.verify(file)?;
         state.inventory.digests.mark_verified(file.id);
     }
     Ok(())
@@ -85,12 +85,12 @@ pub(crate) fn quarantine_failed_file(
     error: &StorageError,
 ) -> Result<()> {
     let matches_error =
-        |file: &&Arc<FileHandle>| error.path() == Some(&*state.data.local_path(file));
+        |file: &&Arc<FileHandle>| error.path() == Some(&*state.data_files.local_path(file));
     let failed_file = table.read().files.iter().find(matches_error).cloned();
     let is_lost = |file: &Arc<FileHandle>| match error {
         StorageError::CorruptFile { .. } => true,
         // An evicted file is not lost just because the bucket is unreachable.
-        StorageError::Io { path, .. } => !state.data.is_evicted(file) && is_lost(path),
+        StorageError::Io { path, .. } => !state.data_files.is_evicted(file) && is_lost(path),
         _ => false,
     };
     let failed_file = failed_file.filter(is_lost);
@@ -114,7 +114,7 @@ fn quarantine_file(
         reason,
         "file quarantined; its data will be fetched from other nodes"
     );
-    let path = state.data.local_path(file);
+    let path = state.data_files.local_path(file);
     let mut quarantine_path = path.clone().into_os_string();
     quarantine_path.push(QUARANTINE_SUFFIX);
     match std::fs::rename(&path, quarantine_path) {
@@ -131,11 +131,11 @@ fn quarantine_file(
     let mut changes = CatalogTransaction::default();
     changes.remove_file_entry(&table.stored_name, file);
     // The node must sync before it serves queries again, since its results would be incomplete.
-    changes.syncing(true);
+    changes.set_syncing(true);
     state.catalog.commit(changes)?;
     table.write().files.retain(|other| other.id != file.id);
     state.replication.syncing.store(true, Ordering::Relaxed);
-    state.data.release(file);
-    crate::metrics::file_quarantined();
+    state.data_files.release(file);
+    crate::metrics::record_quarantined_file();
     Ok(())
 }

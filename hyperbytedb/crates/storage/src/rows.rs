@@ -219,12 +219,8 @@ impl Rows {
     /// The rows of some sorted, disjoint ranges, with all columns, or with the projected ones that have a value
     /// in these rows. Contiguous rows are not copied.
     #[must_use]
-    pub fn take_ranges(
-        &self,
-        take_ranges: &[Range<usize>],
-        projection: Option<&[ColumnId]>,
-    ) -> Rows {
-        match take_ranges {
+    pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
+        match ranges {
             [] => self.slice(0..0, projection),
             [range] => self.slice(range.clone(), projection),
             ranges => {

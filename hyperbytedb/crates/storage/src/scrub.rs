@@ -20,26 +20,26 @@ const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// Verifies files when they are due, until stopped.
 pub(crate) fn scrub_loop(state: &EngineState) {
-    let mut last = state.clock.now_ns();
+    let mut last_poll = state.clock.now_ns();
     while !state.scrub.is_stopped() {
         state.scrub.wait(state.scrub.generation(), POLL_INTERVAL);
         let now = state.clock.now_ns();
-        scrub(state, (last, now));
-        last = now;
+        scrub(state, (last_poll, now));
+        last_poll = now;
     }
 }
 
 /// Verifies the files that were due within a time range (nanoseconds, the start excluded); returns how many are
 /// corrupt.
-fn scrub(state: &EngineState, time: (i64, i64)) -> u64 {
+fn scrub(state: &EngineState, time_range: (i64, i64)) -> u64 {
     let mut corrupt_count = 0;
     for table in state.tables() {
         let files = table.read().files.clone();
-        for file in files.iter().filter(|file| is_due(file.id, time)) {
+        for file in files.iter().filter(|file| is_due(file.id, time_range)) {
             if state.scrub.is_stopped() {
                 return corrupt_count;
             }
-            if state.data.is_evicted(file) {
+            if state.data_files.is_evicted(file) {
                 continue;
             }
             corrupt_count += u64::from(!scrub_file(state, &table, file));
@@ -51,8 +51,8 @@ fn scrub(state: &EngineState, time: (i64, i64)) -> u64 {
 }
 
 fn scrub_file(state: &EngineState, table: &Arc<Table>, file: &Arc<FileHandle>) -> bool {
-    let result = state.data.verify(file);
-    crate::metrics::file_scrubbed(file.bytes);
+    let result = state.data_files.verify(file);
+    crate::metrics::record_scrubbed_file(file.bytes);
     let Err(error) = result else {
         return true;
     };
@@ -100,7 +100,7 @@ mod tests {
             policy: None,
             batch: decode(b"m v=1 1\nm v=2 2", &DecodeOptions::default()).batch,
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         });
         let mut runtime = tokio::runtime::Builder::new_current_thread();
@@ -109,7 +109,7 @@ mod tests {
         engine.flush().unwrap();
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 0);
         let table = engine.state.tables().remove(0);
-        let path = engine.state.data.local_path(&table.files()[0]);
+        let path = engine.state.data_files.local_path(&table.files()[0]);
         let mut bytes = std::fs::read(&path).unwrap();
         bytes[10] ^= 1;
         std::fs::write(path, bytes).unwrap();

@@ -44,7 +44,7 @@ pub struct SeriesIndex {
     /// Bytes of keys of dropped series.
     dropped_bytes: usize,
     /// The first series that is not in the catalog yet.
-    pub(crate) persisted: usize,
+    pub(crate) first_unpersisted: usize,
 }
 
 impl Default for SeriesIndex {
@@ -61,7 +61,7 @@ impl Default for SeriesIndex {
             drop_count: 0,
             dropped: SeriesSet::new(),
             dropped_bytes: 0,
-            persisted: 0,
+            first_unpersisted: 0,
         }
     }
 }
@@ -197,7 +197,7 @@ impl SeriesIndex {
 
     /// The tag values, with the series that have them.
     #[must_use]
-    pub fn index(&self) -> &TagIndex {
+    pub fn tag_index(&self) -> &TagIndex {
         &self.tags
     }
 

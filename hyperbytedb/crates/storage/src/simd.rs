@@ -35,10 +35,10 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
         return Some(values.iter().copied().enumerate().reduce(better)?.0);
     }
     let best = extreme(values, beats)?;
-    let from = vectorized(
+    let chunk_start = vectorized(
         #[inline(always)]
         || {
-            let mut from = 0;
+            let mut offset = 0;
             for chunk in values.as_chunks::<LANES>().0 {
                 if chunk
                     .iter()
@@ -46,14 +46,14 @@ pub fn position_of_extreme<T: Copy + PartialEq>(
                 {
                     break;
                 }
-                from += LANES;
+                offset += LANES;
             }
-            from
+            offset
         },
     );
     // A leading NaN is never beaten, and equals nothing.
     Some(
-        (from..values.len())
+        (chunk_start..values.len())
             .find(|index| values[*index] == best)
             .unwrap_or(0),
     )
@@ -112,8 +112,8 @@ mod tests {
     proptest! {
         #[test]
         fn bounds_are_minimum_and_maximum(values in vec(any::<i64>(), 0..100)) {
-            let plain = values.iter().copied();
-            prop_assert_eq!(bounds(&values), plain.clone().min().zip(plain.max()));
+            let iter = values.iter().copied();
+            prop_assert_eq!(bounds(&values), iter.clone().min().zip(iter.max()));
         }
 
         #[test]

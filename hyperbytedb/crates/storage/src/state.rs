@@ -35,7 +35,7 @@ use crate::worker::WorkerSignal;
 /// The positions of the WAL. These always hold: `truncated <= flushed <= visible` and `durable <= visible`. With an
 /// fsync for every write, `durable` equals `visible`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Positions {
+pub struct EnginePositions {
     /// The last entry that is appended and visible to queries.
     pub visible: u64,
     /// The last entry that survives a power loss.
@@ -76,20 +76,20 @@ pub(crate) struct EngineState {
     pub wal: Arc<Wal>,
     pub identity: RwLock<CatalogIdentity>,
     /// Publishes the positions after each change.
-    pub positions_sender: watch::Sender<Positions>,
+    pub positions_sender: watch::Sender<EnginePositions>,
     pub replication: ReplicationState,
     pub applied: AppliedState,
-    pub data: Arc<DataFiles>,
+    pub data_files: Arc<DataFiles>,
     pub inventory: FileInventory,
     /// The number of WAL entries that were unreadable at the last startup.
     pub wal_entries_lost: AtomicU64,
     pub schema: RwLock<Schema>,
     /// Held during each group commit, each schema change and each freeze, so that these happen before or after a write,
     /// never in the middle.
-    pub positions: Mutex<Positions>,
+    pub positions: Mutex<EnginePositions>,
     pub flush: FlushState,
     pub deletes: DeleteQueue,
-    pub work: BackgroundCounters,
+    pub background_counters: BackgroundCounters,
     pub compaction: CompactionState,
     pub retention: RetentionState,
     /// Stops the scrubber.
@@ -112,12 +112,12 @@ impl EngineState {
         tables.dedup_by(|a, b| Arc::ptr_eq(a, b));
         for table in tables {
             // A full queue only delays the merge to the next write.
-            let _later = self.merge_queue.try_send(Some(table));
+            let _ignored = self.merge_queue.try_send(Some(table));
         }
     }
 
     /// Adds a run to its table; returns true if the table has runs to merge.
-    pub fn push(&self, table: &Arc<Table>, run: SortedRun) -> bool {
+    pub fn push_run(&self, table: &Arc<Table>, run: SortedRun) -> bool {
         self.flush
             .unflushed_bytes
             .fetch_add(run.bytes, Ordering::Relaxed);
@@ -143,7 +143,7 @@ impl EngineState {
         } else {
             let decrease = before - after;
             let subtract = |bytes: usize| Some(bytes.saturating_sub(decrease));
-            let _always = self.flush.unflushed_bytes.fetch_update(
+            let _previous = self.flush.unflushed_bytes.fetch_update(
                 Ordering::Relaxed,
                 Ordering::Relaxed,
                 subtract,
@@ -223,7 +223,7 @@ impl EngineState {
         if self.replication.source.is_none() {
             self.clock.observe(version);
         } else if !self.clock.observe_within_bound(version) {
-            crate::metrics::version_beyond_clock();
+            crate::metrics::record_future_version();
         }
     }
 
@@ -243,7 +243,7 @@ impl EngineState {
     }
 
     /// Builds the record of a flush up to the WAL position `flushed`.
-    pub fn position_record(&self, flushed: u64) -> FlushPosition {
+    pub fn flush_position(&self, flushed: u64) -> FlushPosition {
         FlushPosition {
             flushed,
             version: self.clock.next(),

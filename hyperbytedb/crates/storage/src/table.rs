@@ -46,8 +46,8 @@ pub struct Table {
 #[derive(Default)]
 pub(crate) struct TableInner {
     pub columns: Vec<ColumnDef>,
-    by_name: HashMap<String, Vec<ColumnId>>,
-    /// Columns of dropped fields that have not been written since. They are not in `by_name`.
+    columns_by_field: HashMap<String, Vec<ColumnId>>,
+    /// Columns of dropped fields that have not been written since. They are not in `columns_by_field`.
     pub dropped_columns: BTreeSet<ColumnId>,
     /// Keyed by field name.
     pub declared_types: BTreeMap<String, DeclaredType>,
@@ -141,7 +141,7 @@ impl Table {
 
     /// Frees the keys of dropped series if they are the majority and no query can still hold their rows. Call it after
     /// a flush.
-    pub(crate) fn free_keys(self: &Arc<Self>) {
+    pub(crate) fn free_dropped_keys(self: &Arc<Self>) {
         /// The references held by the schema and by the flush.
         const INTERNAL_REFERENCES: usize = 2;
         let mut inner = self.write();
@@ -196,7 +196,7 @@ impl TableInner {
     pub fn forget_unwritten(&mut self, series: &[SeriesId]) {
         let unpersisted = series.iter().copied();
         let unpersisted: SeriesSet = unpersisted
-            .filter(|id| *id as usize >= self.series.persisted)
+            .filter(|id| *id as usize >= self.series.first_unpersisted)
             .collect();
         let runs = self.memtable.runs().iter().chain(&self.frozen);
         let written: SeriesSet = runs

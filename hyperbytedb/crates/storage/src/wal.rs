@@ -8,8 +8,8 @@ mod watermarks;
 
 pub use entry::{
     EntryHeader, EntryStamp, FORMAT as ENTRY_FORMAT, RowVersions, WalEntry, WalGap, WalPosition,
-    WriteOrigin, as_replicated, decode_entry, decode_header, decode_names, encode_entry,
-    encode_marker, encode_rows, set_stamp,
+    WriteOrigin, decode_entry, decode_header, decode_names, encode_entry, encode_marker,
+    encode_rows, set_stamp, to_replicated,
 };
 pub use ring::EntryRing;
 pub use segments::{CatalogCheckpoint, Wal};

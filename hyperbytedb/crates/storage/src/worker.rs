@@ -22,12 +22,12 @@ impl PanickedWorkers {
 }
 
 /// Records the panic of its worker.
-struct PanicReport {
+struct PanicGuard {
     name: &'static str,
     panicked: PanickedWorkers,
 }
 
-impl Drop for PanicReport {
+impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.panicked.0.lock().push(self.name);
@@ -52,7 +52,7 @@ impl Worker {
         let thread = std::thread::Builder::new()
             .name(name.to_string())
             .spawn(move || {
-                let _on_panic = PanicReport { name, panicked };
+                let _on_panic = PanicGuard { name, panicked };
                 run();
             })
             .map_err(|error| {

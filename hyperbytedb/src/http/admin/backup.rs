@@ -11,7 +11,7 @@ use export_formats::{
     DigestGranularity, ExportRequest, FileContext, INCOMPLETE_MARKER, TimeUnit, expired_before,
     is_measurement_unknown, list_days, write_digests, write_lines, write_parquet,
 };
-use http_server::server::BACKUP_TAKEN;
+use http_server::server::LAST_BACKUP_TIME;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
 use parking_lot::Mutex;
@@ -85,7 +85,7 @@ impl ActiveBackups {
                     && active.backup.manifest.database.is_none()
                     && parameters.get("copied") == Some("true")
                 {
-                    gauge!(BACKUP_TAKEN).set(active.backup.manifest.taken_ns as f64 / 1e9);
+                    gauge!(LAST_BACKUP_TIME).set(active.backup.manifest.taken_ns as f64 / 1e9);
                 }
                 Ok(no_content())
             }
@@ -316,13 +316,13 @@ fn stream_response(
     content_type: &'static str,
     write: impl FnOnce(&mut dyn FnMut(Bytes) -> bool) + Send + 'static,
 ) -> HttpResponse {
-    let (sender, chunks) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
+    let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     tokio::task::spawn_blocking(move || {
         write(&mut |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok());
     });
     let body = ResponseBody::Chunks {
         first_chunk: None,
-        chunks,
+        chunks: receiver,
     };
     respond(StatusCode::OK, content_type, body)
 }

@@ -86,7 +86,7 @@ async fn metrics(cluster: &Cluster) -> Value {
         },
         "replicator": replicator,
         "membership_version": status.membership_index,
-        "schema_index": cluster.engine.applied().schema_index,
+        "schema_index": cluster.engine.last_applied().schema_index,
         "clock_offset_ms": status.clock_offset_ms,
         "degraded": status.degraded,
         "peer_count": peers.len(),
@@ -94,18 +94,18 @@ async fn metrics(cluster: &Cluster) -> Value {
     })
 }
 
-fn peer_json(peer_json: &PeerStatus) -> Value {
+fn peer_json(peer: &PeerStatus) -> Value {
     json!({
-        "node_id": peer_json.node_id,
-        "addr": peer_json.cluster_addr,
-        "state": state_name(peer_json.state),
-        "lag_entries": peer_json.lag_entries,
-        "lag_bytes": peer_json.lag_bytes,
-        "lag_seconds": peer_json.lag_seconds,
-        "hint_bytes": peer_json.hint_bytes,
-        "hint_age_seconds": peer_json.hint_age_seconds,
-        "clock_offset_ms": peer_json.clock_offset_ms,
-        "error": peer_json.error,
+        "node_id": peer.node_id,
+        "addr": peer.cluster_addr,
+        "state": state_name(peer.state),
+        "lag_entries": peer.lag_entries,
+        "lag_bytes": peer.lag_bytes,
+        "lag_seconds": peer.lag_seconds,
+        "hint_bytes": peer.hint_bytes,
+        "hint_age_seconds": peer.hint_age_seconds,
+        "clock_offset_ms": peer.clock_offset_ms,
+        "error": peer.error,
     })
 }
 
@@ -179,7 +179,7 @@ async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, Rep
 }
 
 /// The name by which users know a table; nodes compare tables by their stored names.
-fn current_name(id: TableId, schema: &Schema) -> TableName {
+fn current_table_name(id: TableId, schema: &Schema) -> TableName {
     let stored = TableName {
         database: id.database,
         policy: id.policy,
@@ -193,12 +193,12 @@ fn current_name(id: TableId, schema: &Schema) -> TableName {
 
 fn comparison_json(peer: &Comparison, schema: &Schema) -> Value {
     let days = peer.differing.iter().map(|day| {
-        let id = current_name(day.id.clone().unwrap_or_default(), schema);
+        let table = current_table_name(day.id.clone().unwrap_or_default(), schema);
         let date = chrono::DateTime::from_timestamp(day.day.saturating_mul(86_400), 0);
         json!({
-            "database": id.database,
-            "policy": id.policy,
-            "measurement": id.measurement,
+            "database": table.database,
+            "policy": table.policy,
+            "measurement": table.measurement,
             "day": date.map(|date| date.format("%Y-%m-%d").to_string()),
             "values_here": day.values_here,
             "values_there": day.values_there,

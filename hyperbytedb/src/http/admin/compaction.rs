@@ -93,7 +93,7 @@ impl CompactionQueue {
         if let Some(database) = &spec.db {
             check_exists(engine, database, spec.rp.as_deref())?;
         }
-        let is_selected = spec.filter()?;
+        let is_selected = spec.table_filter()?;
         let wait = Duration::from_secs(spec.wait_secs).min(MAX_WAIT);
         let mut receiver = self.enqueue(engine, spec)?;
         let is_done = match tokio::time::timeout(wait, receiver.wait_for(Option::is_some)).await {
@@ -124,7 +124,7 @@ impl CompactionQueue {
         engine: &Arc<Engine>,
         spec: CompactionRequest,
     ) -> Result<ResultReceiver, HttpError> {
-        let is_selected = spec.filter()?;
+        let is_selected = spec.table_filter()?;
         let mut waiting = self.waiting.lock();
         if let Some((_, receiver)) = waiting
             .iter()
@@ -136,9 +136,9 @@ impl CompactionQueue {
         let permit = permit.map_err(|_| HttpError::TooManyCompactions(MAX_PENDING_REQUESTS))?;
         let (sender, receiver) = watch::channel(None);
         waiting.push((spec, receiver.clone()));
-        let (this, engine) = (self.clone(), engine.clone());
+        let (queue, engine) = (self.clone(), engine.clone());
         tokio::spawn(async move {
-            let compaction = this.run_compaction(engine, is_selected, sender.subscribe(), permit);
+            let compaction = queue.run_compaction(engine, is_selected, sender.subscribe(), permit);
             // All waiting clients may be gone.
             sender.send_replace(Some(compaction.await));
         });
@@ -196,7 +196,7 @@ impl CompactionRequest {
     }
 
     /// Returns a predicate that matches the selected tables.
-    fn filter(&self) -> Result<impl Fn(&Table) -> bool + Send + Sync + use<>, HttpError> {
+    fn table_filter(&self) -> Result<impl Fn(&Table) -> bool + Send + Sync + use<>, HttpError> {
         let time = |name: &str, text: &Option<String>, default: i64| match text {
             None => Ok(default),
             Some(text) => DateTime::parse_from_rfc3339(text)
@@ -269,16 +269,21 @@ mod tests {
 
     #[test]
     fn request_body_is_parsed_and_errors_name_field() {
-        assert!(CompactionRequest::parse(b"").unwrap().filter().is_ok());
+        assert!(
+            CompactionRequest::parse(b"")
+                .unwrap()
+                .table_filter()
+                .is_ok()
+        );
         let valid_body = br#"{"db":"a","from":"2026-01-01T00:00:00Z","wait_secs":5}"#;
         assert!(
             CompactionRequest::parse(valid_body)
                 .unwrap()
-                .filter()
+                .table_filter()
                 .is_ok()
         );
         let error_message = |body: &[u8]| match CompactionRequest::parse(body)
-            .and_then(|request| request.filter())
+            .and_then(|request| request.table_filter())
         {
             Err(error) => error.to_string(),
             Ok(_) => panic!("invalid body was accepted"),

@@ -25,7 +25,7 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let (target, _, level) = write::check(&request.parameters, &request.identity, engine)?;
+    let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
     check_current_name(
         request.parameters.get("db").unwrap_or_default(),
         &target.database,
@@ -55,7 +55,7 @@ pub async fn handle(
         policy: target.policy,
         old_names: OldNamePolicy::Reject,
         precision: Precision::Nanosecond,
-        level,
+        consistency,
         format: BodyFormat::LineProtocol,
         body: Bytes::new(),
     };

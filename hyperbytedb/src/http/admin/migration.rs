@@ -38,7 +38,7 @@ pub async fn handle(
     let body = request.decompressed_body().await?;
     let (service, engine) = (service.clone(), engine.clone());
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {
-        "compare" => compare(&engine, &parse(scope.as_bytes())?, &body),
+        "compare" => compare(&engine, &parse_json(scope.as_bytes())?, &body),
         "digests" | "surplus" | "record" | "recorded" => {
             run_local_operation(&engine, &operation, &body)
         }
@@ -57,19 +57,19 @@ fn run_cluster_operation(
     match operation {
         "status" => {
             return Ok(json!(
-                service.status(parse::<StatusRequest>(body)?.as_of_ns)?
+                service.status(parse_json::<StatusRequest>(body)?.as_of_ns)?
             ));
         }
-        "sync" => return Ok(json!(service.sync(&parse(body)?)?)),
+        "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
         "obstacles" => return Ok(json!(service.finish_blockers()?)),
-        "copy-user" => service.set_copy_password(&parse::<CopyUserRequest>(body)?.password)?,
+        "copy-user" => service.set_copy_password(&parse_json::<CopyUserRequest>(body)?.password)?,
         "replace" => {
             let VerifyScope {
                 database,
                 policy,
                 time,
                 source,
-            } = parse(body)?;
+            } = parse_json(body)?;
             let run = source.ok_or_else(|| {
                 HttpError::Body("source: the version of a run is required".into())
             })?;
@@ -81,10 +81,10 @@ fn run_cluster_operation(
             })?;
         }
         "complete" => {
-            let CompleteRequest { run, databases } = parse(body)?;
+            let CompleteRequest { run, databases } = parse_json(body)?;
             service.apply_step(MigrationStep::Verified { run, databases })?;
         }
-        "close" => service.close(parse::<CloseRequest>(body)?.is_finished)?,
+        "close" => service.close(parse_json::<CloseRequest>(body)?.is_finished)?,
         _ => return Err(HttpError::NotFound),
     }
     Ok(Value::Null)
@@ -93,7 +93,7 @@ fn run_cluster_operation(
 /// Runs an operation on the points of this node.
 fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
     let response = match operation {
-        "digests" => engine.migration_digests(&parse(body)?).map(|digests| {
+        "digests" => engine.migration_digests(&parse_json(body)?).map(|digests| {
             let digests = digests
                 .into_iter()
                 .map(|(name, digests)| (name, digests.into()));
@@ -104,7 +104,7 @@ fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<
                 scope,
                 measurement,
                 matched,
-            } = parse(body)?;
+            } = parse_json(body)?;
             let surplus =
                 engine.migrated_surplus(&scope, &measurement, matched.into_iter().collect());
             surplus.map(|findings| json!(findings))
@@ -114,13 +114,13 @@ fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<
                 database,
                 policy,
                 range,
-            } = parse(body)?;
+            } = parse_json(body)?;
             engine
                 .record_verified((&database, &policy), &range)
                 .map(|()| Value::Null)
         }
         _ => {
-            let scope: VerifyScope = parse(body)?;
+            let scope: VerifyScope = parse_json(body)?;
             let range = engine.verified_range((&scope.database, &scope.policy), scope.time);
             range.map(|range| json!(range))
         }
@@ -149,7 +149,7 @@ fn storage_error(error: StorageError) -> HttpError {
     WriteError::Storage(error).into()
 }
 
-fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, HttpError> {
+fn parse_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, HttpError> {
     let body = if body.is_empty() { b"{}" } else { body };
     serde_json::from_slice(body)
         .map_err(|error| HttpError::Body(format!("cannot parse request body: {error}")))

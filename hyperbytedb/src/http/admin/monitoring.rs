@@ -31,20 +31,20 @@ pub fn metrics(method: &Method, scrape: Option<&ScrapeHandler>) -> Result<HttpRe
 pub fn statements(
     method: &Method,
     parameters: &RequestParameters,
-    statements: &StatementRecorder,
+    recorder: &StatementRecorder,
 ) -> Result<HttpResponse, HttpError> {
     if *method == Method::DELETE {
-        if let Some(entries) = statements.entries() {
+        if let Some(entries) = recorder.entries() {
             entries.reset();
         }
         let content_type = "text/plain; charset=utf-8";
         return Ok(respond(StatusCode::OK, content_type, "reset".to_string()));
     }
-    let listing = parse_listing(parameters)?;
-    Ok(json(StatusCode::OK, &listing.to_json(statements.entries())))
+    let request = parse_summary_request(parameters)?;
+    Ok(json(StatusCode::OK, &request.to_json(recorder.entries())))
 }
 
-fn parse_listing(parameters: &RequestParameters) -> Result<SummaryRequest<'_>, HttpError> {
+fn parse_summary_request(parameters: &RequestParameters) -> Result<SummaryRequest<'_>, HttpError> {
     let non_empty = |name| parameters.get(name).filter(|value| !value.is_empty());
     let invalid = |message: String| HttpError::Parameter(message);
     let sort = SortKey::parse(non_empty("sort_by").unwrap_or_default());

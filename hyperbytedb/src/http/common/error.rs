@@ -163,7 +163,7 @@ impl HttpError {
             HttpError::Internal => StatusCode::INTERNAL_SERVER_ERROR,
             HttpError::Head(error) => match error {
                 HeadError::Malformed(_) => StatusCode::BAD_REQUEST,
-                HeadError::Version => StatusCode::HTTP_VERSION_NOT_SUPPORTED,
+                HeadError::UnsupportedVersion => StatusCode::HTTP_VERSION_NOT_SUPPORTED,
                 HeadError::TooLarge(_) | HeadError::TooManyHeaders(_) => {
                     StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
                 }
@@ -284,9 +284,9 @@ impl HttpError {
 }
 
 /// Shortens a message to a single line that clients accept in a header. The body contains the full text.
-fn to_header_text(text: &str) -> String {
-    let end = text.floor_char_boundary(MAX_ERROR_HEADER_BYTES);
-    let line = text[..end].replace(|c: char| c.is_control(), " ");
+fn to_header_text(message: &str) -> String {
+    let end = message.floor_char_boundary(MAX_ERROR_HEADER_BYTES);
+    let line = message[..end].replace(|c: char| c.is_control(), " ");
     line.trim_end().to_string()
 }
 
@@ -303,7 +303,7 @@ fn write_status(error: &WriteError) -> StatusCode {
     match error {
         WriteError::DatabaseRequired
         | WriteError::Precision(_)
-        | WriteError::Consistency
+        | WriteError::InvalidConsistency
         | WriteError::Parse { .. }
         | WriteError::Partial { .. } => StatusCode::BAD_REQUEST,
         WriteError::TooManyPoints(_) => StatusCode::PAYLOAD_TOO_LARGE,
@@ -353,18 +353,18 @@ mod tests {
         let response = error.to_response(ResponseFormat::default());
         assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(response.headers()["retry-after"], RETRY_AFTER_SECONDS);
-        let text = response.headers()["x-influxdb-error"].to_str().unwrap();
-        assert!(text.contains("cache-max-memory-size exceeded"));
+        let message = response.headers()["x-influxdb-error"].to_str().unwrap();
+        assert!(message.contains("cache-max-memory-size exceeded"));
     }
 
     #[test]
     fn long_message_is_truncated_in_header_only() {
-        let text = format!("a\n{}", "é".repeat(MAX_ERROR_HEADER_BYTES));
-        let header = to_header_text(&text);
+        let message = format!("a\n{}", "é".repeat(MAX_ERROR_HEADER_BYTES));
+        let header = to_header_text(&message);
         assert!(header.starts_with("a é"));
         assert!(header.len() <= MAX_ERROR_HEADER_BYTES);
-        let response = HttpError::Parse(text.clone()).to_response(ResponseFormat::default());
-        assert!(hyper::body::Body::size_hint(response.body()).lower() > text.len() as u64);
+        let response = HttpError::Parse(message.clone()).to_response(ResponseFormat::default());
+        assert!(hyper::body::Body::size_hint(response.body()).lower() > message.len() as u64);
     }
 
     #[test]

@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn errors_are_encoded_in_every_format() {
-        let body = |format: ResponseFormat, text: &str| format.encode_error(text).1;
+        let body = |format: ResponseFormat, message: &str| format.encode_error(message).1;
         let pretty = ResponseFormat::Json { pretty: true };
         assert_eq!(body(pretty, "a<b"), b"{\n    \"error\": \"a\\u003cb\"\n}\n");
         assert_eq!(body(ResponseFormat::default(), "x"), b"{\"error\":\"x\"}\n");

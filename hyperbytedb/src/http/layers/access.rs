@@ -26,25 +26,25 @@ use crate::http::route_table::{self, RouteAccess};
 /// before its body is read.
 #[derive(Clone)]
 pub struct HttpGate {
-    pub users: Arc<Authenticator>,
+    pub authenticator: Arc<Authenticator>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
     /// The criteria by which peers are authenticated.
-    pub peers: PeerAuth,
-    pub exposed: PublicRoutes,
+    pub peer_auth: PeerAuth,
+    pub public_routes: PublicRoutes,
     pub statistics: Arc<Statistics>,
 }
 
 /// The access level that a path requires. Unknown paths require a user, too, so that anonymous clients cannot probe
 /// for routes.
-fn required_access(path: &str, method: &Method, exposed: PublicRoutes) -> RouteAccess {
+fn required_access(path: &str, method: &Method, public_routes: PublicRoutes) -> RouteAccess {
     if method == Method::OPTIONS {
         return RouteAccess::Public;
     }
     let route = route_table::find(path);
     route.map_or(RouteAccess::Users, |route| {
-        route.access.effective(method, exposed)
+        route.access.effective(method, public_routes)
     })
 }
 
@@ -52,10 +52,10 @@ impl HttpGate {
     async fn identify(&self, request: &Parts) -> Result<Identity, HttpError> {
         let path = request.uri.path();
         let peer = self
-            .peers
+            .peer_auth
             .check::<PeerCertificate>(&request.headers, &request.extensions)?;
         let is_node = self
-            .peers
+            .peer_auth
             .is_authenticated::<PeerCertificate>(&request.headers, &request.extensions);
         let is_peer_request = match path {
             "/write" => peer.is_some(),
@@ -66,7 +66,7 @@ impl HttpGate {
             // Authenticated nodes need no user.
             return Ok(Identity::Server);
         }
-        let access = required_access(path, &request.method, self.exposed);
+        let access = required_access(path, &request.method, self.public_routes);
         if access == RouteAccess::Public {
             return Ok(Identity::Anonymous);
         }
@@ -90,11 +90,15 @@ impl HttpGate {
     /// therefore checks whether the cluster has one, because otherwise a stranger could create an admin for all
     /// nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| self.users.is_enabled()) {
+        if let Some(cluster) = self
+            .cluster
+            .as_ref()
+            .filter(|_| self.authenticator.is_enabled())
+        {
             // The user may have been dropped while this node was down.
             cluster.wait_for_first_catch_up().await;
         }
-        let identity = self.users.identify(request).await?;
+        let identity = self.authenticator.identify(request).await?;
         if identity == Identity::Server && is_copy_user(request) {
             return Ok(Identity::User(Arc::new(AuthenticatedUser::unprivileged(
                 COPY_USER,
@@ -109,7 +113,7 @@ impl HttpGate {
         };
         let result = cluster.catch_up().await;
         result.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
-        Ok(self.users.identify(request).await?)
+        Ok(self.authenticator.identify(request).await?)
     }
 }
 
@@ -141,28 +145,28 @@ impl AuthGate<ResponseBody> for HttpGate {
             self.statistics.authentication_failures.add(1);
             reject(request, &error, false)
         })?;
-        let admitted = Admission {
+        let admission = Admission {
             identity,
             parameters: RequestParameters::from_request(request),
         };
-        let mut result = check_head(request, &admitted, &self.engine);
+        let mut result = check_head(request, &admission, &self.engine);
         if let (Some(cluster), Err(error)) = (&self.cluster, &result)
             && error.is_database_not_found()
         {
             // The database may have been created through another node.
             result = match cluster.catch_up().await {
-                Ok(()) => check_head(request, &admitted, &self.engine),
+                Ok(()) => check_head(request, &admission, &self.engine),
                 Err(error) => Err(error.into()),
             };
         }
         result.map_err(|error| {
             count_request(request.uri.path(), &request.method, &self.statistics);
-            let pretty = admitted.parameters.get("pretty") == Some("true");
+            let pretty = admission.parameters.get("pretty") == Some("true");
             let response = reject(request, &error, pretty);
             count_response(response.status(), &self.statistics);
             response
         })?;
-        Ok(admitted)
+        Ok(admission)
     }
 }
 
@@ -177,7 +181,7 @@ mod tests {
             metrics: true,
             statements: true,
         };
-        let access = |path, exposed| required_access(path, &Method::GET, exposed);
+        let access = |path, public_routes| required_access(path, &Method::GET, public_routes);
         assert_eq!(access("/ping", closed), RouteAccess::Public);
         assert_eq!(access("/query", open), RouteAccess::Users);
         assert_eq!(access("/surprise", open), RouteAccess::Users);

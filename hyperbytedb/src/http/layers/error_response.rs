@@ -34,7 +34,7 @@ pub struct HandleError<S> {
 }
 
 /// Returns true if the client requested indented JSON.
-fn requests_pretty(uri: &Uri) -> bool {
+fn is_pretty_requested(uri: &Uri) -> bool {
     // If the query string exceeds 64 KiB, it is empty here. Such clients do not request indented JSON.
     let query = uri.query().unwrap_or_default();
     url::form_urlencoded::parse(query.as_bytes())
@@ -86,7 +86,8 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
             Ok(response) => return Ok(response),
             Err(error) => HttpError::from_layer_error(error.into()),
         };
-        let format = ResponseFormat::from_accept(self.accept.as_ref(), requests_pretty(&self.uri));
+        let format =
+            ResponseFormat::from_accept(self.accept.as_ref(), is_pretty_requested(&self.uri));
         let mut response = error.to_response(format);
         if self.is_http1 && matches!(error, HttpError::Receive(ReceiveError::Timeout)) {
             // Later data is the rest of this body, not another request.
@@ -146,12 +147,16 @@ mod tests {
             (ReceiveError::Timeout.into(), "1"),
         ];
         for (error, expected_delay) in errors {
-            let text = error.to_string();
+            let message = error.to_string();
             let response = response_for(error).await;
-            assert_eq!(response.status(), 503, "{text}");
+            assert_eq!(response.status(), 503, "{message}");
             assert_eq!(response.headers()["content-type"], "application/json");
-            assert_eq!(response.headers()["retry-after"], expected_delay, "{text}");
-            assert_eq!(response.headers()["x-influxdb-error"], text);
+            assert_eq!(
+                response.headers()["retry-after"],
+                expected_delay,
+                "{message}"
+            );
+            assert_eq!(response.headers()["x-influxdb-error"], message);
         }
     }
 

@@ -21,7 +21,7 @@ pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
         numbers: Vec::new(),
         depth: 0,
     };
-    scanner.value().map_err(invalid)?;
+    scanner.scan_value().map_err(invalid)?;
     let json_text = &text[..text.len() - scanner.rest.len()];
     // Comes first, because serde_json rejects a number outside the range of floats with another message.
     for number in &scanner.numbers {
@@ -125,21 +125,24 @@ impl<'a> JsonScanner<'a> {
         self.rest = &self.rest[character.len_utf8()..];
     }
 
-    fn value(&mut self) -> Result<(), String> {
+    fn scan_value(&mut self) -> Result<(), String> {
         let character = self.peek()?;
         match character {
-            '{' => self.nested(Self::object),
-            '[' => self.nested(Self::array),
-            '"' => self.string(),
-            '-' | '0'..='9' => self.number(),
-            't' => self.literal("true"),
-            'f' => self.literal("false"),
-            'n' => self.literal("null"),
+            '{' => self.scan_nested(Self::scan_object),
+            '[' => self.scan_nested(Self::scan_array),
+            '"' => self.scan_string(),
+            '-' | '0'..='9' => self.scan_number(),
+            't' => self.scan_literal("true"),
+            'f' => self.scan_literal("false"),
+            'n' => self.scan_literal("null"),
             other => Err(invalid_character(other, "looking for beginning of value")),
         }
     }
 
-    fn nested(&mut self, scan_inner: fn(&mut Self) -> Result<(), String>) -> Result<(), String> {
+    fn scan_nested(
+        &mut self,
+        scan_inner: fn(&mut Self) -> Result<(), String>,
+    ) -> Result<(), String> {
         if self.depth >= MAX_DEPTH {
             return Err("exceeded max depth".to_string());
         }
@@ -150,14 +153,14 @@ impl<'a> JsonScanner<'a> {
         Ok(())
     }
 
-    fn object(&mut self) -> Result<(), String> {
+    fn scan_object(&mut self) -> Result<(), String> {
         if self.peek()? == '}' {
             self.skip('}');
             return Ok(());
         }
         loop {
             match self.peek()? {
-                '"' => self.string()?,
+                '"' => self.scan_string()?,
                 other => {
                     return Err(invalid_character(
                         other,
@@ -171,7 +174,7 @@ impl<'a> JsonScanner<'a> {
             }
             self.peek()?;
             let start = self.rest;
-            self.value()?;
+            self.scan_value()?;
             let text = &start[..start.len() - self.rest.len()];
             if self.depth == 1 && text.starts_with(|c: char| c == '-' || c.is_ascii_digit()) {
                 self.numbers.push(text);
@@ -187,13 +190,13 @@ impl<'a> JsonScanner<'a> {
         }
     }
 
-    fn array(&mut self) -> Result<(), String> {
+    fn scan_array(&mut self) -> Result<(), String> {
         if self.peek()? == ']' {
             self.skip(']');
             return Ok(());
         }
         loop {
-            self.value()?;
+            self.scan_value()?;
             match self.peek()? {
                 ',' => self.skip(','),
                 ']' => {
@@ -205,7 +208,7 @@ impl<'a> JsonScanner<'a> {
         }
     }
 
-    fn string(&mut self) -> Result<(), String> {
+    fn scan_string(&mut self) -> Result<(), String> {
         self.skip('"');
         loop {
             let character = self.current_char()?;
@@ -240,13 +243,13 @@ impl<'a> JsonScanner<'a> {
         }
     }
 
-    fn number(&mut self) -> Result<(), String> {
+    fn scan_number(&mut self) -> Result<(), String> {
         if self.rest.starts_with('-') {
             self.skip('-');
         }
         match self.current_char()? {
             '0' => self.skip('0'),
-            '1'..='9' => self.digits(),
+            '1'..='9' => self.skip_digits(),
             other => return Err(invalid_character(other, "in numeric literal")),
         }
         if self.rest.starts_with('.') {
@@ -265,17 +268,17 @@ impl<'a> JsonScanner<'a> {
 
     fn require_digits(&mut self, context: &str) -> Result<(), String> {
         match self.current_char()? {
-            '0'..='9' => self.digits(),
+            '0'..='9' => self.skip_digits(),
             other => return Err(invalid_character(other, context)),
         }
         Ok(())
     }
 
-    fn digits(&mut self) {
+    fn skip_digits(&mut self) {
         self.rest = self.rest.trim_start_matches(|c: char| c.is_ascii_digit());
     }
 
-    fn literal(&mut self, word: &str) -> Result<(), String> {
+    fn scan_literal(&mut self, word: &str) -> Result<(), String> {
         for expected in word.chars() {
             let character = self.current_char()?;
             if character != expected {

@@ -21,8 +21,13 @@ pub fn ping(parameters: &RequestParameters) -> HttpResponse {
 }
 
 /// `/health`: whether this node can store points and still has all its data.
-pub fn health(engine: &Engine, panicked: &PanickedWorkers, mirror: &MirrorStatus) -> HttpResponse {
-    let problem = write_failure_reason(engine, panicked).or_else(|| data_loss_message(engine));
+pub fn health(
+    engine: &Engine,
+    panicked_workers: &PanickedWorkers,
+    mirror: &MirrorStatus,
+) -> HttpResponse {
+    let problem =
+        write_failure_reason(engine, panicked_workers).or_else(|| data_loss_message(engine));
     let (status, verdict) = match problem {
         None => (StatusCode::OK, "pass"),
         Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
@@ -70,7 +75,7 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
 }
 
 /// The reason why this node cannot store points, if there is one.
-fn write_failure_reason(engine: &Engine, panicked: &PanickedWorkers) -> Option<String> {
+fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> Option<String> {
     if let Some(reason) = engine.disk_full() {
         return Some(format!("read-only: {reason}"));
     }
@@ -79,7 +84,7 @@ fn write_failure_reason(engine: &Engine, panicked: &PanickedWorkers) -> Option<S
             "storage engine thread {name} has stopped: restart this node and see its log for the cause"
         ));
     }
-    if let Some(name) = panicked.first() {
+    if let Some(name) = panicked_workers.first() {
         return Some(format!(
             "background worker {name} has stopped: restart this node and see its log for the cause"
         ));
@@ -91,12 +96,12 @@ fn write_failure_reason(engine: &Engine, panicked: &PanickedWorkers) -> Option<S
 /// `/ready` of InfluxDB 2.x: the time since which this node has been ready, or the reason why it cannot store points.
 pub fn ready(
     engine: &Engine,
-    panicked: &PanickedWorkers,
+    panicked_workers: &PanickedWorkers,
     mirror: &MirrorStatus,
     diagnostics: &Diagnostics,
 ) -> HttpResponse {
-    if write_failure_reason(engine, panicked).is_some() {
-        return health(engine, panicked, mirror);
+    if write_failure_reason(engine, panicked_workers).is_some() {
+        return health(engine, panicked_workers, mirror);
     }
     let body = serde_json::json!({
         "status": "ready",

@@ -196,16 +196,16 @@ mod tests {
 
     #[test]
     fn v2_response_counts_samples_and_rejects_histograms() {
-        let written = |response: &HttpResponse| {
+        let samples_written = |response: &HttpResponse| {
             response.headers()["x-prometheus-remote-write-samples-written"].clone()
         };
         let complete = v2_response(7, &BTreeSet::new());
         assert_eq!(
-            (complete.status(), written(&complete)),
+            (complete.status(), samples_written(&complete)),
             (StatusCode::NO_CONTENT, "7".parse().unwrap())
         );
         let partial = v2_response(7, &["latency".into()].into());
         assert_eq!(partial.status(), StatusCode::BAD_REQUEST);
-        assert_eq!(written(&partial), "7");
+        assert_eq!(samples_written(&partial), "7");
     }
 }

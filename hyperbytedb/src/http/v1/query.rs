@@ -44,7 +44,7 @@ pub async fn handle(
     mut service: Authorize<QueryService>,
     request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
-    statements: &StatementRecorder,
+    recorder: &StatementRecorder,
 ) -> Result<HttpResponse, HttpError> {
     let pretty = request.is_param_true("pretty");
     let is_post = request.method == Method::POST;
@@ -62,7 +62,7 @@ pub async fn handle(
         None => Params::new(),
     };
     let query = parse_query_with_params(text, &params)
-        .inspect_err(|error| statements.record_parse_error(error))
+        .inspect_err(|error| recorder.record_parse_error(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
     if parameters.flag("read_only")?
         && let Some(rejection) = read_only::rejection(&query)
@@ -96,10 +96,10 @@ pub async fn handle(
         query: Arc::new(query),
         database: parameters.get("db").unwrap_or_default().to_string(),
         policy: parameters.get("rp").map(str::to_string),
-        encoder: Box::new(move || format.encoder(options)),
+        new_encoder: Box::new(move || format.encoder(options)),
         chunked,
         read_only: !is_post,
-        cost: cost.clone(),
+        scan_stats: cost.clone(),
     };
     let mut chunks = service.ready().await?.call(request).await?;
     if parameters.get("async") == Some("true") {

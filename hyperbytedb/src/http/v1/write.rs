@@ -7,7 +7,7 @@ use hyper::header::CONTENT_TYPE;
 use migration_protocol::COPY_USER;
 use points::line_protocol::Precision;
 use replication::ConsistencyLevel;
-use services::subscriber::PASSED_HEADER;
+use services::subscriber::DELIVERED_BY_HEADER;
 use services::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
@@ -47,7 +47,7 @@ pub fn check(
 ) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
     // The engine decides where the forwarded writes of a migration may go.
-    let target = if is_copy(identity) {
+    let target = if is_migration_copy(identity) {
         target
     } else {
         authorize_target(target, parameters, identity, engine)?
@@ -93,7 +93,7 @@ pub fn check_v2(
 }
 
 /// Returns true if the write was forwarded by the server that is being migrated.
-fn is_copy(identity: &Identity) -> bool {
+fn is_migration_copy(identity: &Identity) -> bool {
     identity.name() == Some(COPY_USER)
 }
 
@@ -102,8 +102,8 @@ fn migration_role(
     request: &HttpRequest,
     origin: WriteOrigin,
 ) -> Result<Option<MigratedWrite>, HttpError> {
-    if is_copy(&request.identity) {
-        return Ok(Some(MigratedWrite::Copy));
+    if is_migration_copy(&request.identity) {
+        return Ok(Some(MigratedWrite::Forwarded));
     }
     let Some(run) = request.parameters.get("migration_run") else {
         return Ok(None);
@@ -150,7 +150,7 @@ async fn store(
 ) -> Result<HttpResponse, HttpError> {
     let format = body_format(&request.headers)?;
     let body = request.decompressed_body().await?;
-    let via = request.headers.get(PASSED_HEADER);
+    let via = request.headers.get(DELIVERED_BY_HEADER);
     let via = via.and_then(|value| value.to_str().ok());
     let via = via.unwrap_or_default();
     let origin = match request.headers.contains_key(IMPORT_HEADER) {
@@ -171,7 +171,7 @@ async fn store(
     };
     let migrated = migration_role(request, origin)?;
     let identity = match migrated {
-        Some(MigratedWrite::Copy) => Identity::Server,
+        Some(MigratedWrite::Forwarded) => Identity::Server,
         _ => request.identity.clone(),
     };
     let service = service.ready().await?;
@@ -185,7 +185,7 @@ async fn store(
             policy: target.policy,
             old_names: parse_forward_param(&request.parameters)?,
             precision,
-            level: consistency,
+            consistency,
             format,
             body,
         })

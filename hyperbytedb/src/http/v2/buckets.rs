@@ -113,7 +113,7 @@ pub async fn handle_collection(
     };
     check_privileges(&request.identity, &statement)?;
     execute(service, statement).await?;
-    let created = find(engine, &database, &policy)?;
+    let created = find_bucket(engine, &database, &policy)?;
     Ok(json(StatusCode::CREATED, &created))
 }
 
@@ -130,7 +130,10 @@ pub async fn handle_item(
     let (database, policy) = parse_bucket_id(&percent_decode_str(id).decode_utf8_lossy())?;
     if request.method == Method::GET {
         may_read(&request.identity, &database)?;
-        return Ok(json(StatusCode::OK, &find(engine, &database, &policy)?));
+        return Ok(json(
+            StatusCode::OK,
+            &find_bucket(engine, &database, &policy)?,
+        ));
     }
     let statement = if request.method == Method::DELETE {
         Statement::DropRetentionPolicy {
@@ -147,12 +150,15 @@ pub async fn handle_item(
         })
     };
     check_privileges(&request.identity, &statement)?;
-    find(engine, &database, &policy)?;
+    find_bucket(engine, &database, &policy)?;
     execute(service, statement).await?;
     if request.method == Method::DELETE {
         return Ok(HttpResponse::new(ResponseBody::empty()));
     }
-    Ok(json(StatusCode::OK, &find(engine, &database, &policy)?))
+    Ok(json(
+        StatusCode::OK,
+        &find_bucket(engine, &database, &policy)?,
+    ))
 }
 
 fn check_privileges(identity: &Identity, statement: &Statement) -> Result<(), HttpError> {
@@ -187,7 +193,7 @@ fn parse_bucket_id(id: &str) -> Result<(String, String), HttpError> {
     }
 }
 
-fn find(engine: &Engine, database: &str, policy: &str) -> Result<Value, HttpError> {
+fn find_bucket(engine: &Engine, database: &str, policy: &str) -> Result<Value, HttpError> {
     let json = engine.with_schema(|schema| {
         let database = schema.database(database).ok()?;
         let mut policies = database.policies.iter();

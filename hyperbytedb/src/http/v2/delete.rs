@@ -79,16 +79,16 @@ pub fn check(
     engine: &Engine,
 ) -> Result<RequestTarget, HttpError> {
     let target = RequestTarget::from_bucket_param(parameters).map_err(|error| match error {
-        HttpError::Bucket(text) => HttpError::DeleteTarget(format!("bucket: {text}")),
+        HttpError::Bucket(message) => HttpError::DeleteTarget(format!("bucket: {message}")),
         other => other,
     })?;
     // Checked first, so that users without the privilege cannot find out whether a database or policy exists.
     may_write(identity, &target.database)?;
-    check_target(&target, engine)?;
+    check_target_exists(&target, engine)?;
     Ok(target)
 }
 
-fn check_target(target: &RequestTarget, engine: &Engine) -> Result<(), HttpError> {
+fn check_target_exists(target: &RequestTarget, engine: &Engine) -> Result<(), HttpError> {
     let name = &target.database;
     engine.with_schema(|schema| {
         let database = schema

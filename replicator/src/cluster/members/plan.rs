@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// A node with a recent heartbeat.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Candidate {
+pub struct LiveNode {
     pub address: String,
     pub raft_id: u64,
     /// Whether the node belongs to a cluster, as opposed to a founder that is still waiting.
@@ -24,7 +24,7 @@ pub struct MembershipView {
     /// The number of Raft log entries that each learner lacks.
     pub learner_lag: BTreeMap<u64, u64>,
     /// The nodes with a recent heartbeat, including the leader itself.
-    pub live_nodes: Vec<Candidate>,
+    pub live_nodes: Vec<LiveNode>,
     /// Addresses that may belong to the cluster, because they are configured or were added.
     pub allowed: BTreeSet<String>,
     /// Addresses that were removed.
@@ -80,12 +80,12 @@ pub fn next_step(view: &MembershipView) -> MembershipStep {
 
 /// Updates the address of a member that has moved: its new address was added, and its old one was removed.
 fn plan_address_change(view: &MembershipView) -> Option<MembershipStep> {
-    let has_moved = |candidate: &&Candidate| {
-        let old_address = view.nodes.get(&candidate.raft_id);
+    let has_moved = |node: &&LiveNode| {
+        let old_address = view.nodes.get(&node.raft_id);
         old_address.is_some_and(|old_address| {
-            *old_address != candidate.address && view.removed.contains(old_address)
-        }) && view.allowed.contains(&candidate.address)
-            && !view.removed.contains(&candidate.address)
+            *old_address != node.address && view.removed.contains(old_address)
+        }) && view.allowed.contains(&node.address)
+            && !view.removed.contains(&node.address)
     };
     let moved = view.live_nodes.iter().find(has_moved)?;
     Some(MembershipStep::SetAddress {
@@ -113,11 +113,7 @@ fn remove_voters(view: &MembershipView, removed_ids: &BTreeSet<u64>) -> Membersh
 
 /// Removes founding ids that no node ever used. The nodes join as learners instead.
 fn plan_founder_removal(view: &MembershipView) -> Option<MembershipStep> {
-    let is_live = |id: &u64| {
-        view.live_nodes
-            .iter()
-            .any(|candidate| candidate.raft_id == *id)
-    };
+    let is_live = |id: &u64| view.live_nodes.iter().any(|node| node.raft_id == *id);
     let absent = view
         .voters
         .iter()
@@ -134,11 +130,8 @@ fn plan_promotion(view: &MembershipView) -> Option<MembershipStep> {
         .iter()
         .filter(|(id, _)| !view.voters.contains(id));
     for (id, address) in learners {
-        let live_node = view
-            .live_nodes
-            .iter()
-            .find(|candidate| candidate.address == *address);
-        if live_node.is_some_and(|candidate| candidate.raft_id != *id) {
+        let live_node = view.live_nodes.iter().find(|node| node.address == *address);
+        if live_node.is_some_and(|node| node.raft_id != *id) {
             return Some(MembershipStep::RemoveLearner(*id));
         }
         let is_caught_up = view
@@ -161,12 +154,12 @@ fn plan_promotion(view: &MembershipView) -> Option<MembershipStep> {
 }
 
 fn plan_addition(view: &MembershipView) -> Option<MembershipStep> {
-    let is_new = |candidate: &&Candidate| {
-        candidate.has_started_raft
-            && candidate.raft_id != 0
-            && !view.nodes.contains_key(&candidate.raft_id)
-            && view.allowed.contains(&candidate.address)
-            && !view.removed.contains(&candidate.address)
+    let is_new = |node: &&LiveNode| {
+        node.has_started_raft
+            && node.raft_id != 0
+            && !view.nodes.contains_key(&node.raft_id)
+            && view.allowed.contains(&node.address)
+            && !view.removed.contains(&node.address)
     };
     let new_node = view.live_nodes.iter().find(is_new)?;
     Some(MembershipStep::AddLearner {
@@ -187,15 +180,15 @@ mod tests {
             voters: [1, 2, 3].into(),
             nodes: nodes.map(|(id, address)| (id, address.to_string())).into(),
             live_nodes: [(2, "b"), (3, "c")]
-                .map(|(id, address)| candidate(id, address))
+                .map(|(id, address)| live_node(id, address))
                 .into(),
             allowed: ["a", "b", "c"].map(str::to_string).into(),
             ..MembershipView::default()
         }
     }
 
-    fn candidate(raft_id: u64, address: &str) -> Candidate {
-        Candidate {
+    fn live_node(raft_id: u64, address: &str) -> LiveNode {
+        LiveNode {
             address: address.into(),
             raft_id,
             has_started_raft: true,
@@ -248,7 +241,7 @@ mod tests {
         view.voters = [1, 3].into();
         assert_eq!(next_step(&view), MembershipStep::RemoveLearner(2));
         view.nodes.remove(&2);
-        view.live_nodes.retain(|candidate| candidate.address != "b");
+        view.live_nodes.retain(|node| node.address != "b");
         assert_eq!(next_step(&view), MembershipStep::HandOver);
         view.leader = 3;
         assert_eq!(next_step(&view), MembershipStep::SetVoters([3].into()));
@@ -276,7 +269,7 @@ mod tests {
     #[test]
     fn unlisted_nodes_are_not_added() {
         let mut view = view();
-        view.live_nodes.push(candidate(7, "x"));
+        view.live_nodes.push(live_node(7, "x"));
         assert_eq!(next_step(&view), MembershipStep::Wait);
         view.allowed.insert("x".into());
         view.live_nodes[2].has_started_raft = false;

@@ -9,11 +9,11 @@ use openraft::ChangeMembers;
 use proto::v1::{CampaignRequest, Change, NodeState, ProposeRequest, SetClusterId, change::Kind};
 use tokio::time::Instant;
 
-use super::plan::{Candidate, MembershipStep, MembershipView, next_step};
-use crate::cluster::form::task::founding_id;
+use super::plan::{LiveNode, MembershipStep, MembershipView, next_step};
+use crate::cluster::formation::task::founding_id;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::caught_up;
-use crate::heartbeat::introduction::{has_started_raft, introduction};
+use crate::heartbeat::introduction::{has_started_raft, local_introduction};
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::types::{Raft, RaftNode};
@@ -101,7 +101,7 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
     }
     let has_database = node.database_status.state.borrow().is_some();
     let has_better_peer =
-        caught_up::has_better_peer(&introduction(node), &node.live_cluster_peers());
+        caught_up::has_better_peer(&local_introduction(node), &node.live_cluster_peers());
     (has_database && has_better_peer).then(|| {
         "this node lacks entries that its peers have, so continuous queries would miss points"
             .to_string()
@@ -132,7 +132,7 @@ async fn assign_cluster_id(node: &Arc<Node>) {
 }
 
 /// The peers of this cluster that have sent a heartbeat recently and are not blocked.
-fn live_peers(node: &Node) -> Vec<Candidate> {
+fn live_peers(node: &Node) -> Vec<LiveNode> {
     node.directory
         .heartbeats_within(node.peer_timeout())
         .into_iter()
@@ -143,13 +143,13 @@ fn live_peers(node: &Node) -> Vec<Candidate> {
             if !sender.cluster_id.is_empty() && sender.cluster_id != node.cluster_id() {
                 return None;
             }
-            Some(Candidate {
+            Some(LiveNode {
                 has_started_raft: has_started_raft(&heartbeat.introduction),
                 address: sender.cluster_addr,
                 raft_id: sender.raft_id,
             })
         })
-        .filter(|candidate| node.directory.block_reason(&candidate.address).is_none())
+        .filter(|live_node| node.directory.block_reason(&live_node.address).is_none())
         .collect()
 }
 
@@ -160,8 +160,8 @@ fn build_view(
     seen_raft_ids: &BTreeSet<u64>,
 ) -> MembershipView {
     let metrics = raft.metrics().borrow().clone();
-    let stored = metrics.membership_config.clone();
-    let membership = stored.membership();
+    let stored_membership = metrics.membership_config.clone();
+    let membership = stored_membership.membership();
     let state = node
         .database_status
         .state
@@ -189,13 +189,13 @@ fn build_view(
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let matched_log_ids = metrics.replication.clone().unwrap_or_default();
     let mut live_nodes = live_peers(node);
-    live_nodes.push(Candidate {
+    live_nodes.push(LiveNode {
         address: node.address().to_string(),
         raft_id: metrics.id,
         has_started_raft: true,
     });
     let may_drop_founders =
-        is_founding && elected_at.elapsed() >= FOUNDER_GRACE_PERIOD && node.founded_here();
+        is_founding && elected_at.elapsed() >= FOUNDER_GRACE_PERIOD && node.is_founder();
     if may_drop_founders {
         // Founders that have ever sent a heartbeat count, too.
         let seen_founders = membership
@@ -203,10 +203,10 @@ fn build_view(
             .filter(|(id, _)| seen_raft_ids.contains(id));
         let live_ids: Vec<u64> = live_nodes
             .iter()
-            .map(|candidate| candidate.raft_id)
+            .map(|live_node| live_node.raft_id)
             .collect();
         let seen_founders = seen_founders.filter(|(id, _)| !live_ids.contains(id));
-        live_nodes.extend(seen_founders.map(|(id, node)| Candidate {
+        live_nodes.extend(seen_founders.map(|(id, node)| LiveNode {
             address: node.addr.clone(),
             raft_id: *id,
             has_started_raft: false,
@@ -214,7 +214,8 @@ fn build_view(
     }
     MembershipView {
         leader: metrics.id,
-        is_committed: *stored.log_id() <= metrics.last_applied && metrics.last_applied.is_some(),
+        is_committed: *stored_membership.log_id() <= metrics.last_applied
+            && metrics.last_applied.is_some(),
         is_joint: membership.get_joint_config().len() > 1,
         voters,
         nodes: membership
@@ -243,8 +244,8 @@ async fn apply_step(node: &Arc<Node>, raft: &Raft, step: MembershipStep) -> Resu
         MembershipStep::SetVoters(voters) => {
             tracing::info!(?voters, "changing voters");
             let change = ChangeMembers::ReplaceAllVoters(voters);
-            let changed = raft.change_membership(change, false).await;
-            changed.map_err(|error| error.to_string())?;
+            let result = raft.change_membership(change, false).await;
+            result.map_err(|error| error.to_string())?;
         }
         MembershipStep::AddLearner { raft_id, address } => {
             tracing::info!(
@@ -253,14 +254,14 @@ async fn apply_step(node: &Arc<Node>, raft: &Raft, step: MembershipStep) -> Resu
                 "adding a node"
             );
             let learner = RaftNode { addr: address };
-            let added = raft.add_learner(raft_id, learner, false).await;
-            added.map_err(|error| error.to_string())?;
+            let result = raft.add_learner(raft_id, learner, false).await;
+            result.map_err(|error| error.to_string())?;
         }
         MembershipStep::RemoveLearner(raft_id) => {
             tracing::info!(raft_id = format!("{raft_id:016x}"), "removing a node");
             let change = ChangeMembers::RemoveNodes(BTreeSet::from([raft_id]));
-            let changed = raft.change_membership(change, false).await;
-            changed.map_err(|error| error.to_string())?;
+            let result = raft.change_membership(change, false).await;
+            result.map_err(|error| error.to_string())?;
         }
         MembershipStep::SetAddress { raft_id, address } => {
             tracing::info!(
@@ -269,8 +270,8 @@ async fn apply_step(node: &Arc<Node>, raft: &Raft, step: MembershipStep) -> Resu
                 "the address of a node has changed"
             );
             let moved = BTreeMap::from([(raft_id, RaftNode { addr: address })]);
-            let changed = raft.change_membership(ChangeMembers::SetNodes(moved), true);
-            changed.await.map_err(|error| error.to_string())?;
+            let change = raft.change_membership(ChangeMembers::SetNodes(moved), true);
+            change.await.map_err(|error| error.to_string())?;
         }
         MembershipStep::HandOver => hand_over(node).await,
     }
@@ -323,7 +324,7 @@ async fn request_election(node: &Arc<Node>) {
         })
         .collect();
     let mut introductions = node.live_cluster_peers();
-    introductions.push(introduction(node));
+    introductions.push(local_introduction(node));
     candidates.sort_by_key(|(heartbeat, _)| {
         let peer = &heartbeat.introduction;
         std::cmp::Reverse((
@@ -345,7 +346,7 @@ async fn request_election(node: &Arc<Node>) {
         match client.campaign(request).await {
             Ok(_) => return,
             Err(error) => {
-                tracing::warn!(address, %error, "cannot transfer leadership to this peer")
+                tracing::warn!(address, %error, "cannot transfer leadership to this peer");
             }
         }
     }

@@ -89,7 +89,7 @@ impl RaftStateMachine<TypeConfig> for MemoryStateMachine {
     }
 }
 
-fn store(disk: Arc<dyn RaftDisk>) -> LogStore {
+fn new_store(disk: Arc<dyn RaftDisk>) -> LogStore {
     LogStore::new(disk, watch::Sender::new(None))
 }
 
@@ -99,7 +99,7 @@ impl StoreBuilder<TypeConfig, LogStore, MemoryStateMachine> for MemoryStoreBuild
     async fn build(&self) -> Result<((), LogStore, MemoryStateMachine)> {
         Ok((
             (),
-            store(Arc::new(MemoryDisk::default())),
+            new_store(Arc::new(MemoryDisk::default())),
             MemoryStateMachine::default(),
         ))
     }
@@ -125,7 +125,7 @@ mod rocks {
             let disk = RocksDisk::open(directory.path()).map_err(read_error)?;
             Ok((
                 directory,
-                store(Arc::new(disk)),
+                new_store(Arc::new(disk)),
                 MemoryStateMachine::default(),
             ))
         }

@@ -48,10 +48,10 @@ impl ReplicationQueue {
     /// frames, and only extend the range over entries of other nodes.
     #[must_use]
     pub fn next_hint_batch(&self, max_bytes: usize, include_foreign: bool) -> Option<HintBatch> {
-        let hinting = self.peers.values().filter(|cursor| cursor.is_hinting);
-        let lowest = hinting.map(PeerCursor::position).min()?;
+        let hinting_cursors = self.peers.values().filter(|cursor| cursor.is_hinting);
+        let lowest = hinting_cursors.map(PeerCursor::position).min()?;
         let start = lowest.max(self.floor);
-        let Some(hinted) = self.hint_range else {
+        let Some(hint_range) = self.hint_range else {
             return self.hint_batch_after(
                 HintRange {
                     from: start,
@@ -60,22 +60,22 @@ impl ReplicationQueue {
                 max_bytes,
             );
         };
-        if start < hinted.from {
+        if start < hint_range.from {
             // Extends the range downwards in one batch, once the WAL was read that far.
-            return (self.read_through >= hinted.from)
-                .then(|| self.hint_batch_before(start, hinted));
+            return (self.read_through >= hint_range.from)
+                .then(|| self.hint_batch_before(start, hint_range));
         }
-        if hinted.through < self.floor {
+        if hint_range.through < self.floor {
             // No peer needs the entries between the hint log and the ring. The hint log only serves the peers that
             // still read it.
             return None;
         }
-        let batch = self.hint_batch_after(hinted, max_bytes);
-        if batch.is_none() && include_foreign && self.read_through > hinted.through {
+        let batch = self.hint_batch_after(hint_range, max_bytes);
+        if batch.is_none() && include_foreign && self.read_through > hint_range.through {
             return Some(HintBatch {
                 range: HintRange {
                     through: self.read_through,
-                    ..hinted
+                    ..hint_range
                 },
                 frames: Vec::new(),
             });
@@ -84,13 +84,16 @@ impl ReplicationQueue {
     }
 
     /// The batch that extends the hint log upwards.
-    fn hint_batch_after(&self, hinted: HintRange, max_bytes: usize) -> Option<HintBatch> {
+    fn hint_batch_after(&self, hint_range: HintRange, max_bytes: usize) -> Option<HintBatch> {
         let mut batch = HintBatch {
-            range: hinted,
+            range: hint_range,
             frames: Vec::new(),
         };
         let mut bytes = 0;
-        for item in self.ring.range(first_above(&self.ring, hinted.through)..) {
+        for item in self
+            .ring
+            .range(first_above(&self.ring, hint_range.through)..)
+        {
             if bytes >= max_bytes {
                 break;
             }
@@ -102,21 +105,21 @@ impl ReplicationQueue {
     }
 
     /// The batch that extends the hint log downwards to `from`.
-    fn hint_batch_before(&self, from: u64, hinted: HintRange) -> HintBatch {
+    fn hint_batch_before(&self, from: u64, hint_range: HintRange) -> HintBatch {
         let items = self.ring.range(first_above(&self.ring, from)..);
-        let earlier_items = items.take_while(|item| item.through <= hinted.from);
+        let earlier_items = items.take_while(|item| item.through <= hint_range.from);
         let mut frames: Vec<Frame> = earlier_items.map(RingItem::to_frame).collect();
-        let next = self.ring.get(first_above(&self.ring, hinted.from));
+        let next = self.ring.get(first_above(&self.ring, hint_range.from));
         let last = frames.last().map_or(from, |frame| frame.position);
-        if next.is_some_and(|item| item.content == WalItem::Gap) && last < hinted.from {
+        if next.is_some_and(|item| item.content == WalItem::Gap) && last < hint_range.from {
             // The gap begins below the range, and ends within or above it.
             frames.push(Frame {
-                position: hinted.from,
+                position: hint_range.from,
                 entry: Bytes::new(),
             });
         }
         HintBatch {
-            range: HintRange { from, ..hinted },
+            range: HintRange { from, ..hint_range },
             frames,
         }
     }
@@ -125,8 +128,8 @@ impl ReplicationQueue {
     pub fn record_hints_written(&mut self, batch: &HintBatch) {
         self.hint_range = Some(match self.hint_range {
             // Entries that were truncated in the meantime stay truncated.
-            Some(hinted) if batch.range.through > hinted.through => HintRange {
-                from: hinted.from,
+            Some(hint_range) if batch.range.through > hint_range.through => HintRange {
+                from: hint_range.from,
                 through: batch.range.through,
             },
             _ => batch.range,
@@ -147,21 +150,21 @@ impl ReplicationQueue {
     /// Removes the hints that no peer needs any more. Returns the position up to which to truncate the hint log, and
     /// whether that is all of it.
     pub fn take_unneeded_hints(&mut self) -> Option<(u64, bool)> {
-        let hinted = self.hint_range?;
+        let hint_range = self.hint_range?;
         self.skip_foreign_entries();
         let lowest = self.peers.values().map(PeerCursor::position).min();
-        let through = lowest.unwrap_or(u64::MAX).min(hinted.through);
+        let through = lowest.unwrap_or(u64::MAX).min(hint_range.through);
         let is_hinting = self.peers.values().any(|cursor| cursor.is_hinting);
-        if through == hinted.through && !is_hinting {
+        if through == hint_range.through && !is_hinting {
             self.hint_range = None;
             return Some((through, true));
         }
-        if through <= hinted.from {
+        if through <= hint_range.from {
             return None;
         }
         self.hint_range = Some(HintRange {
             from: through,
-            ..hinted
+            ..hint_range
         });
         Some((through, false))
     }

@@ -13,8 +13,10 @@ impl ReplicationQueue {
             return (0, 0, 0);
         };
         let first = first_above(&self.ring, cursor.position());
-        let waiting = self.ring.range(first..);
-        let bytes = waiting.map(|item| memory_size(&item.content) as u64).sum();
+        let pending_items = self.ring.range(first..);
+        let bytes = pending_items
+            .map(|item| memory_size(&item.content) as u64)
+            .sum();
         let waited_ms = self
             .ring
             .get(first)
@@ -40,7 +42,7 @@ impl ReplicationQueue {
             .get(first_above(&self.ring, cursor.position()))?
             .content
         {
-            WalItem::Entry(entry) => EntryHeader::read(entry)
+            WalItem::Entry(entry) => EntryHeader::decode(entry)
                 .ok()
                 .map(|header| header.version_millis()),
             WalItem::Gap => None,

@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use proto::LogId;
+use proto::WalId;
 
 use super::*;
 use crate::hints::{HintStore, MemoryHintStore};
 
-const WAL_ID: LogId = LogId(7);
+const WAL_ID: WalId = WalId(7);
 const PEERS: [&str; 3] = ["a", "b", "c"];
 
 /// A peer's database: the entries that it has stored, and the gaps that were reported to it.
@@ -80,7 +80,7 @@ struct QueueModel {
     /// The positions of all local entries ever written to the WAL.
     local_positions: Vec<u64>,
     last_position: u64,
-    truncated: u64,
+    truncated_through: u64,
     now_ms: u64,
     peers: BTreeMap<&'static str, ModelPeer>,
     /// The cursors in the state file.
@@ -111,7 +111,7 @@ impl QueueModel {
             store: MemoryHintStore::default(),
             local_positions: Vec::new(),
             last_position: 0,
-            truncated: 0,
+            truncated_through: 0,
             now_ms: 0,
             peers: PEERS.map(|peer| (peer, ModelPeer::default())).into(),
             saved_cursors: PEERS.map(|peer| (peer, PeerCursor::default())).into(),
@@ -132,8 +132,9 @@ impl QueueModel {
                 return;
             }
             let after = self.queue.read_through();
-            if after < self.truncated {
-                self.queue.push(self.truncated, WalItem::Gap, self.now_ms);
+            if after < self.truncated_through {
+                self.queue
+                    .push(self.truncated_through, WalItem::Gap, self.now_ms);
                 continue;
             }
             match self
@@ -153,7 +154,7 @@ impl QueueModel {
     /// The peer reports its position.
     fn report_watermark(&mut self, peer: &'static str, watermark: u64) {
         if !self.queue.reset_cursor(peer, watermark) {
-            let from = watermark.max(self.truncated);
+            let from = watermark.max(self.truncated_through);
             if from < self.queue.lowest_available() {
                 self.queue.rewind(from);
             }
@@ -162,12 +163,12 @@ impl QueueModel {
 
     /// Decides the next step for a peer, and reads the hint log if the step requires it.
     fn read_hints(&mut self, peer: &'static str) -> PipelineStep {
-        let next = self.queue.next_step(peer, 30);
-        if let PipelineStep::ReadHints { after, through } = next {
+        let step = self.queue.next_step(peer, 30);
+        if let PipelineStep::ReadHints { after, through } = step {
             let frames = self.store.read(WAL_ID, after, 30).unwrap();
             self.pending_reads.insert(peer, (after, through, frames));
         }
-        next
+        step
     }
 
     fn send(&mut self, peer: &'static str, outcome: u8) -> bool {
@@ -179,19 +180,19 @@ impl QueueModel {
             }
             return true;
         }
-        let mut next = PipelineStep::Wait;
+        let mut step = PipelineStep::Wait;
         if !self.pending_reads.contains_key(peer) {
-            next = self.read_hints(peer);
+            step = self.read_hints(peer);
         }
         if let Some((after, through, frames)) = self.pending_reads.remove(peer) {
-            next = self
+            step = self
                 .queue
                 .next_step_from_hints(peer, after, through, frames);
-            if next == PipelineStep::Wait {
+            if step == PipelineStep::Wait {
                 return true;
             }
         }
-        let PipelineStep::Send(batch) = next else {
+        let PipelineStep::Send(batch) = step else {
             return false;
         };
         let Some(receiver) = self.peers.get_mut(peer).filter(|_| outcome != 1) else {
@@ -239,12 +240,7 @@ impl QueueModel {
         }
         self.probed_peers.clear();
         self.pending_reads.clear();
-        let hints = self
-            .store
-            .wals()
-            .unwrap()
-            .first()
-            .map(|hinted| hinted.range);
+        let hints = self.store.wals().unwrap().first().map(|wal| wal.range);
         let after = start_position(self.saved_cursors.values().map(PeerCursor::position), hints);
         self.queue = ReplicationQueue::new(self.limits, after, hints);
         for (peer, cursor) in &self.saved_cursors {
@@ -258,8 +254,8 @@ impl QueueModel {
         }
     }
 
-    fn step(&mut self, step: &Action) {
-        match *step {
+    fn step(&mut self, action: &Action) {
+        match *action {
             Action::Append(count) => {
                 for _ in 0..count {
                     self.last_position += 1;
@@ -293,7 +289,7 @@ impl QueueModel {
             }
             Action::TruncateWal => {
                 self.save_cursors();
-                self.truncated = self.truncated.max(self.acknowledged);
+                self.truncated_through = self.truncated_through.max(self.acknowledged);
             }
         }
     }
@@ -301,7 +297,7 @@ impl QueueModel {
     /// Checks that every acknowledged entry is at each peer or in the hint log.
     fn check(&self) {
         let acknowledged = self.acknowledged.max(self.queue.acknowledged());
-        let hinted: BTreeSet<u64> = {
+        let hinted_positions: BTreeSet<u64> = {
             let frames = self.store.read(WAL_ID, 0, usize::MAX).unwrap();
             frames.iter().map(|frame| frame.position).collect()
         };
@@ -314,7 +310,8 @@ impl QueueModel {
                 .iter()
                 .filter(|position| **position <= acknowledged)
             {
-                let is_retained = receiver.stored.contains(position) || hinted.contains(position);
+                let is_retained =
+                    receiver.stored.contains(position) || hinted_positions.contains(position);
                 assert!(
                     is_retained,
                     "{position} of {acknowledged} is neither at {peer} nor hinted"

@@ -12,7 +12,7 @@ const VERSION_BITS: u32 = 22;
 /// latency.
 const MAX_DRIFT_MS: u64 = 12_000;
 /// How long a clock change can still affect cluster time.
-const SKEW_MEMORY: Duration = Duration::from_secs(20);
+const SKEW_EFFECT_DURATION: Duration = Duration::from_secs(20);
 
 /// Tracks clock changes and checks versions against the true time.
 #[derive(Default)]
@@ -29,8 +29,9 @@ impl ClockChecker {
     /// Records that a clock jumps or is corrected.
     pub fn record_change(&self, index: usize, ahead_ms: i64, now: Duration) {
         let mut last_change = self.last_change.lock();
-        let recent_change = last_change
-            .filter(|(other, changed_at)| *other != index && now < *changed_at + SKEW_MEMORY);
+        let recent_change = last_change.filter(|(other, changed_at)| {
+            *other != index && now < *changed_at + SKEW_EFFECT_DURATION
+        });
         if ahead_ms != 0 && recent_change.is_some() {
             self.is_uncertain.store(true, Ordering::Relaxed);
         }

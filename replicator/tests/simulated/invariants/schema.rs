@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{History, Machine};
+use super::super::{ClientHistory, SimulatedMachine};
 
 /// Checks that no two nodes have changes in different orders.
-pub fn check_order(machines: &[Machine]) {
+pub fn check_order(machines: &[SimulatedMachine]) {
     let changes = machines.iter().map(|machine| machine.model.changes());
     let changes: Vec<Vec<String>> = changes.collect();
     let longest = changes.iter().max_by_key(|changes| changes.len());
@@ -21,7 +21,7 @@ pub fn check_order(machines: &[Machine]) {
 }
 
 /// A difference between the nodes, if there is one.
-pub fn difference(machines: &[Machine], history: &History) -> Option<String> {
+pub fn find_difference(machines: &[SimulatedMachine], history: &ClientHistory) -> Option<String> {
     let changes = machines.iter().map(|machine| machine.model.changes());
     let changes: Vec<Vec<String>> = changes.collect();
     let applied: BTreeSet<&String> = changes[0].iter().collect();

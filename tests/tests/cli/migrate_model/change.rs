@@ -37,7 +37,7 @@ pub struct Point {
 }
 
 #[derive(Debug, Clone)]
-pub struct Write {
+pub struct WriteRequest {
     pub database: String,
     pub policy: String,
     pub points: Vec<Point>,
@@ -45,7 +45,7 @@ pub struct Write {
 
 /// `DELETE`, `DROP SERIES` or `DROP MEASUREMENT`, depending on the conditions that are set.
 #[derive(Debug, Clone)]
-pub struct Delete {
+pub struct DeleteRequest {
     pub database: String,
     pub measurement: Option<String>,
     pub host: Option<String>,
@@ -86,8 +86,8 @@ pub enum UserChange {
 
 #[derive(Debug, Clone)]
 pub enum Change {
-    Write(Write),
-    Delete(Delete),
+    Write(WriteRequest),
+    Delete(DeleteRequest),
     /// `existed` says whether the server had the database already.
     CreateDatabase {
         name: String,
@@ -105,7 +105,7 @@ pub enum Change {
     },
 }
 
-impl Write {
+impl WriteRequest {
     pub fn values(&self) -> impl Iterator<Item = (ValueKey, Value)> {
         self.points.iter().flat_map(move |point| {
             point.fields.iter().map(move |(field, value)| {
@@ -126,9 +126,11 @@ impl Write {
     }
 }
 
-impl Delete {
+impl DeleteRequest {
     pub fn matches(&self, key: &ValueKey) -> bool {
-        let allows = |filter: &Option<String>, value| filter.as_ref().is_none_or(|w| w == value);
+        let allows = |filter: &Option<String>, value| {
+            filter.as_ref().is_none_or(|expected| expected == value)
+        };
         self.database == key.database
             && allows(&self.measurement, &key.series.measurement)
             && allows(&self.host, &key.series.host)
@@ -169,7 +171,7 @@ impl fmt::Display for ValueKey {
     }
 }
 
-impl fmt::Display for Delete {
+impl fmt::Display for DeleteRequest {
     fn fmt(&self, out: &mut fmt::Formatter) -> fmt::Result {
         let from = (self.measurement.as_ref()).map(|name| format!(" FROM \"{name}\""));
         let from = from.unwrap_or_default();

@@ -4,7 +4,7 @@ use process_tests::random::SeededRng;
 use serde_json::{Value, json};
 
 use crate::migrate_model::change::{
-    AUTOGEN, Change, Delete, Point, Policy, PolicyChange, Series, UserChange, Write,
+    AUTOGEN, Change, DeleteRequest, Point, Policy, PolicyChange, Series, UserChange, WriteRequest,
 };
 use crate::migrate_model::state::Schema;
 
@@ -24,26 +24,26 @@ const TIMES: [i64; 6] = [0, 1, DAY, 7 * DAY - 1, 7 * DAY, 15 * DAY];
 const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
 
 #[derive(Debug)]
-pub struct Generator {
-    pub random: SeededRng,
+pub struct ChangeGenerator {
+    pub rng: SeededRng,
     /// Makes values and passwords unique, so that each one identifies the change that produced it.
     serial: u32,
 }
 
-impl Generator {
+impl ChangeGenerator {
     pub fn new(seed: u64) -> Self {
         Self {
-            random: SeededRng::new(seed),
+            rng: SeededRng::new(seed),
             serial: 0,
         }
     }
 
     pub fn one_in(&mut self, count: usize) -> bool {
-        self.random.below(count) == 0
+        self.rng.below(count) == 0
     }
 
     pub fn pick<T: Clone>(&mut self, items: &[T]) -> T {
-        items[self.random.below(items.len())].clone()
+        items[self.rng.below(items.len())].clone()
     }
 
     pub fn next_serial(&mut self) -> u32 {
@@ -65,7 +65,7 @@ impl Generator {
     /// A change that a server with this schema must accept.
     pub fn change(&mut self, schema: &Schema) -> Change {
         loop {
-            let change = match self.random.below(20) {
+            let change = match self.rng.below(20) {
                 0..=10 => self.point_change(schema),
                 11..=12 => self.database_change(schema),
                 13..=15 => self.policy_change(schema),
@@ -90,8 +90,8 @@ impl Generator {
     }
 
     pub fn write(&mut self, database: &str, policy: &str, max_points: usize) -> Change {
-        let count = 1 + self.random.below(max_points);
-        Change::Write(Write {
+        let count = 1 + self.rng.below(max_points);
+        Change::Write(WriteRequest {
             database: database.to_string(),
             policy: policy.to_string(),
             points: (0..count).map(|_| self.point()).collect(),
@@ -118,10 +118,10 @@ impl Generator {
         }
     }
 
-    fn delete(&mut self, database: &str) -> Delete {
+    fn delete(&mut self, database: &str) -> DeleteRequest {
         let (first, second) = (self.pick(&TIMES), self.pick(&TIMES));
         let time = MONDAY + first.min(second)..MONDAY + first.max(second) + 1;
-        Delete {
+        DeleteRequest {
             database: database.to_string(),
             measurement: (!self.one_in(5)).then(|| self.pick(&MEASUREMENTS).to_string()),
             host: (!self.one_in(3)).then(|| self.pick(&HOSTS).to_string()),
@@ -132,7 +132,7 @@ impl Generator {
     fn database_change(&mut self, schema: &Schema) -> Option<Change> {
         let name = self.pick(&DATABASES).to_string();
         let existed = schema.databases.contains_key(&name);
-        match (existed, self.random.below(4)) {
+        match (existed, self.rng.below(4)) {
             (false, _) | (true, 0) => Some(Change::CreateDatabase { name, existed }),
             (true, 1) => None,
             (true, _) => Some(Change::DropDatabase(name)),
@@ -150,7 +150,7 @@ impl Generator {
     fn policy_change(&mut self, schema: &Schema) -> Option<Change> {
         let (database, name) = (self.pick(&DATABASES), self.pick(&POLICIES));
         let exists = schema.databases.get(database)?.policies.contains_key(name);
-        let change = match (exists, self.random.below(4)) {
+        let change = match (exists, self.rng.below(4)) {
             (false, _) => self.create_policy(),
             (true, 0) => PolicyChange::Drop,
             (true, 1) => PolicyChange::MakeDefault,
@@ -170,7 +170,7 @@ impl Generator {
         let can_grant = schema.databases.contains_key(&database);
         let privilege = self.pick(&[1, 2, 3, 3]);
         let admin = self.one_in(3);
-        let change = match self.random.below(9) {
+        let change = match self.rng.below(9) {
             _ if !schema.users.contains_key(&name) => UserChange::Create { password, admin },
             0..=2 if can_grant => UserChange::Grant {
                 database,

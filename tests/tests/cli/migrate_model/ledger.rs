@@ -14,13 +14,13 @@ use crate::migrate_model::state::{self, Schema, Values};
 
 #[derive(Debug, Clone, Default)]
 pub struct Ledger {
-    databases: BTreeMap<String, Database>,
-    users: BTreeMap<String, User>,
+    databases: BTreeMap<String, LedgerDatabase>,
+    users: BTreeMap<String, LedgerUser>,
     pub values: Values,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Database {
+struct LedgerDatabase {
     /// False if it exists only because a client's change refers to it.
     is_required: bool,
     /// `None` if it is unspecified.
@@ -30,9 +30,9 @@ struct Database {
 }
 
 #[derive(Debug, Clone)]
-struct User {
+struct LedgerUser {
     password: String,
-    visible: state::User,
+    privileges: state::User,
 }
 
 impl Ledger {
@@ -81,7 +81,7 @@ impl Ledger {
         self.databases.remove(name);
         self.values.retain(|key, _| key.database != name);
         for user in self.users.values_mut() {
-            user.visible.grants.remove(name);
+            user.privileges.grants.remove(name);
         }
     }
 
@@ -112,23 +112,29 @@ impl Ledger {
     fn change_user(&mut self, name: &str, change: &UserChange) {
         match (change, self.users.get_mut(name)) {
             (UserChange::Create { password, admin }, _) => {
-                let visible = state::User {
+                let privileges = state::User {
                     admin: *admin,
                     ..Default::default()
                 };
                 let password = password.clone();
-                (self.users).insert(name.to_string(), User { password, visible });
+                (self.users).insert(
+                    name.to_string(),
+                    LedgerUser {
+                        password,
+                        privileges,
+                    },
+                );
             }
             (UserChange::Drop, _) | (_, None) => drop(self.users.remove(name)),
             (UserChange::SetPassword(password), Some(user)) => user.password.clone_from(password),
-            (UserChange::SetAdmin(admin), Some(user)) => user.visible.admin = *admin,
+            (UserChange::SetAdmin(admin), Some(user)) => user.privileges.admin = *admin,
             (
                 UserChange::Grant {
                     database,
                     privilege,
                 },
                 Some(user),
-            ) => drop(user.visible.grants.insert(database.clone(), *privilege)),
+            ) => drop(user.privileges.grants.insert(database.clone(), *privilege)),
             (
                 UserChange::Revoke {
                     database,
@@ -136,7 +142,7 @@ impl Ledger {
                 },
                 Some(user),
             ) => {
-                let grants = &mut user.visible.grants;
+                let grants = &mut user.privileges.grants;
                 *grants.entry(database.clone()).or_default() &= !privilege;
                 grants.retain(|_, privilege| *privilege != 0);
             }
@@ -170,7 +176,7 @@ impl Ledger {
             }
         }
         for (name, user) in &self.users {
-            let mut user = user.visible.clone();
+            let mut user = user.privileges.clone();
             (user.grants).retain(|database, _| expected.databases.contains_key(database));
             expected.users.insert(name.clone(), user);
         }
@@ -178,7 +184,7 @@ impl Ledger {
     }
 }
 
-impl Database {
+impl LedgerDatabase {
     fn expected(&self, actual: &state::Database) -> state::Database {
         let policies = self.policies.iter().filter_map(|(name, settings)| {
             let settings = settings.or(actual.policies.get(name).copied())?;

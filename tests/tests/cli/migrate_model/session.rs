@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Reply, wait};
 use serde_json::Value;
@@ -36,7 +36,7 @@ impl Session<'_> {
 
     /// The series of a statement's result, or the server's error.
     pub fn try_query(&self, database: &str, statement: &str) -> Result<Vec<Value>, String> {
-        let target = format!("/query?db={database}&epoch=ns&q={}", encode(statement));
+        let target = format!("/query?db={database}&epoch=ns&q={}", url_encode(statement));
         let reply = self.post(&target, "");
         let result = &reply.json()["results"][0];
         if reply.status != 200 || result.get("error").is_some() {
@@ -104,7 +104,7 @@ pub struct CommandOutcome {
 }
 
 impl CommandOutcome {
-    pub fn from_run(command: &mut Command) -> Self {
+    pub fn run(command: &mut Command) -> Self {
         let output = command.output().expect("the command starts");
         Self {
             status: output.status.code(),

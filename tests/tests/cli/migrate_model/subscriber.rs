@@ -18,10 +18,10 @@ impl Subscriber {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let lines = Arc::new(Lines::default());
-        let shared = Arc::downgrade(&lines);
+        let weak_lines = Arc::downgrade(&lines);
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
-                let Some(lines) = shared.upgrade() else {
+                let Some(lines) = weak_lines.upgrade() else {
                     return;
                 };
                 // Connections break when their server is killed.

@@ -14,13 +14,13 @@ pub const ADMIN: Login = Login {
 };
 
 #[derive(Debug)]
-pub struct Target {
+pub struct MigrationTarget {
     /// A single node runs as a one-member cluster with clustering off, so that it keeps its address across restarts.
     cluster: Cluster,
     pub has_auth: bool,
 }
 
-impl Target {
+impl MigrationTarget {
     pub fn start(nodes: usize, has_auth: bool) -> Self {
         let mut cluster = Cluster::new(nodes);
         cluster.set("cluster", "enabled", &(nodes > 1).to_string());
@@ -106,11 +106,11 @@ impl Target {
     /// Waits until each running node completes a schema change and serves a query. The change needs a leader and queues
     /// behind earlier changes; the query is refused during initial sync.
     pub fn wait_ready(&self) {
-        let no_change = format!("GRANT ALL PRIVILEGES TO {}", ADMIN.user);
+        let noop_statement = format!("GRANT ALL PRIVILEGES TO {}", ADMIN.user);
         for node in self.running() {
             let session = self.session(node);
-            wait::until(&no_change, RECOVERY_TIMEOUT, || {
-                session.try_query("", &no_change).ok()
+            wait::until(&noop_statement, RECOVERY_TIMEOUT, || {
+                session.try_query("", &noop_statement).ok()
             });
             // The session retries on status 503, and nothing else matters: the database need not exist yet.
             let _response = session.try_query("live", "SELECT count(i) FROM events");
@@ -138,7 +138,7 @@ impl Target {
     }
 
     pub fn compact(&self, node: usize) {
-        CommandOutcome::from_run(&mut self.command(node, &["compact", "--wait"], "--url"))
+        CommandOutcome::run(&mut self.command(node, &["compact", "--wait"], "--url"))
             .assert_success();
     }
 
@@ -146,7 +146,7 @@ impl Target {
     pub fn wait_in_sync(&self) {
         if self.is_cluster() {
             let arguments = ["cluster", "status", "--wait-equal", "60"];
-            CommandOutcome::from_run(&mut self.command(0, &arguments, "--url")).assert_success();
+            CommandOutcome::run(&mut self.command(0, &arguments, "--url")).assert_success();
         }
     }
 }

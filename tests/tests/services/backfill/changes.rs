@@ -26,7 +26,7 @@ fn backfill_uses_field_type_of_each_interval() {
             "CREATE CONTINUOUS QUERY {name} ON d {resample} BACKFILL WHERE time < {} BEGIN SELECT {function}(v) AS v INTO {name} FROM m GROUP BY time(1d) fill({fill}) END",
             START + 35 * DAY
         ));
-        let backfill = wait_for(client, name, state);
+        let backfill = wait_for_state(client, name, state);
         assert_eq!(
             backfill["error"].is_null(),
             state == "finished",
@@ -65,16 +65,16 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     client.run(&format!(
         "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT sum(v) INTO d.autogen.o FROM m {grouping} END"
     ));
-    wait_for(client, "q", "finished");
+    wait_for_state(client, "q", "finished");
     let results = |client: &Client| client.rows("d", "SELECT sum FROM autogen.o");
     let complete = results(client);
     node.stop();
     let node = sandbox.start();
-    let files = sandbox.data_files(".parquet").len();
+    let file_count = sandbox.data_files(".parquet").len();
     node.client()
         .run("ALTER RETENTION POLICY raw ON d DURATION 5d");
     wait::until("files expire", TIMEOUT, || {
-        (sandbox.data_files(".parquet").len() < files).then_some(())
+        (sandbox.data_files(".parquet").len() < file_count).then_some(())
     });
     node.client()
         .run("ALTER RETENTION POLICY raw ON d DURATION INF");
@@ -97,13 +97,13 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     // Intervals without a result are computed from the remaining points.
     let _deleted = client.query("d", "DELETE FROM o");
     client.run("BACKFILL CONTINUOUS QUERY q ON d");
-    wait_for(client, "q", "finished");
+    wait_for_state(client, "q", "finished");
     assert_eq!(results(client), partial);
 }
 
 /// Runs statements as a user whose password is `x`, and returns the response.
 fn run_as(client: &Client, user: &str, statements: &str) -> String {
-    let target = format!("/query?db=d&u={user}&p=x&q={}", encode(statements));
+    let target = format!("/query?db=d&u={user}&p=x&q={}", url_encode(statements));
     client
         .send("POST", &target, &[], ())
         .expect("a reply")
@@ -136,13 +136,20 @@ fn backfill_requires_privileges_of_its_query() {
             "CREATE CONTINUOUS QUERY {name} ON d {clause} BEGIN SELECT max(v) INTO {into}..o FROM (SELECT v FROM {from}..m) GROUP BY time(1d) END"
         )
     };
-    for (name, databases, needed) in [
+    for (name, databases, required_privilege) in [
         ("reads", ("d", "payroll"), "READ"),
         ("writes", ("payroll", "d"), "WRITE"),
     ] {
         assert_succeeds("root", &create(name, "", databases));
-        let other = if needed == "READ" { "WRITE" } else { "READ" };
-        assert_succeeds("root", &format!("GRANT {other} ON payroll TO guest"));
+        let other_privilege = if required_privilege == "READ" {
+            "WRITE"
+        } else {
+            "READ"
+        };
+        assert_succeeds(
+            "root",
+            &format!("GRANT {other_privilege} ON payroll TO guest"),
+        );
         let backfill = format!("BACKFILL CONTINUOUS QUERY {name} ON d");
         // Definitions that differ only in case count as the same query.
         let recreate = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
@@ -164,30 +171,30 @@ fn unrunnable_backfill_fails_without_blocking_others() {
     let sandbox = sandbox().with("auth", "enabled", "true");
     let node = sandbox.start();
     let client = node.client();
-    let root = |statements: &str| run_as(client, "root", statements);
-    root("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
-    root("CREATE DATABASE d; CREATE RETENTION POLICY gone ON d DURATION INF REPLICATION 1");
-    root("CREATE USER guest WITH PASSWORD 'x'; GRANT ALL ON d TO guest");
-    let written = client.send(
+    let run_as_root = |statements: &str| run_as(client, "root", statements);
+    run_as_root("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
+    run_as_root("CREATE DATABASE d; CREATE RETENTION POLICY gone ON d DURATION INF REPLICATION 1");
+    run_as_root("CREATE USER guest WITH PASSWORD 'x'; GRANT ALL ON d TO guest");
+    let reply = client.send(
         "POST",
         "/write?db=d&u=root&p=x",
         &[],
         minutely_points(3).as_str(),
     );
-    assert_eq!(written.expect("a reply").status, 204);
+    assert_eq!(reply.expect("a reply").status, 204);
     let create = |name: &str, into: &str, from: &str| {
         format!(
             "CREATE CONTINUOUS QUERY {name} ON d BEGIN SELECT max(v) AS v INTO {into} FROM {from} GROUP BY time(1h) END"
         )
     };
     run_as(client, "guest", &create("revoked", "a", "m"));
-    root(&create("homeless", "gone.b", "m"));
-    root(&create("reader", "c", "a, m"));
-    root("GRANT READ ON d TO guest; DROP RETENTION POLICY gone ON d");
+    run_as_root(&create("homeless", "gone.b", "m"));
+    run_as_root(&create("reader", "c", "a, m"));
+    run_as_root("GRANT READ ON d TO guest; DROP RETENTION POLICY gone ON d");
     let rejection = run_as(client, "guest", &create("new", "a", "m"));
     assert!(rejection.contains("requires WRITE on d"), "{rejection}");
     for name in ["revoked", "homeless", "reader"] {
-        root(&format!("BACKFILL CONTINUOUS QUERY {name} ON d"));
+        run_as_root(&format!("BACKFILL CONTINUOUS QUERY {name} ON d"));
     }
     let states = [
         "\"revoked\",\"failed\"",
@@ -195,14 +202,14 @@ fn unrunnable_backfill_fails_without_blocking_others() {
         "\"reader\",\"finished\"",
     ];
     wait::until("all have ended", Duration::from_secs(30), || {
-        let backfills = root("SHOW BACKFILLS");
+        let backfills = run_as_root("SHOW BACKFILLS");
         states
             .iter()
             .all(|state| backfills.contains(state))
             .then_some(())
     });
-    let renamed = root("ALTER DATABASE d RENAME TO e");
-    assert!(!renamed.contains("error"), "{renamed}");
+    let response = run_as_root("ALTER DATABASE d RENAME TO e");
+    assert!(!response.contains("error"), "{response}");
 }
 
 #[test]
@@ -215,7 +222,7 @@ fn parentheses_and_now_offset_apply_in_all_steps() {
         (0..600).map(|minute| format!("m,host={} v=1 {}", minute % 2, START + minute * MINUTE));
     client.write("d", &lines.collect::<Vec<_>>().join("\n"));
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO o FROM m GROUP BY time(1h, now()), (host) END");
-    wait_for(client, "q", "finished");
+    wait_for_state(client, "q", "finished");
     let rows = client.rows("d", "SELECT count FROM o WHERE host = '1'");
     let offsets: Vec<_> = rows
         .iter()
@@ -257,7 +264,7 @@ fn concurrent_backfills_do_not_rewrite_other_queries() {
     let backfills = (0..QUERIES).map(|number| format!("BACKFILL CONTINUOUS QUERY q{number} ON d"));
     client.run(&backfills.collect::<Vec<_>>().join("; "));
     for number in 0..QUERIES {
-        wait_for(client, &format!("q{number}"), "finished");
+        wait_for_state(client, &format!("q{number}"), "finished");
     }
     let written = bytes_written() - before;
     assert!(written < QUERIES * QUERIES * TEXT_BYTES, "{written} bytes");

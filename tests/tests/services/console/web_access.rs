@@ -1,10 +1,10 @@
 //! What web pages and read-only requests may do. `console/tests/browser/origins.mjs` tests the same in a real browser.
 
-use process_tests::client::encode;
+use process_tests::client::url_encode;
 use process_tests::{Client, Reply, Sandbox};
 
-const FOREIGN: (&str, &str) = ("Origin", "https://foreign.example");
-const ADMIN: &str = "CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES";
+const FOREIGN_ORIGIN: (&str, &str) = ("Origin", "https://foreign.example");
+const CREATE_ADMIN: &str = "CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES";
 
 fn send(client: &Client, method: &str, target: &str, headers: &[(&str, &str)]) -> Reply {
     let reply = client.send(method, target, headers, "");
@@ -19,7 +19,7 @@ fn read_only_request_with_any_change_executes_nothing() {
     client.run("CREATE DATABASE d");
     client.write("d", "m v=1 1");
     let query = |method, text: &str| {
-        let target = format!("/query?db=d&read_only=true&q={}", encode(text));
+        let target = format!("/query?db=d&read_only=true&q={}", url_encode(text));
         send(client, method, &target, &[])
     };
     for change in [
@@ -84,7 +84,7 @@ fn every_route_rejects_foreign_origin() {
     assert!(paths.len() > 30, "{paths:?}");
     for path in &paths {
         for method in ["GET", "POST", "OPTIONS"] {
-            let reply = send(node.client(), method, path, &[FOREIGN]);
+            let reply = send(node.client(), method, path, &[FOREIGN_ORIGIN]);
             assert_eq!(reply.status, 403, "{method} {path}");
             assert!(reply.text().contains("server.allowed_origins"), "{path}");
             assert_eq!(reply.header("Access-Control-Allow-Origin"), "", "{path}");
@@ -101,9 +101,12 @@ fn allowed_origins_accepts_list_or_string() {
     ] {
         let sandbox = Sandbox::new().with("server", "allowed_origins", value);
         let node = sandbox.start();
-        let reply = send(node.client(), "GET", "/ping", &[FOREIGN]);
+        let reply = send(node.client(), "GET", "/ping", &[FOREIGN_ORIGIN]);
         assert_eq!(reply.status, 204, "{value}");
-        assert_eq!(reply.header("Access-Control-Allow-Origin"), FOREIGN.1);
+        assert_eq!(
+            reply.header("Access-Control-Allow-Origin"),
+            FOREIGN_ORIGIN.1
+        );
         let other = [("Origin", "https://other.example")];
         let reply = send(node.client(), "GET", "/ping", &other);
         assert_eq!(reply.status, other_status, "{value}");
@@ -116,10 +119,11 @@ fn allowed_origins_accepts_list_or_string() {
 fn foreign_origin_needs_credentials_and_cannot_create_admin() {
     let mut sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
-    let status = |client: &Client, target: &str| send(client, "POST", target, &[FOREIGN]).status;
-    let create = format!("/query?q={}", encode(ADMIN));
+    let status =
+        |client: &Client, target: &str| send(client, "POST", target, &[FOREIGN_ORIGIN]).status;
+    let create = format!("/query?q={}", url_encode(CREATE_ADMIN));
     assert_eq!(status(node.client(), &create), 403);
-    node.client().run(ADMIN);
+    node.client().run(CREATE_ADMIN);
     let as_admin = "/query?q=SHOW+DATABASES&u=root&p=x";
     assert_eq!(status(node.client(), "/query?q=SHOW+DATABASES"), 401);
     assert_eq!(status(node.client(), as_admin), 200);

@@ -11,7 +11,7 @@ use client::output::{CommandError, format_count, warn};
 use compare::examine::{
     DOCTOR_USER_AGENT, Environment, MAX_RESPONSE_BYTES, RequestFailure, Server, Stage,
 };
-use compare::request::{Reply, Request};
+use compare::request::{Request, Response};
 use hyper::Method;
 use hyper::header::USER_AGENT;
 
@@ -36,7 +36,7 @@ impl HttpServer {
         })
     }
 
-    fn send_request(&mut self, request: &Request) -> Result<Option<Reply>, ConnectionError> {
+    fn send_request(&mut self, request: &Request) -> Result<Option<Response>, ConnectionError> {
         let method = Method::from_bytes(request.method.as_bytes());
         let method = method.map_err(|error| ConnectionError::Rejected(error.to_string()))?;
         let mut headers = request.headers.clone();
@@ -70,7 +70,7 @@ impl HttpServer {
         read_result?;
         let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
         let headers = head.headers.iter();
-        Ok(Some(Reply {
+        Ok(Some(Response {
             status: head.status.as_u16(),
             headers: headers
                 .map(|(name, value)| (name.to_string(), text(value.as_bytes())))
@@ -82,7 +82,7 @@ impl HttpServer {
 }
 
 impl Server for HttpServer {
-    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+    fn send(&mut self, request: &Request) -> Result<Response, RequestFailure> {
         match self.send_request(request) {
             Ok(response) => response.ok_or(RequestFailure::ResponseTooLarge),
             // The caller adds the URL to the message.
@@ -96,7 +96,7 @@ impl Server for HttpServer {
 
 /// The system clock, the terminal and Ctrl-C handling.
 pub struct TerminalEnvironment {
-    is_stopped: Arc<AtomicBool>,
+    is_cancelled: Arc<AtomicBool>,
     is_terminal: bool,
 }
 
@@ -106,12 +106,12 @@ impl TerminalEnvironment {
     /// # Errors
     /// When the async runtime cannot be created.
     pub fn new(needs_cleanup: bool) -> Result<Self, CommandError> {
-        let is_stopped = Arc::new(AtomicBool::new(false));
+        let is_cancelled = Arc::new(AtomicBool::new(false));
         if needs_cleanup {
             let runtime = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()?;
-            let flag = Arc::clone(&is_stopped);
+            let flag = Arc::clone(&is_cancelled);
             thread::spawn(move || {
                 let signal = runtime.block_on(tokio::signal::ctrl_c());
                 if signal.is_ok() {
@@ -121,7 +121,7 @@ impl TerminalEnvironment {
             });
         }
         Ok(Self {
-            is_stopped,
+            is_cancelled,
             is_terminal: std::io::stderr().is_terminal(),
         })
     }
@@ -138,7 +138,7 @@ impl Environment for TerminalEnvironment {
     }
 
     fn is_cancelled(&self) -> bool {
-        self.is_stopped.load(Ordering::Relaxed)
+        self.is_cancelled.load(Ordering::Relaxed)
     }
 
     fn report_progress(&mut self, stage: Stage, request_count: usize) {

@@ -46,7 +46,7 @@ type Downloads = BTreeMap<String, (DayFile, String)>;
 
 /// One run of the command.
 struct ExportRun<'a> {
-    export: &'a ExportCommand,
+    command: &'a ExportCommand,
     listing: &'a NodeListing,
     store: FileStore,
     state: ExportState,
@@ -67,16 +67,16 @@ struct ExportRun<'a> {
 /// # Errors
 /// When the node rejects a request, or the location cannot be written. If one day fails, the others are still written.
 pub fn write(
-    export: &ExportCommand,
+    command: &ExportCommand,
     location: &str,
     config: Option<&Path>,
 ) -> Result<(), CommandError> {
     let store = FileStore::open(location, config)?;
     let mut state = ExportState::read(&store)?;
-    let mut session = export.connection.session()?;
-    let path = format!("{}&format=days", export.request_path());
+    let mut session = command.connection.session()?;
+    let path = format!("{}&format=days", command.request_path());
     let listing: NodeListing = get_json(&mut session, &path)?;
-    let database = &export.database;
+    let database = &command.database;
     let created = state.databases.insert(database.clone(), listing.created);
     if created.is_some_and(|created| created != listing.created) {
         return Err(format!(
@@ -84,12 +84,12 @@ pub fn write(
         )
         .into());
     }
-    state.timestamps.clone_from(&export.timestamps);
+    state.timestamps.clone_from(&command.timestamps);
 
-    let mut run = ExportRun::new(export, store, state, &listing)?;
+    let mut run = ExportRun::new(command, store, state, &listing)?;
     // A dropped measurement must still be removed from the copy.
-    if listing.unknown_measurement && !run.files.values().any(|file| export.selects(file)) {
-        let name = export.measurement.as_deref().unwrap_or_default();
+    if listing.unknown_measurement && !run.files.values().any(|file| command.selects(file)) {
+        let name = command.measurement.as_deref().unwrap_or_default();
         return Err(format!("measurement not found: {name}").into());
     }
     let downloads = run.plan_downloads();
@@ -158,14 +158,14 @@ impl ExportCommand {
 
 impl<'a> ExportRun<'a> {
     fn new(
-        export: &'a ExportCommand,
+        command: &'a ExportCommand,
         store: FileStore,
         mut state: ExportState,
         listing: &'a NodeListing,
     ) -> Result<Self, CommandError> {
         // A database keeps its creation version when it is renamed.
         let names = state.databases.iter().filter(|(name, created)| {
-            **name == export.database || (**created == listing.created && **created != 0)
+            **name == command.database || (**created == listing.created && **created != 0)
         });
         let directories: Vec<_> = names.map(|(name, _)| directory_key(&[name])).collect();
         let mut files = BTreeMap::new();
@@ -194,17 +194,17 @@ impl<'a> ExportRun<'a> {
         }
         state
             .policies
-            .insert(export.database.clone(), listing.policies.clone());
+            .insert(command.database.clone(), listing.policies.clone());
         let node_columns = listing.measurements.iter().map(|measurement| {
             let directory = directory_key(&[
-                &export.database,
+                &command.database,
                 &measurement.policy,
                 &measurement.measurement,
             ]);
             (directory, measurement.columns.clone())
         });
         Ok(Self {
-            export,
+            command,
             listing,
             store,
             state,
@@ -219,9 +219,9 @@ impl<'a> ExportRun<'a> {
     /// Handles selected files whose days the node does not list. Returns those whose points may have been deleted.
     fn plan_unlisted_days(&mut self, is_listed: impl Fn(&str) -> bool) -> Downloads {
         let mut downloads = Downloads::new();
-        let is_listing_complete = self.export.start.is_none() && self.export.end.is_none();
+        let is_listing_complete = self.command.start.is_none() && self.command.end.is_none();
         for (key, file) in &self.files {
-            if is_listed(key) || !self.export.selects(file) || !self.export.selects_day(file) {
+            if is_listed(key) || !self.command.selects(file) || !self.command.selects_day(file) {
                 continue;
             }
             if self.state.expired.contains(key) {
@@ -241,17 +241,17 @@ impl<'a> ExportRun<'a> {
 
     fn plan_downloads(&mut self) -> Downloads {
         let mut downloads = Downloads::new();
-        let mut listed_states = BTreeMap::new();
+        let mut fingerprints = BTreeMap::new();
         for day in &self.listing.days {
-            let file = day.file(&self.export.database);
+            let file = day.file(&self.command.database);
             let key = file.key();
             if self.state.days.get(&key) != Some(&day.state) {
                 self.state.columns.remove(&key);
                 downloads.insert(key.clone(), (file, day.state.clone()));
             }
-            listed_states.insert(key, &day.state);
+            fingerprints.insert(key, &day.state);
         }
-        downloads.extend(self.plan_unlisted_days(|key| listed_states.contains_key(key)));
+        downloads.extend(self.plan_unlisted_days(|key| fingerprints.contains_key(key)));
         let unreadable = self.read_footers(|key| !downloads.contains_key(key));
         let mismatches = self
             .find_layout_mismatches()
@@ -260,8 +260,8 @@ impl<'a> ExportRun<'a> {
         for key in mismatches.chain(unreadable.into_keys()) {
             let file = &self.files[&key];
             if self.state.days.contains_key(&key) && self.exists_on_node(file) {
-                let points_state = listed_states.get(&key).map(ToString::to_string);
-                downloads.insert(key, (file.clone(), points_state.unwrap_or_default()));
+                let fingerprint = fingerprints.get(&key).map(ToString::to_string);
+                downloads.insert(key, (file.clone(), fingerprint.unwrap_or_default()));
             }
         }
         downloads
@@ -275,7 +275,7 @@ impl<'a> ExportRun<'a> {
 
     /// The columns that the node would export now for the measurement in a directory.
     fn current_columns(&self, directory: &str) -> Vec<ExportColumn> {
-        let time = ExportColumn::time(match self.export.timestamps.as_str() {
+        let time = ExportColumn::time(match self.command.timestamps.as_str() {
             "ns" => TimeUnit::Nanosecond,
             _ => TimeUnit::Microsecond,
         });
@@ -291,7 +291,7 @@ impl<'a> ExportRun<'a> {
         let mut errors = BTreeMap::new();
         for (key, file) in &self.files {
             let is_cached = self.state.columns.get(key).is_some();
-            if is_cached || !self.export.selects(file) || !is_selected(key) {
+            if is_cached || !self.command.selects(file) || !is_selected(key) {
                 continue;
             }
             let current = self.current_columns(&file.measurement_directory());
@@ -309,7 +309,7 @@ impl<'a> ExportRun<'a> {
     /// The layouts of the selected measurements, each with the keys of the files that do not fit it.
     fn find_layout_mismatches(&self) -> Vec<(ColumnLayout, Vec<String>)> {
         let selected = self.files.values();
-        let selected = selected.filter(|file| self.export.selects(file));
+        let selected = selected.filter(|file| self.command.selects(file));
         let directories: BTreeSet<_> = selected.map(DayFile::measurement_directory).collect();
         let mismatches = directories.iter().map(|directory| {
             let files = || self.state.columns.in_directory(directory);
@@ -334,12 +334,12 @@ impl<'a> ExportRun<'a> {
         // After a rename, the points arrive under the new name before they are removed under the old one.
         let mut downloads: Vec<_> = downloads.into_iter().collect();
         downloads.sort_by_key(|(_, (file, _))| !self.exists_on_node(file));
-        for (index, (key, (file, points_state))) in downloads.into_iter().enumerate() {
+        for (index, (key, (file, fingerprint))) in downloads.into_iter().enumerate() {
             if index % CHECKPOINT_FILES == 0 {
                 self.state.write(&self.store)?;
             }
             match self.download(session, &key, file) {
-                Ok(true) => drop(self.state.days.insert(key, points_state)),
+                Ok(true) => drop(self.state.days.insert(key, fingerprint)),
                 Ok(false) => drop(self.state.days.remove(&key)),
                 Err(error) if is_unreachable(&error) => return Err(error),
                 Err(error) => self.report_failure(key, &error),
@@ -359,12 +359,12 @@ impl<'a> ExportRun<'a> {
         let current = self.current_columns(&file.measurement_directory());
         let (mut has_points, mut retained, mut written) = (false, RetainedRows::Nothing, None);
         self.store.put(key, &mut |path| {
-            has_points = file.database == self.export.database
-                && file.download(session, &self.export.timestamps, path)? > 0;
+            has_points = file.database == self.command.database
+                && file.download(session, &self.command.timestamps, path)? > 0;
             if self.files.contains_key(key) {
                 // Points may have expired since the listing, so this must follow the download.
                 if let Some(before_ns) =
-                    self.export
+                    self.command
                         .fetch_expiry_cutoff(session, self.listing, &file)?
                 {
                     self.state.record_expiry(&file, before_ns);

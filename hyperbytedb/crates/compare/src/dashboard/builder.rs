@@ -6,7 +6,7 @@ use super::{array_member, string_member};
 
 /// Builds the statement of a target.
 #[must_use]
-pub fn build(target: &Value) -> Option<String> {
+pub fn build_query(target: &Value) -> Option<String> {
     let columns: Vec<String> = array_member(target, "select")
         .iter()
         .filter_map(|parts| {

@@ -35,8 +35,8 @@ const ROUNDING_STEPS: [(i64, i64); 27] = [
 
 /// The interval that divides a range in milliseconds into about `points` steps, as text and in milliseconds.
 #[must_use]
-pub fn auto_interval(range: i64, points: i64, min_interval: &str) -> (String, i64) {
-    let exact = range / points.max(1);
+pub fn auto_interval(range_ms: i64, points: i64, min_interval: &str) -> (String, i64) {
+    let exact = range_ms / points.max(1);
     let rounded = ROUNDING_STEPS.iter().find(|(limit, _)| exact < *limit);
     let rounded = rounded.map_or(604_800_000, |(_, rounded)| *rounded);
     let min_interval =

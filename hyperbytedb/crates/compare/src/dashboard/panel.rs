@@ -42,7 +42,7 @@ pub enum TargetKind {
 }
 
 impl DataSources {
-    pub fn declared_in(model: &Value) -> Self {
+    pub fn from_model(model: &Value) -> Self {
         let plugin_types = |items: &[Value], key: &str| -> Vec<(String, String)> {
             let sources = items.iter().filter(|item| item["type"] == "datasource");
             sources
@@ -95,7 +95,7 @@ impl DataSources {
             Some(is_raw) => !is_raw,
             None => !is_flux,
         };
-        if let Some(statement) = builder::build(target).filter(|_| uses_builder) {
+        if let Some(statement) = builder::build_query(target).filter(|_| uses_builder) {
             TargetKind::InfluxQl(statement)
         } else if starts_like_influxql(&query) {
             TargetKind::InfluxQl(query)

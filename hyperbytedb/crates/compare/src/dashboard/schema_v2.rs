@@ -8,34 +8,36 @@ use super::{array_member, string_member};
 
 /// What the rows, tabs and grid items of a layout add to the elements.
 #[derive(Default)]
-struct Layout<'a> {
+struct DashboardLayout<'a> {
     /// For each element name, the variables by which the element or its enclosing rows and tabs repeat.
     repeats: BTreeMap<&'a str, Vec<&'a str>>,
     variables: Vec<&'a Value>,
 }
 
 pub fn to_classic(spec: &Value) -> Value {
-    let mut layout = Layout::default();
+    let mut layout = DashboardLayout::default();
     layout.visit(&spec["layout"], &[]);
     let elements = spec["elements"].as_object().into_iter().flatten();
     let panels = elements.map(|(name, element)| {
         let repeats = layout.repeats.get(name.as_str()).into_iter().flatten();
         let repeat = |inner, variable| json!({ "repeat": variable, "panels": [inner] });
-        repeats.fold(panel(&element["spec"]), repeat)
+        repeats.fold(convert_panel(&element["spec"]), repeat)
     });
     let variables = array_member(spec, "variables").iter();
     let variables = variables.chain(layout.variables.iter().copied());
-    let annotations = array_member(spec, "annotations").iter().map(annotation);
+    let annotations = array_member(spec, "annotations")
+        .iter()
+        .map(convert_annotation);
     json!({
         "title": spec["title"],
         "timezone": spec["timeSettings"]["timezone"],
         "panels": panels.collect::<Value>(),
-        "templating": { "list": variables.map(variable).collect::<Value>() },
+        "templating": { "list": variables.map(convert_variable).collect::<Value>() },
         "annotations": { "list": annotations.collect::<Value>() },
     })
 }
 
-impl<'a> Layout<'a> {
+impl<'a> DashboardLayout<'a> {
     /// Visits a node recursively. The JSON parser limits the depth.
     fn visit(&mut self, node: &'a Value, outer_repeats: &[&'a str]) {
         let spec = &node["spec"];
@@ -52,10 +54,10 @@ impl<'a> Layout<'a> {
     }
 }
 
-fn panel(spec: &Value) -> Value {
+fn convert_panel(spec: &Value) -> Value {
     let data = &spec["data"]["spec"];
     let targets = array_member(data, "queries").iter().map(|query| {
-        let mut target = target(&query["spec"]);
+        let mut target = convert_target(&query["spec"]);
         target.insert("hide".to_string(), query["spec"]["hidden"].clone());
         Value::Object(target)
     });
@@ -69,7 +71,7 @@ fn panel(spec: &Value) -> Value {
 }
 
 /// The member `query` of a panel query, an annotation or a variable, as a classic target.
-fn target(owner: &Value) -> Map<String, Value> {
+fn convert_target(owner: &Value) -> Map<String, Value> {
     let mut target = members(&owner["query"]["spec"]);
     target.insert("datasource".to_string(), data_source(owner));
     target
@@ -85,18 +87,18 @@ fn data_source(owner: &Value) -> Value {
     }
 }
 
-fn annotation(annotation: &Value) -> Value {
+fn convert_annotation(annotation: &Value) -> Value {
     let spec = &annotation["spec"];
     json!({
         "name": spec["name"],
         "builtIn": spec["builtIn"],
         "datasource": data_source(spec),
         "query": spec["legacyOptions"]["query"],
-        "target": target(spec),
+        "target": convert_target(spec),
     })
 }
 
-fn variable(variable: &Value) -> Value {
+fn convert_variable(variable: &Value) -> Value {
     let spec = &variable["spec"];
     let mut classic = Value::Object(members(spec));
     let kind = string_member(variable, "kind").to_lowercase();

@@ -42,7 +42,7 @@ pub enum InterpolationError {
 
 /// The selected options of a variable.
 #[derive(Debug, Clone)]
-pub(super) struct Selection {
+pub(super) struct VariableSelection {
     values: Vec<String>,
     texts: Vec<String>,
     /// True for a custom "All" value, which is never escaped or quoted.
@@ -53,15 +53,15 @@ pub(super) struct Selection {
 #[derive(Debug, Clone)]
 pub struct VariableScope {
     /// A variable without a value fails only the queries that use it.
-    variables: BTreeMap<String, Result<Selection, InterpolationError>>,
+    variables: BTreeMap<String, Result<VariableSelection, InterpolationError>>,
     /// Grafana's built-in variables. Those of the dashboard take precedence, which matters for `$interval`.
-    built_in: BTreeMap<&'static str, Selection>,
+    built_in: BTreeMap<&'static str, VariableSelection>,
     /// In milliseconds.
     range_ms: i64,
     timezone: String,
 }
 
-impl Selection {
+impl VariableSelection {
     pub fn new(values: Vec<String>, texts: Vec<String>) -> Self {
         Self {
             values,
@@ -167,7 +167,7 @@ impl VariableScope {
     fn define(&mut self, name: &'static str, value: impl ToString) {
         let value = vec![value.to_string()];
         self.built_in
-            .insert(name, Selection::new(value.clone(), value));
+            .insert(name, VariableSelection::new(value.clone(), value));
     }
 
     fn define_interval(&mut self, minimum: &str) {
@@ -177,12 +177,16 @@ impl VariableScope {
         self.define("__interval_ms", milliseconds);
     }
 
-    pub(super) fn insert(&mut self, name: &str, selection: Result<Selection, InterpolationError>) {
+    pub(super) fn insert(
+        &mut self,
+        name: &str,
+        selection: Result<VariableSelection, InterpolationError>,
+    ) {
         self.variables.insert(name.to_string(), selection);
     }
 
     /// The length of the time range in milliseconds.
-    pub(super) fn range(&self) -> i64 {
+    pub(super) fn range_ms(&self) -> i64 {
         self.range_ms
     }
 

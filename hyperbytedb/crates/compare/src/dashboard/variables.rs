@@ -6,7 +6,7 @@ use regex::{Regex, RegexBuilder};
 use serde_json::{Value, json};
 
 use super::panel::{DataSources, TargetKind};
-use super::scope::{InterpolationError, Selection, VariableScope, references};
+use super::scope::{InterpolationError, VariableScope, VariableSelection, references};
 use super::{array_member, interval, string_member};
 use crate::skipped::SkippedInput;
 
@@ -75,7 +75,7 @@ impl Variable {
         let saved_values = array_member(current, "value")
             .iter()
             .chain([&current["value"]]);
-        let saved_values: Vec<String> = saved_values.filter_map(scalar).collect();
+        let saved_values: Vec<String> = saved_values.filter_map(scalar_to_string).collect();
         let (query, filter) = (
             string_member(definition, "query"),
             string_member(definition, "regex"),
@@ -85,7 +85,7 @@ impl Variable {
             "adhoc" => return None,
             "query" => match classify_query(definition, sources) {
                 TargetKind::InfluxQl(query) => {
-                    if references(&filter).next().is_none() && compile(&filter).is_none() {
+                    if references(&filter).next().is_none() && compile_filter(&filter).is_none() {
                         let reason = "its regular expression is not supported, so its options were not filtered";
                         skipped = Some(SkippedInput::new(&name, &filter, reason));
                     }
@@ -141,10 +141,12 @@ impl Variable {
         &self,
         scope: &VariableScope,
         rows: &[String],
-    ) -> Result<Selection, InterpolationError> {
+    ) -> Result<VariableSelection, InterpolationError> {
         let selects_all = self.saved_values.iter().any(|value| value == ALL);
         if selects_all && !self.all_value.is_empty() {
-            return Ok(Selection::verbatim(scope.interpolate(&self.all_value)?));
+            return Ok(VariableSelection::verbatim(
+                scope.interpolate(&self.all_value)?,
+            ));
         }
         let mut options = self.options(scope, rows)?;
         if selects_all {
@@ -167,7 +169,7 @@ impl Variable {
             .into_iter()
             .map(|option| (option.text, option.value))
             .unzip();
-        Ok(Selection::new(values, texts))
+        Ok(VariableSelection::new(values, texts))
     }
 
     fn options(
@@ -180,7 +182,7 @@ impl Variable {
             OptionSource::Csv(csv) => csv_options(&scope.interpolate(csv)?),
             OptionSource::Json(json) => json_options(json),
             OptionSource::AutoInterval(steps, minimum) => {
-                let (interval, _) = interval::auto_interval(scope.range(), *steps, minimum);
+                let (interval, _) = interval::auto_interval(scope.range_ms(), *steps, minimum);
                 vec![VariableOption::plain(&interval)]
             }
             OptionSource::Text(text) => vec![VariableOption::plain(&scope.interpolate(text)?)],
@@ -230,7 +232,7 @@ fn classify_query(definition: &Value, sources: &DataSources) -> TargetKind {
     }
 }
 
-fn scalar(value: &Value) -> Option<String> {
+fn scalar_to_string(value: &Value) -> Option<String> {
     match value {
         Value::String(text) => Some(text.clone()),
         Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
@@ -253,7 +255,7 @@ fn csv_options(csv: &str) -> Vec<VariableOption> {
 fn json_options(json: &str) -> Vec<VariableOption> {
     let entries: Vec<Value> = serde_json::from_str(json).unwrap_or_default();
     let option = |entry: &Value| {
-        let value = scalar(entry).or_else(|| scalar(&entry["value"]))?;
+        let value = scalar_to_string(entry).or_else(|| scalar_to_string(&entry["value"]))?;
         let text = entry["text"].as_str().unwrap_or(&value);
         Some(VariableOption::new(text, &value))
     };
@@ -262,7 +264,7 @@ fn json_options(json: &str) -> Vec<VariableOption> {
 
 /// Compiles `/pattern/flags`, or a bare pattern that must match the whole text. `None` for syntax that only JavaScript
 /// has, such as lookahead.
-fn compile(filter: &str) -> Option<Regex> {
+fn compile_filter(filter: &str) -> Option<Regex> {
     let literal = filter
         .strip_prefix('/')
         .and_then(|rest| rest.rsplit_once('/'));
@@ -276,7 +278,7 @@ fn compile(filter: &str) -> Option<Regex> {
 }
 
 fn filter_options(rows: &[String], filter: &str) -> Vec<VariableOption> {
-    let Some(filter) = compile(filter) else {
+    let Some(filter) = compile_filter(filter) else {
         return rows.iter().map(|row| VariableOption::plain(row)).collect();
     };
     let options = rows.iter().filter_map(|row| {
@@ -304,7 +306,7 @@ pub fn extract_options(response: &Value) -> Vec<String> {
         let is_pair = columns.first().is_some_and(|name| name == "time")
             || columns.get(1).is_some_and(|name| name == "value");
         let rows = array_member(series, "values").iter();
-        rows.filter_map(move |row| scalar(&row[usize::from(is_pair)]))
+        rows.filter_map(move |row| scalar_to_string(&row[usize::from(is_pair)]))
     });
     cells.collect::<BTreeSet<_>>().into_iter().collect()
 }

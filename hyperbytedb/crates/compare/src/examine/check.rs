@@ -8,7 +8,7 @@ use super::judge::judge;
 use super::{Examination, ExamineError, Side, Stage};
 use crate::fixed_time;
 use crate::probe::Expectation;
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 use crate::verdict::{Verdict, compare};
 
 /// The delay before each retry.
@@ -89,7 +89,7 @@ struct PendingRetry {
     /// The index of its finding.
     finding_index: usize,
     check: QueryCheck,
-    old_reply: Reply,
+    old_response: Response,
 }
 
 impl Examination<'_> {
@@ -108,15 +108,15 @@ impl Examination<'_> {
             }
             self.apply_cutoff(&mut check.request);
             let (finding, old) = self.run_verified_check(&check)?;
-            if let (Verdict::Differs(_), Some(old_reply)) = (&finding.verdict, old)
-                && retained_bytes + old_reply.body.len() <= MAX_RETAINED_BYTES
+            if let (Verdict::Differs(_), Some(old_response)) = (&finding.verdict, old)
+                && retained_bytes + old_response.body.len() <= MAX_RETAINED_BYTES
             {
-                retained_bytes += old_reply.body.len();
+                retained_bytes += old_response.body.len();
                 let finding_index = self.findings.len();
                 retries.push(PendingRetry {
                     finding_index,
                     check,
-                    old_reply,
+                    old_response,
                 });
             }
             self.findings.push(finding);
@@ -134,8 +134,9 @@ impl Examination<'_> {
             for retry in retries {
                 let (finding, old) = self.run_verified_check(&retry.check)?;
                 let request = &retry.check.request;
-                let is_stable = old
-                    .is_some_and(|old| compare(request, &retry.old_reply, &old) == Verdict::Same);
+                let is_stable = old.is_some_and(|old| {
+                    compare(request, &retry.old_response, &old) == Verdict::Same
+                });
                 let verdict = if is_stable {
                     finding.verdict
                 } else {
@@ -171,14 +172,14 @@ impl Examination<'_> {
     pub(super) fn run_check(
         &mut self,
         check: &QueryCheck,
-    ) -> Result<(Finding, Option<Reply>), ExamineError> {
+    ) -> Result<(Finding, Option<Response>), ExamineError> {
         let old = if self.servers.has_old() {
             Some(self.servers.send(Side::Old, &check.request)?)
         } else {
             None
         };
         let new = self.servers.send(Side::New, &check.request)?;
-        let elapsed_ms = |reply: &Reply| reply.elapsed.as_secs_f64() * 1e3;
+        let elapsed_ms = |response: &Response| response.elapsed.as_secs_f64() * 1e3;
         let finding = Finding {
             stage: check.stage,
             name: check.name.clone(),

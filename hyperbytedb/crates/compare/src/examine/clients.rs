@@ -5,7 +5,7 @@ use influxql::quote_ident;
 use super::check::QueryCheck;
 use super::judge::error_message;
 use super::{Examination, ExamineError, ExamineOptions, Side, Stage};
-use crate::probe::{ClientProfile, Placeholders, Probe, Requirement, load_clients};
+use crate::probe::{ClientProfile, Placeholders, Probe, ProbeRequirement, load_clients};
 use crate::request::{FORM_CONTENT_TYPE, Request};
 use crate::skipped::SkippedInput;
 
@@ -54,11 +54,13 @@ impl Examination<'_> {
             return Ok(());
         };
         let clocks_agree = self.clocks_agree;
-        let is_reading =
-            |needs| needs == Requirement::Read || needs == Requirement::Clock && clocks_agree;
-        self.run_checks(build_checks(clients, &placeholders, is_reading))?;
-        for check in build_checks(clients, &placeholders, |needs| {
-            needs == Requirement::Clock && !clocks_agree
+        let is_runnable_read = |requirement| {
+            requirement == ProbeRequirement::Read
+                || requirement == ProbeRequirement::Clock && clocks_agree
+        };
+        self.run_checks(build_checks(clients, &placeholders, is_runnable_read))?;
+        for check in build_checks(clients, &placeholders, |requirement| {
+            requirement == ProbeRequirement::Clock && !clocks_agree
         }) {
             let reason = "it uses now(), and the clocks of the servers differ";
             self.skip(Stage::Clients, SkippedInput::new(check.name, "", reason));
@@ -72,9 +74,9 @@ impl Examination<'_> {
         options: &ExamineOptions,
     ) -> Result<(), ExamineError> {
         let Some(scratch) = options.scratch_database.clone() else {
-            let write_count = clients.iter().flat_map(|client| &client.probes);
-            let write_count = write_count
-                .filter(|probe| probe.needs == Requirement::Scratch)
+            let probes = clients.iter().flat_map(|client| &client.probes);
+            let write_count = probes
+                .filter(|probe| probe.requirement == ProbeRequirement::Scratch)
                 .count();
             if write_count > 0 {
                 self.notes.push(format!(
@@ -92,8 +94,8 @@ impl Examination<'_> {
         };
         let write_result = self.run_write_checks(
             &scratch,
-            build_checks(clients, &placeholders, |needs| {
-                needs == Requirement::Scratch
+            build_checks(clients, &placeholders, |requirement| {
+                requirement == ProbeRequirement::Scratch
             }),
         );
         // Drop the database on both servers, whatever the result.
@@ -141,9 +143,9 @@ impl Examination<'_> {
         };
         for side in [Side::Old, Side::New] {
             if side == Side::New || self.servers.has_old() {
-                let reply = self.servers.send(side, &request)?;
-                let error = match reply {
-                    Ok(reply) => error_message(&reply),
+                let response = self.servers.send(side, &request)?;
+                let error = match response {
+                    Ok(response) => error_message(&response),
                     Err(reason) => Some(reason.to_string()),
                 };
                 failures.extend(
@@ -158,24 +160,24 @@ impl Examination<'_> {
 fn build_checks(
     clients: &[ClientProfile],
     placeholders: &Placeholders,
-    is_selected: impl Fn(Requirement) -> bool,
+    is_selected: impl Fn(ProbeRequirement) -> bool,
 ) -> Vec<QueryCheck> {
     let mut checks = Vec::new();
     for client in clients {
         for probe in client
             .probes
             .iter()
-            .filter(|probe| is_selected(probe.needs))
+            .filter(|probe| is_selected(probe.requirement))
         {
             if probe.variants.is_empty() {
-                checks.push(build_check(client, probe, placeholders, ""))
+                checks.push(build_check(client, probe, placeholders, ""));
             } else {
                 checks.extend(
                     probe
                         .variants
                         .iter()
                         .map(|variant| build_check(client, probe, placeholders, variant)),
-                )
+                );
             }
         }
     }

@@ -7,7 +7,7 @@ use chrono::DateTime;
 use super::check::QueryCheck;
 use super::{Examination, ExamineError, Side, Stage};
 use crate::report::ServerVersions;
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 
 /// Allows for request latency and for the one-second resolution of the `Date` header.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
@@ -15,17 +15,17 @@ const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
 impl Examination<'_> {
     pub(super) fn check_connectivity(&mut self) -> Result<ServerVersions, ExamineError> {
         let ping = Request::get("/ping");
-        let mut replies = Vec::new();
+        let mut responses = Vec::new();
         for side in [Side::Old, Side::New] {
             if side == Side::Old && !self.servers.has_old() {
-                replies.push(None);
+                responses.push(None);
                 continue;
             }
-            let reply = self.servers.send(side, &ping)?;
-            let reply = reply.map_err(|reason| ExamineError::Unreachable { side, reason })?;
-            let clock_offset = server_time_seconds(&reply)
+            let response = self.servers.send(side, &ping)?;
+            let response = response.map_err(|reason| ExamineError::Unreachable { side, reason })?;
+            let clock_offset = server_time_seconds(&response)
                 .map(|server_time| server_time - self.servers.environment.now() / 1_000_000_000);
-            replies.push(Some((reply, clock_offset)));
+            responses.push(Some((response, clock_offset)));
         }
         // Rejected credentials are one error, not a difference in every later query.
         if self.servers.has_old() {
@@ -33,16 +33,16 @@ impl Examination<'_> {
         }
         self.query_required_rows(Side::New, "SHOW DATABASES")?;
         let version = |index: usize| {
-            let reply = replies[index].as_ref().map(|(reply, _)| reply);
-            reply.map_or_else(String::new, |reply| {
-                reply.header("x-influxdb-version").to_string()
+            let response = responses[index].as_ref().map(|(response, _)| response);
+            response.map_or_else(String::new, |response| {
+                response.header("x-influxdb-version").to_string()
             })
         };
         let versions = ServerVersions {
             old: version(0),
             new: version(1),
         };
-        if let [Some((_, Some(old))), Some((_, Some(new)))] = replies[..]
+        if let [Some((_, Some(old))), Some((_, Some(new)))] = responses[..]
             && old.abs_diff(new) > MAX_CLOCK_SKEW.as_secs()
         {
             self.clocks_agree = false;
@@ -51,7 +51,7 @@ impl Examination<'_> {
                 old.abs_diff(new)
             ));
         }
-        let mut check = QueryCheck::new(Stage::Reach, "ping", ping);
+        let mut check = QueryCheck::new(Stage::Connectivity, "ping", ping);
         check.expectation = crate::probe::Expectation::from_status(204);
         check.impact = "Clients that check the version will not connect.".to_string();
         self.run_checks(vec![check])?;
@@ -59,7 +59,7 @@ impl Examination<'_> {
     }
 }
 
-fn server_time_seconds(reply: &Reply) -> Option<i64> {
-    let date = DateTime::parse_from_rfc2822(reply.header("date")).ok()?;
+fn server_time_seconds(response: &Response) -> Option<i64> {
+    let date = DateTime::parse_from_rfc2822(response.header("date")).ok()?;
     Some(date.timestamp())
 }

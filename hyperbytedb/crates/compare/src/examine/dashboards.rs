@@ -184,11 +184,12 @@ impl Examination<'_> {
                 continue;
             };
             if !plan.options.contains_key(&request.target) {
-                let reply = self
+                let response = self
                     .servers
                     .send(self.servers.reference_side(), &request)?
                     .ok();
-                let response = reply.and_then(|reply| serde_json::from_slice(&reply.body).ok());
+                let response =
+                    response.and_then(|response| serde_json::from_slice(&response.body).ok());
                 let values = extract_options(&response.unwrap_or_default());
                 plan.options.insert(request.target.clone(), values);
             }

@@ -12,7 +12,7 @@ use crate::skipped::SkippedInput;
 const MAX_TABLES: usize = 20_000;
 /// The maximum number of series per measurement whose points are counted.
 const MAX_SERIES: usize = 1000;
-const HOUR: i64 = 3600 * 1_000_000_000;
+const HOUR_NS: i64 = 3600 * 1_000_000_000;
 
 impl Examination<'_> {
     pub(super) fn compare_data(&mut self, options: &ExamineOptions) -> Result<(), ExamineError> {
@@ -25,7 +25,7 @@ impl Examination<'_> {
             for policy in &database_schema.policies {
                 for (name, fields) in &policy.fields {
                     let Some(statements) =
-                        self.count_statements(options, database, policy, (name, fields))
+                        self.build_count_statements(options, database, policy, (name, fields))
                     else {
                         continue;
                     };
@@ -56,7 +56,7 @@ impl Examination<'_> {
         Ok(())
     }
 
-    fn count_statements(
+    fn build_count_statements(
         &self,
         options: &ExamineOptions,
         database: &str,
@@ -70,14 +70,14 @@ impl Examination<'_> {
             quote_ident(database),
             quote_ident(&policy.name)
         );
-        let end = self.cutoff - self.cutoff.rem_euclid(HOUR);
+        let end = self.cutoff - self.cutoff.rem_euclid(HOUR_NS);
         let lookback = i64::try_from(options.lookback.as_nanos()).unwrap_or(i64::MAX);
         let retained_since = match policy.duration {
             0 => i64::MIN,
-            duration => self.cutoff.saturating_sub(duration).saturating_add(HOUR),
+            duration => self.cutoff.saturating_sub(duration).saturating_add(HOUR_NS),
         };
         let start = end.saturating_sub(lookback).max(retained_since);
-        let last_hour_start = end.saturating_sub(HOUR).max(retained_since);
+        let last_hour_start = end.saturating_sub(HOUR_NS).max(retained_since);
         let retention_filter = match policy.duration {
             0 => String::new(),
             _ => format!(" WHERE time >= {retained_since}"),

@@ -7,14 +7,14 @@ use super::check::QueryCheck;
 use super::{RequestFailure, Side};
 use crate::difference::{Difference, DifferenceKind};
 use crate::document::{ResponseBody, Series};
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 use crate::verdict::{Verdict, compare};
 
 /// `old` is `None` if there is no old server; the new one is then checked against the check's expectation.
 pub fn judge(
     check: &QueryCheck,
-    old: Option<&Result<Reply, RequestFailure>>,
-    new: &Result<Reply, RequestFailure>,
+    old: Option<&Result<Response, RequestFailure>>,
+    new: &Result<Response, RequestFailure>,
 ) -> Verdict {
     match (old, new) {
         (_, Err(reason @ RequestFailure::WriteBlocked)) => Verdict::Skipped(reason.to_string()),
@@ -45,15 +45,21 @@ pub fn judge(
 }
 
 /// Replaces the result of a comparison if the responses had no content.
-fn refine_verdict(check: &QueryCheck, verdict: Verdict, replies: &[(Side, &Reply)]) -> Verdict {
-    let errors: Vec<Option<String>> = replies
+fn refine_verdict(
+    check: &QueryCheck,
+    verdict: Verdict,
+    responses: &[(Side, &Response)],
+) -> Verdict {
+    let errors: Vec<Option<String>> = responses
         .iter()
-        .map(|(_, reply)| error_message(reply))
+        .map(|(_, response)| error_message(response))
         .collect();
-    let denied = replies
+    let denied = responses
         .iter()
         .zip(&errors)
-        .find_map(|((side, reply), error)| access_denied(*side, reply.status, error.as_deref()?));
+        .find_map(|((side, response), error)| {
+            access_denied_verdict(*side, response.status, error.as_deref()?)
+        });
     if let Some(denied) = denied.filter(|_| !matches!(verdict, Verdict::Harmless(_))) {
         return denied;
     }
@@ -68,7 +74,12 @@ fn refine_verdict(check: &QueryCheck, verdict: Verdict, replies: &[(Side, &Reply
         _ if all_failed => {
             Verdict::Refused(errors.into_iter().flatten().next().unwrap_or_default())
         }
-        _ if replies.iter().all(|(_, reply)| is_empty(request, reply)) => Verdict::Empty,
+        _ if responses
+            .iter()
+            .all(|(_, response)| is_empty(request, response)) =>
+        {
+            Verdict::Empty
+        }
         verdict => verdict,
     }
 }
@@ -84,7 +95,7 @@ fn is_error_text_difference(difference: &Difference) -> bool {
 
 /// The verdict for a server that rejected doctor's own user. Its reason is the same for all queries, so that the report
 /// shows one problem.
-pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> {
+pub fn access_denied_verdict(side: Side, status: u16, message: &str) -> Option<Verdict> {
     // Both servers also return 403 for requests that nobody may send, such as Flux.
     let is_denied = status == 401 || status == 403 && message.contains("authoriz");
     let option = match side {
@@ -99,16 +110,16 @@ pub fn access_denied(side: Side, status: u16, message: &str) -> Option<Verdict> 
 }
 
 /// The error of a request, or of its first statement that failed.
-pub fn error_message(reply: &Reply) -> Option<String> {
-    match ResponseBody::parse(reply) {
+pub fn error_message(response: &Response) -> Option<String> {
+    match ResponseBody::parse(response) {
         ResponseBody::Error(error) => Some(error),
         ResponseBody::Results(results) => results.into_iter().find_map(|result| result.error),
-        _ => (reply.status >= 400).then(|| format!("HTTP status {}", reply.status)),
+        _ => (response.status >= 400).then(|| format!("HTTP status {}", response.status)),
     }
 }
 
 /// Returns true if a query succeeded and returned nothing but timestamps and nulls.
-fn is_empty(request: &Request, reply: &Reply) -> bool {
+fn is_empty(request: &Request, response: &Response) -> bool {
     let has_values = |series: &Series| {
         let time_columns = usize::from(series.columns.first().is_some_and(|name| name == "time"));
         let mut cells = series
@@ -119,8 +130,8 @@ fn is_empty(request: &Request, reply: &Reply) -> bool {
     };
     let is_query = request.statements().is_some() && request.is_read_only();
     is_query
-        && reply.status == 200
-        && match ResponseBody::parse(reply) {
+        && response.status == 200
+        && match ResponseBody::parse(response) {
             ResponseBody::Empty => true,
             ResponseBody::Results(results) => results
                 .iter()

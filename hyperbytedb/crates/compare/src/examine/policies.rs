@@ -9,7 +9,7 @@ use influxql::parse_query;
 
 use super::schema::Schema;
 use super::{Examination, ExamineError, Side};
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 use crate::rules::SERIES_OF_OTHER_POLICIES;
 use crate::verdict::{Verdict, compare};
 
@@ -18,7 +18,7 @@ impl Examination<'_> {
     pub(super) fn explain_by_policies(
         &mut self,
         request: &Request,
-        old: &Reply,
+        old: &Response,
     ) -> Result<Option<Verdict>, ExamineError> {
         let Some(narrowed) = with_default_policy(request, &self.schema) else {
             return Ok(None);

@@ -8,7 +8,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use super::check::Finding;
-use super::judge::access_denied;
+use super::judge::access_denied_verdict;
 use super::{Examination, ExamineError, ExamineOptions, SCRATCH_PREFIX, Side, Stage};
 use crate::difference::{Difference, DifferenceKind};
 use crate::document::ResponseBody;
@@ -203,25 +203,25 @@ impl Examination<'_> {
         statement: &str,
     ) -> Result<Result<Vec<ResultRow>, QueryFailure>, ExamineError> {
         let failure = |status, message| Ok(Err(QueryFailure { status, message }));
-        let reply = match self
+        let response = match self
             .servers
             .send(side, &Request::query(database, "ns", statement))?
         {
-            Ok(reply) => reply,
+            Ok(response) => response,
             Err(reason) => return failure(0, reason.to_string()),
         };
-        let results = match ResponseBody::parse(&reply) {
+        let results = match ResponseBody::parse(&response) {
             ResponseBody::Results(results) => results,
-            ResponseBody::Error(error) => return failure(reply.status, error),
+            ResponseBody::Error(error) => return failure(response.status, error),
             _ => {
                 return failure(
-                    reply.status,
-                    format!("HTTP status {}, and no query result", reply.status),
+                    response.status,
+                    format!("HTTP status {}, and no query result", response.status),
                 );
             }
         };
         if let Some(error) = results.iter().find_map(|result| result.error.clone()) {
-            return failure(reply.status, error);
+            return failure(response.status, error);
         }
         let series = results.into_iter().flat_map(|result| result.series);
         let rows = series.flat_map(|series| {
@@ -395,8 +395,9 @@ impl Examination<'_> {
     ) -> Result<(), ExamineError> {
         let old = self.query_rows(Side::Old, "", listing.statement)?;
         let new = self.query_rows(Side::New, "", listing.statement)?;
-        let denied =
-            |side, failure: &QueryFailure| access_denied(side, failure.status, &failure.message);
+        let denied = |side, failure: &QueryFailure| {
+            access_denied_verdict(side, failure.status, &failure.message)
+        };
         let verdict = match (old, new) {
             (Ok(mut old), Ok(new)) => {
                 old.retain(is_examined);

@@ -5,7 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::{Environment, ExamineError, ExamineOptions, RequestFailure, Server};
-use crate::request::{Reply, Request};
+use crate::request::{Request, Response};
 
 /// After this many consecutive requests without a response, the server is pinged to check that it is reachable.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
@@ -73,27 +73,31 @@ impl<'a> ServerPair<'a> {
         &mut self,
         side: Side,
         request: &Request,
-    ) -> Result<Result<Reply, RequestFailure>, ExamineError> {
+    ) -> Result<Result<Response, RequestFailure>, ExamineError> {
         if !self.may_send(request) {
             return Ok(Err(RequestFailure::WriteBlocked));
         }
-        let reply = self.send_throttled(side, request);
-        self.consecutive_failures[side as usize] = match &reply {
+        let response = self.send_throttled(side, request);
+        self.consecutive_failures[side as usize] = match &response {
             Err(RequestFailure::NoResponse(_)) => self.consecutive_failures[side as usize] + 1,
             _ => 0,
         };
         if self.consecutive_failures[side as usize] < MAX_CONSECUTIVE_FAILURES {
-            return Ok(reply);
+            return Ok(response);
         }
         // Slow queries alone do not abort the examination.
         match self.send_throttled(side, &Request::get("/ping")) {
             Ok(_) => self.consecutive_failures[side as usize] = 0,
             Err(reason) => return Err(ExamineError::Unreachable { side, reason }),
         }
-        Ok(reply)
+        Ok(response)
     }
 
-    fn send_throttled(&mut self, side: Side, request: &Request) -> Result<Reply, RequestFailure> {
+    fn send_throttled(
+        &mut self,
+        side: Side,
+        request: &Request,
+    ) -> Result<Response, RequestFailure> {
         match (side, &mut self.old) {
             (Side::Old, Some(old)) => {
                 let delay = self.next_request_at - self.environment.now();

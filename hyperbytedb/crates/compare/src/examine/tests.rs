@@ -11,16 +11,16 @@ use crate::verdict::Verdict;
 
 const NOW: i64 = 1_700_000_000_000_000_000;
 
-type ReplyMutation = dyn FnMut(&Request, &mut Reply);
+type ResponseMutation = dyn FnMut(&Request, &mut Response);
 
 /// A server with one database. `mutate` injects faults into its responses.
 struct MockServer {
     requests: Vec<Request>,
-    mutate: Box<ReplyMutation>,
+    mutate: Box<ResponseMutation>,
 }
 
 impl MockServer {
-    fn new(mutate: impl FnMut(&Request, &mut Reply) + 'static) -> Self {
+    fn new(mutate: impl FnMut(&Request, &mut Response) + 'static) -> Self {
         Self {
             requests: Vec::new(),
             mutate: Box::new(mutate),
@@ -53,13 +53,13 @@ fn mock_series(text: &str) -> Value {
 }
 
 impl Server for MockServer {
-    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+    fn send(&mut self, request: &Request) -> Result<Response, RequestFailure> {
         self.requests.push(request.clone());
         let headers = [
             ("Content-Type", "application/json"),
             ("X-Influxdb-Version", "1.8.10"),
         ];
-        let mut reply = Reply {
+        let mut response = Response {
             status: if request.path() == "/ping" || request.path() == "/write" {
                 204
             } else {
@@ -68,17 +68,17 @@ impl Server for MockServer {
             headers: headers
                 .map(|(name, value)| (name.to_string(), value.to_string()))
                 .to_vec(),
-            ..Reply::default()
+            ..Response::default()
         };
         if let Some(text) = request.statements() {
             let results =
                 json!({ "results": [{ "statement_id": 0, "series": mock_series(&text) }] });
-            reply.body = results.to_string().into_bytes();
+            response.body = results.to_string().into_bytes();
         }
-        (self.mutate)(request, &mut reply);
-        match reply.status {
+        (self.mutate)(request, &mut response);
+        match response.status {
             0 => Err(RequestFailure::NoResponse("connection refused".to_string())),
-            _ => Ok(reply),
+            _ => Ok(response),
         }
     }
 }
@@ -86,7 +86,7 @@ impl Server for MockServer {
 /// A clock that advances only by sleeping.
 #[derive(Default)]
 struct FakeClock {
-    slept: Duration,
+    total_sleep: Duration,
     sleep_count: usize,
     /// Simulates a cancellation after this many sleeps.
     cancel_after: Option<usize>,
@@ -94,11 +94,11 @@ struct FakeClock {
 
 impl Environment for FakeClock {
     fn now(&self) -> i64 {
-        NOW + self.slept.as_nanos() as i64
+        NOW + self.total_sleep.as_nanos() as i64
     }
 
     fn sleep(&mut self, duration: Duration) {
-        self.slept += duration;
+        self.total_sleep += duration;
         self.sleep_count += 1;
     }
 
@@ -191,18 +191,18 @@ fn old_server_requests_respect_rate_limit() {
     };
     examine(Some(&mut old), &mut new, &mut clock, &options).unwrap();
     let expected_sleep = Duration::from_millis(100) * (old.requests.len() as u32 - 1);
-    assert_eq!(clock.slept, expected_sleep);
+    assert_eq!(clock.total_sleep, expected_sleep);
 }
 
 #[test]
 fn difference_report_shows_both_values() {
-    let mut new = MockServer::new(|request, reply| {
+    let mut new = MockServer::new(|request, response| {
         if request
             .statements()
             .is_some_and(|text| text.contains("moving_average"))
         {
-            let text = String::from_utf8_lossy(&reply.body).replace("0.5", "0.5000005");
-            reply.body = text.into_bytes();
+            let text = String::from_utf8_lossy(&response.body).replace("0.5", "0.5000005");
+            response.body = text.into_bytes();
         }
     });
     let report = run(&mut MockServer::healthy(), &mut new, &options(None));
@@ -223,12 +223,12 @@ fn difference_report_shows_both_values() {
 #[test]
 fn larger_last_value_is_harmless_only_if_series_match() {
     for (is_faulty, expected_differences) in [(false, 0), (true, 1)] {
-        let mut new = MockServer::new(move |request, reply| {
+        let mut new = MockServer::new(move |request, response| {
             let text = request.statements().unwrap_or_default();
             let is_per_series = text.contains("*");
             if text.contains("SELECT last(v) AS value") && (is_faulty || !is_per_series) {
-                let text = String::from_utf8_lossy(&reply.body).replace("0.5", "0.75");
-                reply.body = text.into_bytes();
+                let text = String::from_utf8_lossy(&response.body).replace("0.5", "0.75");
+                response.body = text.into_bytes();
             }
         });
         let logged = LoggedQuery {
@@ -251,14 +251,14 @@ fn larger_last_value_is_harmless_only_if_series_match() {
 #[test]
 fn varying_old_responses_are_unstable() {
     let mut count = 0;
-    let mut old = MockServer::new(move |request, reply| {
+    let mut old = MockServer::new(move |request, response| {
         if request
             .statements()
             .is_some_and(|text| text.contains("spread("))
         {
             count += 1;
-            let text = String::from_utf8_lossy(&reply.body).replace("0.5", &count.to_string());
-            reply.body = text.into_bytes();
+            let text = String::from_utf8_lossy(&response.body).replace("0.5", &count.to_string());
+            response.body = text.into_bytes();
         }
     });
     let report = run(&mut old, &mut MockServer::healthy(), &options(None));
@@ -267,12 +267,12 @@ fn varying_old_responses_are_unstable() {
 }
 
 #[test]
-fn unreachable_or_denying_server_aborts_examination() {
+fn unreachable_or_unauthorized_server_aborts_examination() {
     let mut remaining_requests = 100;
-    let mut new = MockServer::new(move |_, reply| {
+    let mut new = MockServer::new(move |_, response| {
         remaining_requests -= 1;
         if remaining_requests < 0 {
-            reply.status = 0;
+            response.status = 0;
         }
     });
     let mut clock = FakeClock::default();
@@ -287,9 +287,9 @@ fn unreachable_or_denying_server_aborts_examination() {
         error.to_string(),
         "the new server is unreachable: connection refused"
     );
-    let mut unauthorized = MockServer::new(|_, reply| {
-        reply.status = 401;
-        reply.body = b"{\"error\":\"authorization failed\"}".to_vec();
+    let mut unauthorized = MockServer::new(|_, response| {
+        response.status = 401;
+        response.body = b"{\"error\":\"authorization failed\"}".to_vec();
     });
     let result = examine(
         Some(&mut unauthorized),
@@ -325,9 +325,9 @@ fn unknown_database_is_error() {
 
 #[test]
 fn missing_database_report_advises_migration() {
-    let empty = |request: &Request, reply: &mut Reply| {
+    let empty = |request: &Request, response: &mut Response| {
         if request.statements().is_some() {
-            reply.body = b"{\"results\":[{\"statement_id\":0}]}".to_vec();
+            response.body = b"{\"results\":[{\"statement_id\":0}]}".to_vec();
         }
     };
     let report = run(
@@ -352,12 +352,12 @@ fn missing_database_report_advises_migration() {
 fn single_server_is_checked_against_expectations() {
     let request_count = Rc::new(RefCell::new(0));
     let count = Rc::clone(&request_count);
-    let mut new = MockServer::new(move |request, reply| {
+    let mut new = MockServer::new(move |request, response| {
         if request.target.contains("epoch=ms")
             && request.statements().as_deref() == Some("SHOW measurements")
         {
             *count.borrow_mut() += 1;
-            reply.status = 500;
+            response.status = 500;
         }
     });
     let options = ExamineOptions {

@@ -7,7 +7,7 @@ use influxql::parse_query;
 
 use super::check::{Finding, QueryCheck};
 use super::{Examination, ExamineError};
-use crate::request::Reply;
+use crate::request::Response;
 use crate::verdict::Verdict;
 
 impl Examination<'_> {
@@ -15,7 +15,7 @@ impl Examination<'_> {
     pub(super) fn run_verified_check(
         &mut self,
         check: &QueryCheck,
-    ) -> Result<(Finding, Option<Reply>), ExamineError> {
+    ) -> Result<(Finding, Option<Response>), ExamineError> {
         let (mut finding, old) = self.run_check(check)?;
         let assumes_ties = match &finding.verdict {
             Verdict::Harmless(rules) => rules.iter().any(|rule| rule.assumes_ties()),

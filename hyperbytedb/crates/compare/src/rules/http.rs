@@ -13,8 +13,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "paths-of-later-versions",
         description: "Some endpoints exist only in InfluxDB 1.8 and later.",
         explains: |_, difference| {
-            let is_unknown = difference.old == "404 404 page not found";
-            is_unknown
+            let is_not_found = difference.old == "404 404 page not found";
+            is_not_found
                 && !difference
                     .new
                     .as_str()
@@ -59,15 +59,15 @@ pub const RULES: &[HarmlessRule] = &[
         id: "database-that-exists",
         description: "CREATE DATABASE without SHARD DURATION does not conflict with the shard duration of an existing database.",
         explains: |exchange, difference| {
-            let conflicts = difference
+            let is_conflict = difference
                 .old
                 .as_str()
                 .is_some_and(|text| text.contains("conflicts"));
-            let creates = exchange
+            let is_create = exchange
                 .statements
                 .get(difference.statement_index)
                 .is_some_and(|statement| statement.to_string().starts_with("CREATE DATABASE"));
-            conflicts && creates && difference.new.is_null()
+            is_conflict && is_create && difference.new.is_null()
         },
     },
     HarmlessRule {
@@ -141,12 +141,12 @@ pub const RULES: &[HarmlessRule] = &[
         description: "HTTP protocol errors are also returned as JSON.",
         explains: |exchange, difference| {
             let is_protocol_error = [400, 408, 414, 431, 505].contains(&exchange.old.status);
-            let was_text = exchange
+            let is_plain_text = exchange
                 .old
                 .header("content-type")
                 .starts_with("text/plain");
             is_protocol_error
-                && was_text
+                && is_plain_text
                 && matches!(
                     difference.kind,
                     DifferenceKind::ContentType | DifferenceKind::Content
@@ -157,9 +157,9 @@ pub const RULES: &[HarmlessRule] = &[
         id: "nesting",
         description: "Very deeply nested statements are rejected.",
         explains: |_, difference| {
-            let is_deep =
+            let is_nesting_error =
                 |text: &str| text.contains("operators deep") || text.contains("subqueries");
-            difference.new.as_str().is_some_and(is_deep)
+            difference.new.as_str().is_some_and(is_nesting_error)
         },
     },
 ];

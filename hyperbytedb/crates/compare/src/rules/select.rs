@@ -35,11 +35,11 @@ pub const RULES: &[HarmlessRule] = &[
                     .as_f64()
                     .is_some_and(|value| value.abs() > INTEGRAL_FLOAT_THRESHOLD)
             };
-            let is_near = match (&difference.old, &difference.new) {
+            let are_close = match (&difference.old, &difference.new) {
                 (Value::Number(old), Value::Number(new)) => is_close(old, new),
                 _ => false,
             };
-            is_near
+            are_close
                 && is_large(&difference.old)
                 && any_select(exchange, difference, SelectStatement::has_call)
         },
@@ -48,11 +48,14 @@ pub const RULES: &[HarmlessRule] = &[
         id: "expired-points",
         description: "Points older than their retention policy are removed immediately, not when their whole shard has expired.",
         explains: |exchange, difference| {
-            let limit = exchange.request.retained_since;
+            let cutoff = exchange.request.retained_since;
             let time = to_nanoseconds(exchange, &difference.row_key);
             let affects_rows =
                 is_row_difference(difference) && any_select(exchange, difference, |_| true);
-            affects_rows && limit.zip(time).is_some_and(|(limit, time)| time <= limit)
+            affects_rows
+                && cutoff
+                    .zip(time)
+                    .is_some_and(|(cutoff, time)| time <= cutoff)
         },
     },
     HarmlessRule {
@@ -74,8 +77,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "offset-without-limit",
         description: "InfluxDB returns one row per group and shard group for OFFSET without LIMIT.",
         explains: |exchange, difference| {
-            let is_skipping = |select: &SelectStatement| select.offset > 0 && select.limit == 0;
-            is_row_difference(difference) && any_select(exchange, difference, is_skipping)
+            let has_offset_only = |select: &SelectStatement| select.offset > 0 && select.limit == 0;
+            is_row_difference(difference) && any_select(exchange, difference, has_offset_only)
         },
     },
     HarmlessRule {
@@ -127,17 +130,17 @@ pub const RULES: &[HarmlessRule] = &[
         id: "fill-in-subquery",
         description: "InfluxDB fills a bucket of a subquery several times when it groups by more tags.",
         explains: |exchange, difference| {
-            let fills = |select: &SelectStatement| {
-                let inner = select.sources.iter().filter_map(|source| match source {
-                    Source::Subquery(inner) => Some(inner),
+            let fills_in_subquery = |select: &SelectStatement| {
+                let subqueries = select.sources.iter().filter_map(|source| match source {
+                    Source::Subquery(subquery) => Some(subquery),
                     Source::Measurement(_) => None,
                 });
-                inner.into_iter().any(|inner| {
-                    let has_more_dimensions = inner.dimensions.len() > select.dimensions.len();
-                    has_more_dimensions && !matches!(inner.fill, Fill::Null | Fill::None)
+                subqueries.into_iter().any(|subquery| {
+                    let has_more_dimensions = subquery.dimensions.len() > select.dimensions.len();
+                    has_more_dimensions && !matches!(subquery.fill, Fill::Null | Fill::None)
                 })
             };
-            is_row_difference(difference) && any_select(exchange, difference, fills)
+            is_row_difference(difference) && any_select(exchange, difference, fills_in_subquery)
         },
     },
     HarmlessRule {
@@ -147,10 +150,11 @@ pub const RULES: &[HarmlessRule] = &[
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let differs_by_overflow = old.zip(new).is_some_and(|(old, new)| {
                 // Sums that overflow differ by a multiple of 2^64, which the number of points divides.
-                let points = 2_f64.powi(64) / (old - new).abs();
+                let point_count = 2_f64.powi(64) / (old - new).abs();
                 (1..4).any(|multiple| {
-                    let points = points * f64::from(multiple);
-                    (1.0..1e9).contains(&points) && (points - points.round()).abs() < 1e-3
+                    let point_count = point_count * f64::from(multiple);
+                    (1.0..1e9).contains(&point_count)
+                        && (point_count - point_count.round()).abs() < 1e-3
                 })
             });
             differs_by_overflow && calls_any(exchange, difference, &["mean"])
@@ -160,13 +164,13 @@ pub const RULES: &[HarmlessRule] = &[
         id: "integral-in-two-series",
         description: "InfluxDB may return the last bucket of integral() in a second series with the same tags.",
         explains: |exchange, difference| {
-            let is_matching_kind = matches!(
+            let is_expected_kind = matches!(
                 difference.kind,
                 DifferenceKind::MissingSeries
                     | DifferenceKind::ExtraRow
                     | DifferenceKind::SeriesOrder
             );
-            is_matching_kind && calls_any(exchange, difference, &["integral"])
+            is_expected_kind && calls_any(exchange, difference, &["integral"])
         },
     },
     HarmlessRule {
@@ -253,7 +257,7 @@ fn with_subqueries(select: &SelectStatement) -> Vec<&SelectStatement> {
     let mut index = 0;
     while let Some(select) = selects.get(index).copied() {
         selects.extend(select.sources.iter().filter_map(|source| match source {
-            Source::Subquery(inner) => Some(&**inner),
+            Source::Subquery(subquery) => Some(&**subquery),
             Source::Measurement(_) => None,
         }));
         index += 1;
@@ -274,7 +278,7 @@ fn any_select(
 }
 
 fn calls_any(exchange: &Exchange, difference: &Difference, names: &[&str]) -> bool {
-    let is_named = |expr: &Expr| match expr {
+    let is_listed_call = |expr: &Expr| match expr {
         Expr::Call { name, .. } => names
             .iter()
             .any(|candidate| name.eq_ignore_ascii_case(candidate)),
@@ -282,7 +286,10 @@ fn calls_any(exchange: &Exchange, difference: &Difference, names: &[&str]) -> bo
         _ => false,
     };
     any_select(exchange, difference, |select| {
-        select.fields.iter().any(|field| field.expr.any(is_named))
+        select
+            .fields
+            .iter()
+            .any(|field| field.expr.any(is_listed_call))
     })
 }
 
@@ -348,10 +355,10 @@ fn is_at_clock_change(exchange: &Exchange, difference: &Difference, has_offset: 
             let Some(Expr::Duration(interval)) = arguments.first() else {
                 return false;
             };
-            let offset = |time: i64| utc_offset(zone, time / SECOND);
-            let changes =
-                offset(time.saturating_sub(*interval)) != offset(time.saturating_add(*interval));
-            changes && has_offset == (arguments.len() > 1)
+            let utc_offset_at = |time: i64| utc_offset(zone, time / SECOND);
+            let offset_changes = utc_offset_at(time.saturating_sub(*interval))
+                != utc_offset_at(time.saturating_add(*interval));
+            offset_changes && has_offset == (arguments.len() > 1)
         })
 }
 

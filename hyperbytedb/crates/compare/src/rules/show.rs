@@ -20,28 +20,28 @@ pub const RULES: &[HarmlessRule] = &[
         id: "order-of-databases",
         description: "InfluxDB lists databases in the order in which they were created.",
         explains: |exchange, difference| {
-            let is_list = matches!(
+            let is_show_databases = matches!(
                 statement(exchange, difference),
                 Some(Statement::ShowDatabases)
             );
-            is_list && difference.kind == DifferenceKind::RowOrder
+            is_show_databases && difference.kind == DifferenceKind::RowOrder
         },
     },
     HarmlessRule {
         id: "retention-policy-columns",
         description: "The write limit columns, new in 1.12, come after the other columns.",
         explains: |exchange, difference| {
-            let is_limit = |value: &Value| {
+            let is_limit_column = |value: &Value| {
                 value
                     .as_str()
                     .is_some_and(|name| name.ends_with("WriteLimit"))
             };
-            let is_matching_kind = match difference.kind {
-                DifferenceKind::ExtraColumn => is_limit(&difference.new),
+            let is_expected_kind = match difference.kind {
+                DifferenceKind::ExtraColumn => is_limit_column(&difference.new),
                 DifferenceKind::ColumnOrder => true,
                 _ => false,
             };
-            is_matching_kind
+            is_expected_kind
                 && matches!(
                     statement(exchange, difference),
                     Some(Statement::ShowRetentionPolicies { .. })
@@ -62,7 +62,9 @@ pub const RULES: &[HarmlessRule] = &[
         id: "exact-cardinality",
         description: "InfluxDB 1.6 counts a series once for each shard.",
         explains: |exchange, difference| match statement(exchange, difference) {
-            Some(Statement::ShowSeriesCardinality(show)) => show.exact && is_smaller(difference),
+            Some(Statement::ShowSeriesCardinality(show)) => {
+                show.exact && is_new_smaller(difference)
+            }
             _ => false,
         },
     },
@@ -70,13 +72,13 @@ pub const RULES: &[HarmlessRule] = &[
         id: "names-of-a-policy",
         description: "InfluxDB 1.6 lists names that only other retention policies have.",
         explains: |exchange, difference| {
-            let names_policy = |source: &Source| match source {
+            let has_policy = |source: &Source| match source {
                 Source::Measurement(measurement) => measurement.retention_policy.is_some(),
                 Source::Subquery(_) => false,
             };
             is_missing_in_new(difference)
                 && show_clauses(exchange, difference)
-                    .is_some_and(|show| show.sources.iter().any(names_policy))
+                    .is_some_and(|show| show.sources.iter().any(has_policy))
         },
     },
     HarmlessRule {
@@ -96,8 +98,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "tag-values-cardinality-of-a-time",
         description: "InfluxDB counts no tag values for most time conditions in WHERE.",
         explains: |exchange, difference| match statement(exchange, difference) {
-            Some(Statement::ShowTagValuesCardinality(count)) => {
-                let condition = &count.show.condition;
+            Some(Statement::ShowTagValuesCardinality(cardinality)) => {
+                let condition = &cardinality.show.condition;
                 condition
                     .as_ref()
                     .is_some_and(|expr| expr.any(Expr::is_time))
@@ -109,13 +111,13 @@ pub const RULES: &[HarmlessRule] = &[
         id: "cardinality-of-tag-keys",
         description: "InfluxDB evaluates the condition separately for each key when _tagKey is combined with OR.",
         explains: |exchange, difference| match statement(exchange, difference) {
-            Some(Statement::ShowTagValuesCardinality(count)) => {
-                let is_key =
+            Some(Statement::ShowTagValuesCardinality(cardinality)) => {
+                let is_tag_key =
                     |expr: &Expr| matches!(expr, Expr::VarRef { name, .. } if name == "_tagKey");
-                let condition = &count.show.condition;
+                let condition = &cardinality.show.condition;
                 condition
                     .as_ref()
-                    .is_some_and(|expr| expr.any(is_key) && expr.any(is_or))
+                    .is_some_and(|expr| expr.any(is_tag_key) && expr.any(is_or))
             }
             _ => false,
         },
@@ -194,7 +196,7 @@ fn is_or(expr: &Expr) -> bool {
     )
 }
 
-fn is_smaller(difference: &Difference) -> bool {
+fn is_new_smaller(difference: &Difference) -> bool {
     let (old, new) = (difference.old.as_i64(), difference.new.as_i64());
     old.zip(new).is_some_and(|(old, new)| new < old)
 }

@@ -3,39 +3,39 @@ use serde_json::{Value, json};
 
 use super::*;
 
-fn reply(status: u16, body: &Value) -> Reply {
+fn reply(status: u16, body: &Value) -> Response {
     let headers = [
         ("Content-Type", "application/json"),
         ("X-Influxdb-Version", "1.6.7~rc0"),
     ];
     let headers = headers.map(|(name, value)| (name.to_string(), value.to_string()));
-    Reply {
+    Response {
         status,
         headers: headers.to_vec(),
         body: body.to_string().into_bytes(),
-        ..Reply::default()
+        ..Response::default()
     }
 }
 
-fn series_reply(series: Value) -> Reply {
+fn series_reply(series: Value) -> Response {
     reply(
         200,
         &json!({ "results": [{ "statement_id": 0, "series": series }] }),
     )
 }
 
-fn points(columns: &[&str], values: Value) -> Reply {
+fn points_reply(columns: &[&str], values: Value) -> Response {
     series_reply(
         json!([{ "name": "m", "tags": { "h": "a" }, "columns": columns, "values": values }]),
     )
 }
 
-fn compare_query(statement: &str, old: &Reply, new: &Reply) -> Verdict {
+fn compare_query(statement: &str, old: &Response, new: &Response) -> Verdict {
     compare(&Request::query("d", "", statement), old, new)
 }
 
 /// The kinds and paths of the differences.
-fn differences(statement: &str, old: &Reply, new: &Reply) -> Vec<(DifferenceKind, String)> {
+fn differences(statement: &str, old: &Response, new: &Response) -> Vec<(DifferenceKind, String)> {
     match compare_query(statement, old, new) {
         Verdict::Differs(differences) => differences
             .into_iter()
@@ -46,7 +46,7 @@ fn differences(statement: &str, old: &Reply, new: &Reply) -> Vec<(DifferenceKind
     }
 }
 
-fn rule(statement: &str, old: &Reply, new: &Reply) -> Option<&'static str> {
+fn matching_rule(statement: &str, old: &Response, new: &Response) -> Option<&'static str> {
     match compare_query(statement, old, new) {
         Verdict::Harmless(rules) => rules.first().map(|rule| rule.id),
         _ => None,
@@ -55,32 +55,35 @@ fn rule(statement: &str, old: &Reply, new: &Reply) -> Option<&'static str> {
 
 #[test]
 fn each_difference_has_kind_and_path() {
-    let old = points(&["time", "v"], json!([[1, 1.5], [2, 2.5]]));
-    let find = |new: &Reply| {
+    let old = points_reply(&["time", "v"], json!([[1, 1.5], [2, 2.5]]));
+    let single_difference = |new: &Response| {
         let mut actual = differences("SELECT v FROM m", &old, new);
         assert_eq!(actual.len(), 1, "{actual:?}");
         actual.remove(0)
     };
     let path = |suffix: &str| format!("results[0].series[\"m\",h=a]{suffix}");
-    let changed_value = points(&["time", "v"], json!([[1, 1.5], [2, 2.500_002_5]]));
+    let changed_value = points_reply(&["time", "v"], json!([[1, 1.5], [2, 2.500_002_5]]));
     assert_eq!(
-        find(&changed_value),
+        single_difference(&changed_value),
         (DifferenceKind::Value, path(".values[1][1]"))
     );
-    let missing_row = points(&["time", "v"], json!([[2, 2.5]]));
+    let missing_row = points_reply(&["time", "v"], json!([[2, 2.5]]));
     assert_eq!(
-        find(&missing_row),
+        single_difference(&missing_row),
         (DifferenceKind::MissingRow, path(".values[0]"))
     );
-    let swapped_columns = points(&["v", "time"], json!([[1.5, 1], [2.5, 2]]));
+    let swapped_columns = points_reply(&["v", "time"], json!([[1.5, 1], [2.5, 2]]));
     assert_eq!(
-        find(&swapped_columns),
+        single_difference(&swapped_columns),
         (DifferenceKind::ColumnOrder, path(".columns"))
     );
-    let reversed = points(&["time", "v"], json!([[2, 2.5], [1, 1.5]]));
-    assert_eq!(find(&reversed), (DifferenceKind::RowOrder, path("")));
+    let reversed = points_reply(&["time", "v"], json!([[2, 2.5], [1, 1.5]]));
     assert_eq!(
-        find(&series_reply(json!([]))),
+        single_difference(&reversed),
+        (DifferenceKind::RowOrder, path(""))
+    );
+    assert_eq!(
+        single_difference(&series_reply(json!([]))),
         (DifferenceKind::MissingSeries, path(""))
     );
     let failed = reply(
@@ -88,11 +91,11 @@ fn each_difference_has_kind_and_path() {
         &json!({ "results": [{ "statement_id": 0, "error": "no" }] }),
     );
     assert_eq!(
-        find(&failed),
+        single_difference(&failed),
         (DifferenceKind::Error, "results[0].error".to_string())
     );
     assert_eq!(
-        find(&reply(503, &json!({}))),
+        single_difference(&reply(503, &json!({}))),
         (DifferenceKind::Status, "status".to_string())
     );
     let mut changed_headers = old.clone();
@@ -104,27 +107,27 @@ fn each_difference_has_kind_and_path() {
     changed_headers = old.clone();
     changed_headers.headers[1].1 = "HyperbyteDB-0.8".to_string();
     assert_eq!(
-        find(&changed_headers),
+        single_difference(&changed_headers),
         (DifferenceKind::Version, "X-Influxdb-Version".to_string())
     );
 }
 
 #[test]
 fn equal_timestamps_are_ordered_only_by_strings() {
-    let old = points(&["time", "v"], json!([[1, 1], [1, 2], [2, 3]]));
-    let new = points(&["time", "v"], json!([[1, 2], [1, 1], [2, 3]]));
+    let old = points_reply(&["time", "v"], json!([[1, 1], [1, 2], [2, 3]]));
+    let new = points_reply(&["time", "v"], json!([[1, 2], [1, 1], [2, 3]]));
     assert_eq!(compare_query("SELECT v FROM m", &old, &new), Verdict::Same);
-    let other = points(&["time", "v"], json!([[1, 2], [1, 4], [2, 3]]));
-    assert_eq!(differences("SELECT v FROM m", &old, &other).len(), 1);
-    let old = points(&["time", "h", "v"], json!([[1, "a", 1], [1, "b", 2]]));
-    let new = points(&["time", "h", "v"], json!([[1, "b", 2], [1, "a", 1]]));
+    let changed = points_reply(&["time", "v"], json!([[1, 2], [1, 4], [2, 3]]));
+    assert_eq!(differences("SELECT v FROM m", &old, &changed).len(), 1);
+    let old = points_reply(&["time", "h", "v"], json!([[1, "a", 1], [1, "b", 2]]));
+    let new = points_reply(&["time", "h", "v"], json!([[1, "b", 2], [1, "a", 1]]));
     assert_eq!(
         differences("SELECT h, v FROM m", &old, &new)[0].0,
         DifferenceKind::RowOrder
     );
     // The row order of SHOW results matters.
-    let old = points(&["name"], json!([["a"], ["b"]]));
-    let new = points(&["name"], json!([["b"], ["a"]]));
+    let old = points_reply(&["name"], json!([["a"], ["b"]]));
+    let new = points_reply(&["name"], json!([["b"], ["a"]]));
     assert_eq!(
         differences("SHOW MEASUREMENTS", &old, &new)[0].0,
         DifferenceKind::RowOrder
@@ -133,8 +136,9 @@ fn equal_timestamps_are_ordered_only_by_strings() {
 
 #[test]
 fn errors_are_compared_without_ids_and_addresses() {
-    let error = |text: &str| reply(400, &json!({ "error": text }));
-    let verdict = |old: &str, new: &str| compare_query("SELECT", &error(old), &error(new));
+    let error_reply = |text: &str| reply(400, &json!({ "error": text }));
+    let verdict =
+        |old: &str, new: &str| compare_query("SELECT", &error_reply(old), &error_reply(new));
     assert_eq!(
         verdict("dial 10.0.0.1:8086: no", "dial 127.0.0.1:80: no"),
         Verdict::Same
@@ -143,58 +147,68 @@ fn errors_are_compared_without_ids_and_addresses() {
         verdict("found EOF", "found eof"),
         Verdict::Differs(_)
     ));
-    let overloaded = |text: &str| reply(503, &json!({ "error": text }));
-    let verdict = compare_query("SELECT", &overloaded("busy"), &overloaded("full"));
+    let overloaded_reply = |text: &str| reply(503, &json!({ "error": text }));
+    let verdict = compare_query(
+        "SELECT",
+        &overloaded_reply("busy"),
+        &overloaded_reply("full"),
+    );
     assert_eq!(verdict, Verdict::BothFailed);
 }
 
 #[test]
 fn rules_match_only_documented_differences() {
-    let rows = |values: Value| points(&["time", "v"], values);
+    let rows = |values: Value| points_reply(&["time", "v"], values);
     let (first, second) = (rows(json!([[1, -5]])), rows(json!([[1, 5]])));
     assert_eq!(
-        rule("SELECT abs(v) FROM m", &first, &second),
+        matching_rule("SELECT abs(v) FROM m", &first, &second),
         Some("abs-of-integers")
     );
-    assert_eq!(rule("SELECT v FROM m", &first, &second), None);
+    assert_eq!(matching_rule("SELECT v FROM m", &first, &second), None);
     assert_eq!(
-        rule("SELECT last(v) FROM m", &first, &second),
+        matching_rule("SELECT last(v) FROM m", &first, &second),
         Some("first-last-of-one-time")
     );
-    assert_eq!(rule("SELECT last(v) FROM m", &second, &first), None);
+    assert_eq!(
+        matching_rule("SELECT last(v) FROM m", &second, &first),
+        None
+    );
     let (first, second) = (
         rows(json!([[1, 1], [2, 2], [2, 3]])),
         rows(json!([[1, 1], [2, 4], [2, 3]])),
     );
     assert_eq!(
-        rule("SELECT v FROM m LIMIT 3", &first, &second),
+        matching_rule("SELECT v FROM m LIMIT 3", &first, &second),
         Some("points-of-one-time")
     );
-    assert_eq!(rule("SELECT v FROM m", &first, &second), None);
+    assert_eq!(matching_rule("SELECT v FROM m", &first, &second), None);
     // The values differ by 2^64 / 4.
     let (first, second) = (
         rows(json!([[1, -4.611_686_018_427_388e18]])),
         rows(json!([[1, 0.0]])),
     );
     assert_eq!(
-        rule("SELECT mean(v) FROM m", &first, &second),
+        matching_rule("SELECT mean(v) FROM m", &first, &second),
         Some("mean-overflow")
     );
     let (first, second) = (rows(json!([[1, 1e10]])), rows(json!([[1, 1.5e10]])));
-    assert_eq!(rule("SELECT mean(v) FROM m", &first, &second), None);
-    let policy = |columns: &[&str], row: Value| {
+    assert_eq!(
+        matching_rule("SELECT mean(v) FROM m", &first, &second),
+        None
+    );
+    let policy_reply = |columns: &[&str], row: Value| {
         series_reply(json!([{ "columns": columns, "values": [row] }]))
     };
-    let old = policy(&["name", "default"], json!(["autogen", true]));
-    let new = policy(
+    let old = policy_reply(&["name", "default"], json!(["autogen", true]));
+    let new = policy_reply(
         &["name", "default", "futureWriteLimit"],
         json!(["autogen", true, "0s"]),
     );
     assert_eq!(
-        rule("SHOW RETENTION POLICIES", &old, &new),
+        matching_rule("SHOW RETENTION POLICIES", &old, &new),
         Some("retention-policy-columns")
     );
-    assert_eq!(rule("SHOW RETENTION POLICIES", &new, &old), None);
+    assert_eq!(matching_rule("SHOW RETENTION POLICIES", &new, &old), None);
 }
 
 #[test]
@@ -202,10 +216,10 @@ fn time_buckets_may_differ_only_at_dst_transition() {
     let statement = "SELECT count(v) FROM m WHERE time > 0 GROUP BY time(1h) tz('Europe/Berlin')";
     let rule_at = |time: &str| {
         let (old, new) = (
-            points(&["time", "count"], json!([[time, 1]])),
-            points(&["time", "count"], json!([[time, 2]])),
+            points_reply(&["time", "count"], json!([[time, 1]])),
+            points_reply(&["time", "count"], json!([[time, 2]])),
         );
-        rule(statement, &old, &new)
+        matching_rule(statement, &old, &new)
     };
     assert_eq!(rule_at("2026-10-25T02:00:00+01:00"), Some("clock-change"));
     assert_eq!(rule_at("2026-10-26T02:00:00+01:00"), None);
@@ -214,18 +228,22 @@ fn time_buckets_may_differ_only_at_dst_transition() {
 #[test]
 fn server_specific_state_is_not_compared() {
     let (old, new) = (
-        points(&["qid"], json!([[1]])),
-        points(&["qid"], json!([[2], [3]])),
+        points_reply(&["qid"], json!([[1]])),
+        points_reply(&["qid"], json!([[2], [3]])),
     );
     assert_eq!(compare_query("SHOW QUERIES", &old, &new), Verdict::Same);
-    let health = |version: &str| reply(200, &json!({ "status": "pass", "version": version }));
+    let health_reply = |version: &str| reply(200, &json!({ "status": "pass", "version": version }));
     let verdict = compare(
         &Request::get("/health"),
-        &health("1.8.10"),
-        &health("1.12.4-x"),
+        &health_reply("1.8.10"),
+        &health_reply("1.12.4-x"),
     );
     assert_eq!(verdict, Verdict::Same);
-    let verdict = compare(&Request::get("/health"), &health("1.8.10"), &health("2.0"));
+    let verdict = compare(
+        &Request::get("/health"),
+        &health_reply("1.8.10"),
+        &health_reply("2.0"),
+    );
     assert!(matches!(verdict, Verdict::Differs(_)));
 }
 
@@ -266,10 +284,10 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bodies_do_not_panic(old: Vec<u8>, new: Vec<u8>, kind in 0..CONTENT_TYPES.len()) {
+    fn arbitrary_bodies_do_not_panic(old: Vec<u8>, new: Vec<u8>, type_index in 0..CONTENT_TYPES.len()) {
         let reply = |body: Vec<u8>| {
-            let headers = vec![("content-type".to_string(), CONTENT_TYPES[kind].to_string())];
-            Reply { status: 200, headers, body, ..Reply::default() }
+            let headers = vec![("content-type".to_string(), CONTENT_TYPES[type_index].to_string())];
+            Response { status: 200, headers, body, ..Response::default() }
         };
         let (old, new) = (reply(old), reply(new));
         prop_assert_eq!(compare_query("SELECT v FROM m", &old, &old), Verdict::Same);

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
 use compare::examine::{Environment, RequestFailure, Server};
-use compare::request::{Reply, Request};
+use compare::request::{Request, Response};
 use process_tests::Client;
 use ureq::SendBody;
 
@@ -13,7 +13,7 @@ use ureq::SendBody;
 pub struct HttpServer(pub Client);
 
 impl Server for HttpServer {
-    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+    fn send(&mut self, request: &Request) -> Result<Response, RequestFailure> {
         let is_chunked =
             |(name, _): &&(String, String)| name.eq_ignore_ascii_case("transfer-encoding");
         let headers: Vec<(&str, &str)> = request
@@ -38,12 +38,12 @@ impl Server for HttpServer {
             ),
         };
         let reply = reply.map_err(|error| RequestFailure::NoResponse(error.to_string()))?;
-        let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
+        let to_text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
         let headers = reply.headers.iter();
-        Ok(Reply {
+        Ok(Response {
             status: reply.status,
             headers: headers
-                .map(|(name, value)| (name.to_string(), text(value.as_bytes())))
+                .map(|(name, value)| (name.to_string(), to_text(value.as_bytes())))
                 .collect(),
             body: reply.body,
             elapsed: started.elapsed(),

@@ -9,13 +9,13 @@ use compare::dashboard::Dashboards;
 use compare::difference::DifferenceKind;
 use compare::examine::{ExamineOptions, RequestFailure, Server, examine};
 use compare::report::Report;
-use compare::request::{Reply, Request};
+use compare::request::{Request, Response};
 use http::{HttpServer, SystemClock};
 use process_tests::{Client, InfluxDb, tools};
 use serde_json::{Value, json};
 
 /// A substring of a statement, and the fault to inject into its response.
-type Fault = (&'static str, fn(&mut Reply));
+type Fault = (&'static str, fn(&mut Response));
 
 /// Changes the responses to some statements.
 struct FaultyServer {
@@ -24,20 +24,23 @@ struct FaultyServer {
 }
 
 impl Server for FaultyServer {
-    fn send(&mut self, request: &Request) -> Result<Reply, RequestFailure> {
+    fn send(&mut self, request: &Request) -> Result<Response, RequestFailure> {
         let mut reply = self.server.send(request)?;
         let text = request.statements().unwrap_or_default();
-        let faults = self.faults.iter().filter(|(part, _)| text.contains(part));
+        let faults = self
+            .faults
+            .iter()
+            .filter(|(substring, _)| text.contains(substring));
         faults.for_each(|(_, inject)| inject(&mut reply));
         Ok(reply)
     }
 }
 
 /// Changes the first result of a response.
-fn mutate_first_result(reply: &mut Reply, mutate: fn(&mut Value)) {
-    let mut document: Value = serde_json::from_slice(&reply.body).expect("a JSON response");
-    mutate(&mut document["results"][0]);
-    reply.body = document.to_string().into_bytes();
+fn mutate_first_result(reply: &mut Response, mutate: fn(&mut Value)) {
+    let mut body: Value = serde_json::from_slice(&reply.body).expect("a JSON response");
+    mutate(&mut body["results"][0]);
+    reply.body = body.to_string().into_bytes();
 }
 
 fn write_test_data(client: &Client) {
@@ -69,10 +72,10 @@ fn dashboard(number: usize) -> String {
             "tags": [{ "key": "host", "operator": "=~", "value": "/^$host$/" }],
         }] })
     };
-    let host = json!({ "name": "host", "type": "query", "multi": true, "includeAll": true,
+    let host_variable = json!({ "name": "host", "type": "query", "multi": true, "includeAll": true,
         "query": "SHOW TAG VALUES FROM cpu WITH KEY = host", "current": { "value": ["$__all"] } });
     let panels = [panel(number)];
-    let content = json!({ "title": format!("dashboard {number}"), "panels": panels, "templating": { "list": [host] } });
+    let content = json!({ "title": format!("dashboard {number}"), "panels": panels, "templating": { "list": [host_variable] } });
     content.to_string()
 }
 

@@ -42,7 +42,7 @@ pub enum ValueConversion {
     LogFormat,
 }
 
-const OWN_DIRECTORIES: &str =
+const SEPARATE_DIRECTORIES: &str =
     "HyperbyteDB uses its own directories; `hyperbytedb migrate` copies InfluxDB's data into them";
 const AUTOMATIC: &str = "this is automatic";
 const SEE_DEBUG_LOG: &str = "logging.level = \"debug\" logs each request";
@@ -62,13 +62,13 @@ pub const RULES: &[(&str, &str, ConversionRule)] = &[
     ),
     ("", "bind-address", Ignored("backups use the HTTP port")),
     ("", "hostname", Ignored("not needed")),
-    ("meta", "dir", Ignored(OWN_DIRECTORIES)),
+    ("meta", "dir", Ignored(SEPARATE_DIRECTORIES)),
     ("meta", "pprof-enabled", Ignored("pprof is not available")),
     ("meta", "lease-duration", Ignored("not needed")),
     ("meta", "retention-autocreate", UnsupportedUnless("true")),
     ("meta", "logging-enabled", Ignored(SEE_DEBUG_LOG)),
-    ("data", "dir", Ignored(OWN_DIRECTORIES)),
-    ("data", "wal-dir", Ignored(OWN_DIRECTORIES)),
+    ("data", "dir", Ignored(SEPARATE_DIRECTORIES)),
+    ("data", "wal-dir", Ignored(SEPARATE_DIRECTORIES)),
     ("data", "wal-fsync-delay", MapsTo("wal.sync", FsyncDelay)),
     (
         "data",

@@ -32,10 +32,10 @@ const AGGREGATES: &[&str] = &[
 #[must_use]
 pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
-    let reads_points = |source: &Source| matches!(source, Source::Measurement(_));
+    let is_measurement = |source: &Source| matches!(source, Source::Measurement(_));
     let fields = || select.fields.iter().map(|field| &field.expr);
     limits == [0; 4]
-        && select.sources.iter().all(reads_points)
+        && select.sources.iter().all(is_measurement)
         && !fields().any(|field| field.any(reads_other_intervals))
         && (!fills_empty_intervals(select)
             || !schedule.covers_earlier_intervals() && has_one_field(select))
@@ -61,15 +61,15 @@ fn fills_empty_intervals(select: &SelectStatement) -> bool {
 /// Returns true if the statement reads only one field. In a run over one interval, every series in the result then has
 /// that field, so there is nothing to fill.
 fn has_one_field(select: &SelectStatement) -> bool {
-    let (mut names, mut has_others) = (BTreeSet::new(), false);
+    let (mut names, mut has_wildcard) = (BTreeSet::new(), false);
     for field in &select.fields {
         field.expr.walk(&mut |expr| match expr {
             Expr::VarRef { name, .. } | Expr::Distinct(name) => drop(names.insert(name)),
-            Expr::Wildcard(_) | Expr::Regex(_) => has_others = true,
+            Expr::Wildcard(_) | Expr::Regex(_) => has_wildcard = true,
             _ => {}
         });
     }
-    names.len() == 1 && !has_others
+    names.len() == 1 && !has_wildcard
 }
 
 #[cfg(test)]
@@ -81,7 +81,7 @@ mod tests {
 
     const HOUR: i64 = 3_600_000_000_000;
 
-    fn is_joinable(select: &str, span: Option<i64>) -> bool {
+    fn is_joinable(select: &str, resample_for: Option<i64>) -> bool {
         let Ok(Statement::Select(select)) = influxql::parse_statement(select) else {
             panic!("{select}");
         };
@@ -89,7 +89,7 @@ mod tests {
             interval: Period::Fixed(HOUR),
             offset: 0,
             resample_every: None,
-            resample_for: span.map(Period::Fixed),
+            resample_for: resample_for.map(Period::Fixed),
             zone: None,
             previous_intervals: 0,
         };
@@ -97,8 +97,8 @@ mod tests {
     }
 
     #[test]
-    fn joins_only_functions_of_single_interval() {
-        for (select, joins_without_resample, joins_with_resample) in [
+    fn joins_runs_only_if_intervals_are_independent() {
+        for (fields, joins_without_resample, joins_with_resample) in [
             ("mean(v)", true, true),
             ("mean(*), max(*)", true, true),
             ("abs(mean(v)) * 2, top(v, host, 3)", true, true),
@@ -110,7 +110,7 @@ mod tests {
             ("derivative(mean(v))", false, false),
             ("integral(v)", false, false),
         ] {
-            let text = format!("SELECT {select} FROM m GROUP BY time(1h)");
+            let text = format!("SELECT {fields} FROM m GROUP BY time(1h)");
             assert_eq!(is_joinable(&text, None), joins_without_resample, "{text}");
             assert_eq!(
                 is_joinable(&text, Some(3 * HOUR)),
@@ -118,7 +118,7 @@ mod tests {
                 "{text}"
             );
             let unfilled = format!("{text} fill(none)");
-            let has_count = select.contains("count");
+            let has_count = fields.contains("count");
             assert_eq!(
                 is_joinable(&unfilled, Some(3 * HOUR)),
                 joins_with_resample || has_count

@@ -7,7 +7,7 @@ use points::calendar::rfc3339;
 use query::error::QueryError;
 use storage::{Backfill, Engine};
 
-use super::step::{intervals, next_step, scheduled_runs};
+use super::step::{aligned_range, next_step, scheduled_runs};
 use super::{join, target};
 use crate::definition::QueryDefinition;
 use crate::sources::{SourceRetention, SourceTables};
@@ -28,21 +28,21 @@ pub struct PreparedStep {
     pub skip_reason: Option<String>,
 }
 
-/// Prepares the next `count` intervals. The first step also sets the time range of the backfill.
+/// Prepares the next `interval_count` intervals. The first step also sets the time range of the backfill.
 ///
 /// # Errors
 /// When the condition of the query is invalid, or its target cannot be read.
 pub fn prepare(
     definition: &QueryDefinition,
     backfill: &mut Backfill,
-    count: i64,
+    interval_count: i64,
     engine: &Engine,
 ) -> Result<PreparedStep, QueryError> {
     let (now, schedule) = (engine.now_ns(), &definition.schedule);
     let sources = SourceTables::new(definition, engine);
     let progress = &mut backfill.progress;
     let (_, end) = *progress.times.get_or_insert_with(|| {
-        let range = intervals(schedule, &backfill.range, sources.next_time(i64::MIN), now);
+        let range = aligned_range(schedule, &backfill.range, sources.next_time(i64::MIN), now);
         progress.done_ns = range.start;
         (range.start, range.end)
     });
@@ -55,28 +55,35 @@ pub fn prepare(
     let readable_from = schedule.first_complete_from(retention.retained_since);
     let allowed_from = readable_from.max(schedule.first_start_from(writable_from));
     let next_point = |time| sources.next_time(time);
-    let Some(mut times) = next_step(schedule, &remaining, allowed_from, next_point, count) else {
+    let Some(mut times) = next_step(
+        schedule,
+        &remaining,
+        allowed_from,
+        next_point,
+        interval_count,
+    ) else {
         return Ok(PreparedStep::default());
     };
     let intact_from = schedule.first_complete_from(retention.expired_before);
-    let (computed, skip_reason) = if times.start < intact_from {
+    let (ranges, skip_reason) = if times.start < intact_from {
         // A result from a partly expired interval must not replace the one that was computed from all its points.
         times.end = times.end.min(intact_from);
         let tables = target::tables(definition, &sources);
-        let empty = target::ranges_without_results(&tables, engine, schedule, times.clone())?;
-        let keeps_results = empty.first() != Some(&times);
+        let empty_ranges =
+            target::ranges_without_results(&tables, engine, schedule, times.clone())?;
+        let keeps_results = empty_ranges.first() != Some(&times);
         (
-            empty,
+            empty_ranges,
             keeps_results.then(|| retained_results_message(intact_from)),
         )
     } else {
         let from = schedule
-            .covers_from(times.start)
+            .covered_start(times.start)
             .max(allowed_from)
             .max(intact_from);
         (std::iter::once(from..times.end).collect(), None)
     };
-    let parts = computed
+    let parts = ranges
         .into_iter()
         .flat_map(|times| sources.split_by_types(schedule, times));
     // now() in a condition must have the same value in all steps.

@@ -22,7 +22,7 @@ const MAX_FAILURES: u32 = 12;
 /// The time range of a backfill: all finished intervals that overlap the requested range. `oldest` is the time of the
 /// oldest point; without one, there is nothing to compute.
 #[must_use]
-pub fn intervals(
+pub fn aligned_range(
     schedule: &Schedule,
     range: &BackfillRange,
     oldest: Option<i64>,
@@ -49,7 +49,7 @@ pub fn next_step(
 ) -> Option<Range<i64>> {
     let allowed_from = allowed_from.max(remaining.start);
     // An interval without points can have a result if the query looks back from it.
-    let point = next_point(schedule.covers_from(allowed_from))?;
+    let point = next_point(schedule.covered_start(allowed_from))?;
     let start = schedule.interval_start(point).max(allowed_from);
     if start >= remaining.end {
         return None;
@@ -67,15 +67,15 @@ pub fn scheduled_runs(schedule: &Schedule, times: &Range<i64>) -> Vec<Range<i64>
         ..*schedule
     };
     let mut runs = Vec::new();
-    let mut last = schedule.checkpoint_for(times.start);
-    while last < times.end {
-        let due = schedule.next_due(last).min(times.end);
+    let mut checkpoint = schedule.checkpoint_for(times.start);
+    while checkpoint < times.end {
+        let due = schedule.next_due(checkpoint).min(times.end);
         if schedule.covers_earlier_intervals() {
             runs.extend(schedule.run_range(due, due));
         } else {
-            runs.push(last..due);
+            runs.push(checkpoint..due);
         }
-        last = due;
+        checkpoint = due;
     }
     runs
 }
@@ -173,7 +173,7 @@ mod tests {
         let now = 10 * HOUR + MINUTE;
         let minutes = |from_ns, to_ns, oldest| {
             let range = BackfillRange { from_ns, to_ns };
-            let times = intervals(&hourly(), &range, oldest, now);
+            let times = aligned_range(&hourly(), &range, oldest, now);
             (times.start / MINUTE, times.end / MINUTE)
         };
         assert_eq!(minutes(None, now, Some(2 * HOUR + 5)), (120, 600));
@@ -191,14 +191,14 @@ mod tests {
     #[test]
     fn steps_skip_gaps_without_points() {
         let points = [0, 5 * HOUR + 1, 9 * DAY, 30 * DAY];
-        let hours = |steps: Vec<Range<i64>>| -> Vec<(i64, i64)> {
+        let to_hours = |steps: Vec<Range<i64>>| -> Vec<(i64, i64)> {
             let steps = steps.iter();
             steps
                 .map(|step| (step.start / HOUR, step.end / HOUR))
                 .collect()
         };
         let plain = steps(&hourly(), 0..10 * DAY, &points);
-        assert_eq!(hours(plain), [(0, 2), (5, 7), (216, 218)]);
+        assert_eq!(to_hours(plain), [(0, 2), (5, 7), (216, 218)]);
         // The derivative of the hour after a point needs that point.
         let resampling = Schedule {
             resample_for: Some(Period::Fixed(3 * HOUR)),
@@ -206,17 +206,17 @@ mod tests {
         };
         let steps = steps(&resampling, 0..10 * DAY, &points);
         assert_eq!(
-            hours(steps),
+            to_hours(steps),
             [(0, 2), (2, 4), (5, 7), (7, 9), (216, 218), (218, 220)]
         );
     }
 
     #[test]
     fn steps_skip_expired_intervals() {
-        let next =
+        let step_from =
             |allowed_from, remaining| next_step(&hourly(), &remaining, allowed_from, Some, 1);
-        assert_eq!(next(4 * HOUR, 0..DAY), Some(4 * HOUR..5 * HOUR));
-        assert_eq!(next(2 * DAY, 0..DAY), None);
+        assert_eq!(step_from(4 * HOUR, 0..DAY), Some(4 * HOUR..5 * HOUR));
+        assert_eq!(step_from(2 * DAY, 0..DAY), None);
     }
 
     #[test]
@@ -245,10 +245,10 @@ mod tests {
 
     #[test]
     fn runs_follow_resample_schedule() {
-        let run_hours = |every: Option<i64>, span: Option<i64>| {
+        let run_hours = |every: Option<i64>, resample_for: Option<i64>| {
             let schedule = Schedule {
                 resample_every: every.map(Period::Fixed),
-                resample_for: span.map(Period::Fixed),
+                resample_for: resample_for.map(Period::Fixed),
                 ..hourly()
             };
             let runs = scheduled_runs(&schedule, &(4 * HOUR..7 * HOUR));

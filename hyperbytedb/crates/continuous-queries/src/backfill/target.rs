@@ -46,13 +46,13 @@ pub fn ranges_without_results(
     schedule: &Schedule,
     times: Range<i64>,
 ) -> Result<Vec<Range<i64>>> {
-    let mut empty: Vec<Range<i64>> = Vec::new();
+    let mut empty_ranges: Vec<Range<i64>> = Vec::new();
     let mut pending = vec![times];
     while let Some(times) = pending.pop() {
         if !has_points(tables, engine, &times)? {
-            match empty.last_mut() {
+            match empty_ranges.last_mut() {
                 Some(last) if last.end == times.start => last.end = times.end,
-                _ => empty.push(times),
+                _ => empty_ranges.push(times),
             }
             continue;
         }
@@ -62,7 +62,7 @@ pub fn ranges_without_results(
             pending.extend([middle..times.end, times.start..middle]);
         }
     }
-    Ok(empty)
+    Ok(empty_ranges)
 }
 
 fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {

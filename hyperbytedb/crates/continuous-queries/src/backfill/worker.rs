@@ -30,7 +30,7 @@ pub struct BackfillWorker {
     engine: Arc<Engine>,
     /// In a cluster, only the node that runs continuous queries computes backfills.
     cluster: Option<Arc<Cluster>>,
-    changes: SchemaChanger,
+    schema_changer: SchemaChanger,
     runner: QueryRunner,
     queries: Arc<Mutex<QueryRegistry>>,
     run_interval: Duration,
@@ -52,18 +52,18 @@ impl BackfillWorker {
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
-        (changes, cluster): (SchemaChanger, Option<Arc<Cluster>>),
-        (service, users): (QueryService, Arc<Authenticator>),
+        (schema_changer, cluster): (SchemaChanger, Option<Arc<Cluster>>),
+        (service, authenticator): (QueryService, Arc<Authenticator>),
         settings: ContinuousQuerySettings,
         queries: Arc<Mutex<QueryRegistry>>,
     ) -> Self {
         Self {
             engine,
             cluster,
-            changes,
+            schema_changer,
             runner: QueryRunner {
                 service,
-                users,
+                authenticator,
                 timeout: settings.timeout,
             },
             queries,
@@ -126,8 +126,8 @@ impl BackfillWorker {
             else {
                 continue;
             };
-            let count = self.pacing.entry(backfill.created).or_default().intervals;
-            let step = prepare(&definition, &mut backfill, count, &self.engine);
+            let interval_count = self.pacing.entry(backfill.created).or_default().intervals;
+            let step = prepare(&definition, &mut backfill, interval_count, &self.engine);
             let step = step.map_err(|error| classify_error(&error));
             return Some(BackfillTurn { id, backfill, step });
         }
@@ -218,7 +218,7 @@ impl BackfillWorker {
             created: backfill.created,
             progress: backfill.progress,
         };
-        if let Err(error) = backfills::apply_step(database, query, step, &self.changes) {
+        if let Err(error) = backfills::apply_step(database, query, step, &self.schema_changer) {
             tracing::warn!(database, query, %error, "cannot save the progress of a backfill");
             // The step will be repeated, which writes the same points again.
             let pacing = self.pacing.entry(backfill.created).or_default();

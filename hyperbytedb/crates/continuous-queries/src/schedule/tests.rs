@@ -21,10 +21,10 @@ fn schedule(interval: i64) -> Schedule {
 }
 
 /// The time range of a run at `now`, given the checkpoint of the previous run.
-fn range_after(schedule: Schedule, last: i64, now: i64) -> Option<Range<i64>> {
-    let next = schedule.next_due(last);
-    assert!(next <= now, "the run is not due yet");
-    schedule.run_range(next, now)
+fn range_after(schedule: Schedule, checkpoint: i64, now: i64) -> Option<Range<i64>> {
+    let due = schedule.next_due(checkpoint);
+    assert!(due <= now, "the run is not due yet");
+    schedule.run_range(due, now)
 }
 
 fn parse_time(text: &str) -> i64 {
@@ -110,13 +110,13 @@ fn weeks_are_aligned_to_unix_epoch() {
 /// The time ranges of the first `count` runs that compute something. Checks for due runs every ten minutes,
 /// starting right after `from`.
 fn runs(schedule: Schedule, from: &str, count: usize) -> Vec<Range<i64>> {
-    let mut last = schedule.checkpoint_for(parse_time(from) + 1);
+    let mut checkpoint = schedule.checkpoint_for(parse_time(from) + 1);
     let polls = (1..).map(|poll| parse_time(from) + poll * 10 * MINUTE);
     let runs = polls.filter_map(|now| {
-        let next = schedule.next_due(last);
-        (next <= now).then(|| {
-            last = schedule.checkpoint_for(now);
-            schedule.run_range(next, now)
+        let due = schedule.next_due(checkpoint);
+        (due <= now).then(|| {
+            checkpoint = schedule.checkpoint_for(now);
+            schedule.run_range(due, now)
         })?
     });
     runs.take(count).collect()
@@ -191,10 +191,10 @@ fn first_start_from_rounds_up_to_interval() {
     };
     // A day of 25 hours.
     let long_day = parse_time("2020-10-25T00:00:00+02:00");
-    let next = parse_time("2020-10-26T00:00:00+01:00");
+    let next_day = parse_time("2020-10-26T00:00:00+01:00");
     assert_eq!(daily.first_start_from(long_day), long_day);
-    assert_eq!(daily.first_start_from(long_day + 1), next);
-    assert_eq!(daily.first_start_from(next - 1), next);
+    assert_eq!(daily.first_start_from(long_day + 1), next_day);
+    assert_eq!(daily.first_start_from(next_day - 1), next_day);
 }
 
 /// A schedule of calendar months in a time zone, with optional `RESAMPLE EVERY` and `FOR`.
@@ -236,15 +236,15 @@ fn daily_resample_recomputes_current_month() {
     let daily = monthly(1, Some(Period::Fixed(DAY)), None);
     let runs = runs(daily, "2024-01-29T12:00:00Z", 4);
     let ends = runs.iter().map(|run| run.end);
-    let (january, february) = (
+    let (january_end, february_end) = (
         parse_time("2024-02-01T00:00:00+01:00"),
         parse_time("2024-03-01T00:00:00+01:00"),
     );
     assert_eq!(
         ends.collect::<Vec<_>>(),
-        [january, january, january, february]
+        [january_end, january_end, january_end, february_end]
     );
-    assert_eq!(runs[3].start, january);
+    assert_eq!(runs[3].start, january_end);
 }
 
 #[test]
@@ -290,25 +290,25 @@ fn monthly_runs_cover_all_days_of_their_months() {
     );
 }
 
-/// InfluxDB's formula, in UTC. Returns the checkpoint and the time range of the run at `now` that follows `last`.
-fn influxdb_run(s: &Schedule, last: i64, now: i64) -> Option<(i64, Range<i64>)> {
-    let truncate = |time: i64, length: i64| time - (time - s.offset).rem_euclid(length);
-    let interval = s.interval.mean_nanos();
-    let every = s.resample_every.map_or(interval, Period::mean_nanos);
-    let next = last + every;
-    let span = s
+/// InfluxDB's formula, in UTC. Returns the checkpoint and the time range of the run at `now` that follows `last_run`.
+fn influxdb_run(schedule: &Schedule, last_run: i64, now: i64) -> Option<(i64, Range<i64>)> {
+    let truncate = |time: i64, length: i64| time - (time - schedule.offset).rem_euclid(length);
+    let interval = schedule.interval.mean_nanos();
+    let every = schedule.resample_every.map_or(interval, Period::mean_nanos);
+    let due = last_run + every;
+    let span = schedule
         .resample_for
         .map_or(every.max(interval), Period::mean_nanos);
-    let start = truncate(next + interval - span - 1, interval);
+    let start = truncate(due + interval - span - 1, interval);
     let end = truncate(now + interval - every.min(interval), interval);
-    (next <= now).then(|| (truncate(now, every), start..end))
+    (due <= now).then(|| (truncate(now, every), start..end))
 }
 
-const QUARTER: i64 = 15 * MINUTE;
+const QUARTER_HOUR: i64 = 15 * MINUTE;
 
-fn period() -> impl Strategy<Value = Period> {
+fn any_period() -> impl Strategy<Value = Period> {
     prop_oneof![
-        4 => (1..200_i64).prop_map(|quarters| Period::Fixed(quarters * QUARTER)),
+        4 => (1..200_i64).prop_map(|quarters| Period::Fixed(quarters * QUARTER_HOUR)),
         4 => select(&[HOUR, 2 * HOUR, 3 * HOUR, DAY, 7 * DAY, 30 * DAY, 31 * DAY][..]).prop_map(Period::Fixed),
         1 => (1..4_u32).prop_map(Period::Months),
     ]
@@ -317,14 +317,14 @@ fn period() -> impl Strategy<Value = Period> {
 prop_compose! {
     fn any_schedule()(
         zone in select(&["UTC", "America/New_York", "Europe/Berlin", "Australia/Lord_Howe", "America/Sao_Paulo", "Pacific/Apia"][..]),
-        (interval, resample_every, span) in (period(), option::of(period()), option::of(period())),
+        (interval, resample_every, span) in (any_period(), option::of(any_period()), option::of(any_period())),
         offset in prop_oneof![Just(0), -700..700_i64],
     ) -> Schedule {
         let min_span = resample_every.map_or(interval, |every| every.longer(interval));
         Schedule {
             interval,
             offset: match interval {
-                Period::Fixed(length) => offset * QUARTER % length,
+                Period::Fixed(length) => offset * QUARTER_HOUR % length,
                 Period::Months(_) => 0,
             },
             resample_every,
@@ -343,18 +343,18 @@ proptest! {
         polls in vec(1..400_i64, 1..40),
     ) {
         let schedule = Schedule {
-            offset: offset % interval * QUARTER,
-            resample_every: every.map(|every| Period::Fixed(every * QUARTER)),
-            resample_for: span.map(|span| Period::Fixed(span * interval.max(every.unwrap_or(0)) * QUARTER)),
-            ..schedule(interval * QUARTER)
+            offset: offset % interval * QUARTER_HOUR,
+            resample_every: every.map(|every| Period::Fixed(every * QUARTER_HOUR)),
+            resample_for: span.map(|span| Period::Fixed(span * interval.max(every.unwrap_or(0)) * QUARTER_HOUR)),
+            ..schedule(interval * QUARTER_HOUR)
         };
         let is_aligned = every.is_none_or(|every| every % interval == 0 || interval % every == 0);
-        let mut now = parse_time("2019-01-01T00:00:00Z") + from * QUARTER;
-        let mut last = schedule.checkpoint_for(now);
+        let mut now = parse_time("2019-01-01T00:00:00Z") + from * QUARTER_HOUR;
+        let mut last_checkpoint = schedule.checkpoint_for(now);
         for minutes in polls {
             now += minutes * 5 * MINUTE;
-            let due = schedule.next_due(last);
-            let Some((checkpoint, expected)) = influxdb_run(&schedule, last, now) else {
+            let due = schedule.next_due(last_checkpoint);
+            let Some((checkpoint, expected)) = influxdb_run(&schedule, last_checkpoint, now) else {
                 prop_assert!(due > now);
                 continue;
             };
@@ -365,7 +365,7 @@ proptest! {
             } else if !expected.is_empty() {
                 prop_assert!(actual.is_some_and(|actual| actual.start <= expected.start && actual.end == expected.end));
             }
-            last = checkpoint;
+            last_checkpoint = checkpoint;
         }
     }
 
@@ -373,25 +373,25 @@ proptest! {
     #[test]
     fn every_interval_is_fully_computed_after_it_ends(
         schedule in any_schedule(),
-        (change, runs_before) in (0..8_usize, 0..12_i64),
+        (change_index, runs_before) in (0..8_usize, 0..12_i64),
         delays in vec(prop_oneof![3 => Just(0), 1 => 0..300_i64], 40),
     ) {
         let from = parse_time("2011-01-01T00:00:00Z");
         let changes = schedule.zone.map_or(&[][..], |zone| ZoneOffsets::get(zone).changes_after(from));
-        let change = changes.get(change).map_or(from, |change| change.time);
-        let mut last = schedule.checkpoint_for(change - runs_before * schedule.run_period().mean_nanos());
-        let mut finished = schedule.interval_start(last);
+        let change_time = changes.get(change_index).map_or(from, |change| change.time);
+        let mut checkpoint = schedule.checkpoint_for(change_time - runs_before * schedule.run_period().mean_nanos());
+        let mut computed_until = schedule.interval_start(checkpoint);
         for delay in delays {
-            let due = schedule.next_due(last);
-            prop_assert!(due > last);
-            let now = due + delay * QUARTER;
+            let due = schedule.next_due(checkpoint);
+            prop_assert!(due > checkpoint);
+            let now = due + delay * QUARTER_HOUR;
             if let Some(run) = schedule.run_range(due, now) {
                 prop_assert_eq!(schedule.interval_start(run.start)..schedule.interval_start(run.end), run.clone());
-                prop_assert!(run.start <= finished);
-                finished = run.end.min(schedule.interval_start(now));
+                prop_assert!(run.start <= computed_until);
+                computed_until = run.end.min(schedule.interval_start(now));
             }
-            prop_assert_eq!(finished, schedule.interval_start(now));
-            last = schedule.checkpoint_for(now);
+            prop_assert_eq!(computed_until, schedule.interval_start(now));
+            checkpoint = schedule.checkpoint_for(now);
         }
     }
 }

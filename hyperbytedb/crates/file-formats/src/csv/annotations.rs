@@ -126,7 +126,7 @@ impl Annotations {
                 format!("#timezone {name:?} is not a zone such as -0500 or Europe/Berlin")
             })?
         };
-        if explicit_zone.is_some_and(|option| option != zone) {
+        if explicit_zone.is_some_and(|explicit| explicit != zone) {
             return Err(format!(
                 "#timezone {name} differs from --timezone; remove one of them"
             ));
@@ -160,8 +160,9 @@ impl Annotations {
         } else {
             column.default = value;
         }
-        let is_replaced =
-            |old: &CsvColumn| old.name == column.name || is_nameless && old.role == column.role;
+        let is_replaced = |existing: &CsvColumn| {
+            existing.name == column.name || is_nameless && existing.role == column.role
+        };
         if let Some(index) = self.added_columns.iter().position(is_replaced) {
             if index >= self.used_count {
                 return Err(format!("the column {:?} is added twice", column.name));
@@ -280,13 +281,13 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
     let (kind, format) = datatype.split_once(':').unwrap_or((datatype.trim(), ""));
     let invalid =
         |reason: &str| format!("column {name:?}: {datatype:?} is not a valid data type: {reason}");
-    let number = |field_type: FieldType| {
-        let strict = format
+    let number_column = |field_type: FieldType| {
+        let strict_format = format
             .strip_prefix("strict")
             .filter(|_| field_type != FieldType::Float);
         let format = NumberFormat {
-            separators: strict.unwrap_or(format).to_string(),
-            is_strict: strict.is_some(),
+            separators: strict_format.unwrap_or(format).to_string(),
+            is_strict: strict_format.is_some(),
         };
         (ColumnRole::Field, CellSyntax::Number(field_type, format))
     };
@@ -298,9 +299,9 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
         ("" | "field", "") => (ColumnRole::Field, CellSyntax::LineProtocol),
         ("string" | "base64Binary", "") => (ColumnRole::Field, CellSyntax::String),
         ("duration", "") => (ColumnRole::Field, CellSyntax::Duration),
-        ("double", _) => number(FieldType::Float),
-        ("long", _) => number(FieldType::Integer),
-        ("unsignedLong", _) => number(FieldType::Unsigned),
+        ("double", _) => number_column(FieldType::Float),
+        ("long", _) => number_column(FieldType::Integer),
+        ("unsignedLong", _) => number_column(FieldType::Unsigned),
         ("boolean", "") => (
             ColumnRole::Field,
             CellSyntax::Boolean(Vec::new(), Vec::new()),

@@ -4,7 +4,7 @@ use super::annotations::{is_annotation, is_typed_name};
 
 /// The kind of CSV file, which determines where to find the measurement, the tags and the time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Dialect {
+pub enum CsvDialect {
     /// From a spreadsheet, a logger or a script. The options assign the column roles.
     Plain,
     /// The result of a Flux query, or annotated input for `influx write`.
@@ -12,40 +12,41 @@ pub enum Dialect {
     /// From InfluxDB 1.x: `influx -format csv`, or a response to `Accept: application/csv`.
     InfluxV1,
     /// From `hyperbytedb query --output csv`.
-    Query,
+    QueryOutput,
 }
 
-impl Dialect {
+impl CsvDialect {
     /// Detects the dialect from the start of a text.
     pub fn detect(text: &str) -> Self {
         let lines = text.lines().map(str::trim_end);
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with("sep="));
-        let Some(first) = lines.clone().find(|line| !line.starts_with("# ")) else {
+        let Some(first_line) = lines.clone().find(|line| !line.starts_with("# ")) else {
             return Self::Plain;
         };
-        let follows_comment = lines.next() != Some(first);
+        let follows_comment = lines.next() != Some(first_line);
         let cells = || {
-            first
+            first_line
                 .split([',', ';', '\t'])
                 .map(|cell| cell.trim_matches('"'))
         };
         let has_cell = |name: &str| cells().any(|cell| cell == name);
         // Line protocol may also follow a comment and contain any of these words, but it always contains a `=`.
-        let is_header = !first.contains('=');
+        let is_header = !first_line.contains('=');
         let is_flux = has_cell("_time")
             && (has_cell("_measurement") || has_cell("result") && has_cell("table"));
         if cells().next().is_some_and(is_annotation)
             || is_header && (is_flux || cells().any(is_typed_name))
         {
             Self::Annotated
-        } else if first.starts_with("name,time,") || first.starts_with("name,tags,time,") {
+        } else if first_line.starts_with("name,time,") || first_line.starts_with("name,tags,time,")
+        {
             Self::InfluxV1
         } else if is_header
             && follows_comment
-            && first.starts_with("time,")
+            && first_line.starts_with("time,")
             && starts_with_series_comment(text)
         {
-            Self::Query
+            Self::QueryOutput
         } else {
             Self::Plain
         }
@@ -56,8 +57,10 @@ impl Dialect {
 /// Any other comment is the title of a plain table.
 fn starts_with_series_comment(text: &str) -> bool {
     let mut lines = text.trim_start().lines();
-    let is_key = |line: &str| line.ends_with(',') || line.contains(',') && line.contains('=');
-    lines.next().is_some_and(is_key) && lines.next().is_some_and(|line| line.starts_with("time,"))
+    let is_series_key =
+        |line: &str| line.ends_with(',') || line.contains(',') && line.contains('=');
+    lines.next().is_some_and(is_series_key)
+        && lines.next().is_some_and(|line| line.starts_with("time,"))
 }
 
 #[cfg(test)]
@@ -65,25 +68,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dialect_is_detected_from_the_first_lines() {
+    fn detects_dialect_from_first_lines() {
         for (text, dialect) in [
-            ("time,temp\n2026-01-01,1\n", Dialect::Plain),
-            ("# Weather in Oslo\ntime,temp\n", Dialect::Plain),
-            ("time|tag|value\n", Dialect::Plain),
-            ("# a comment\ntime,host=a v=1\n", Dialect::Plain),
-            ("#datatype,string,long\n", Dialect::Annotated),
-            ("# a comment\n#constant measurement,m\n", Dialect::Annotated),
+            ("time,temp\n2026-01-01,1\n", CsvDialect::Plain),
+            ("# Weather in Oslo\ntime,temp\n", CsvDialect::Plain),
+            ("time|tag|value\n", CsvDialect::Plain),
+            ("# a comment\ntime,host=a v=1\n", CsvDialect::Plain),
+            ("#datatype,string,long\n", CsvDialect::Annotated),
+            (
+                "# a comment\n#constant measurement,m\n",
+                CsvDialect::Annotated,
+            ),
             (
                 "sep=;\nm|measurement;t|dateTime:number\n",
-                Dialect::Annotated,
+                CsvDialect::Annotated,
             ),
-            (",result,table,_time,temp\n", Dialect::Annotated),
-            ("name,tags,time,v\n", Dialect::InfluxV1),
-            ("name,time,v\n", Dialect::InfluxV1),
-            ("# m,h=a\ntime,v\n", Dialect::Query),
-            ("# m,\ntime,v\n", Dialect::Query),
+            (",result,table,_time,temp\n", CsvDialect::Annotated),
+            ("name,tags,time,v\n", CsvDialect::InfluxV1),
+            ("name,time,v\n", CsvDialect::InfluxV1),
+            ("# m,h=a\ntime,v\n", CsvDialect::QueryOutput),
+            ("# m,\ntime,v\n", CsvDialect::QueryOutput),
         ] {
-            assert_eq!(Dialect::detect(text), dialect, "{text}");
+            assert_eq!(CsvDialect::detect(text), dialect, "{text}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::io;
 use points::line_protocol::PrintError;
 use thiserror::Error;
 
-use super::Conflicts;
+use super::RowConflicts;
 
 /// A cell that illustrates an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,7 +57,7 @@ pub enum CsvError {
     )]
     TemporaryFile(io::Error),
     #[error("the file changed during the import; import it again")]
-    Changed,
+    FileChanged,
     #[error(
         "line {line} is not UTF-8; decoded as windows-1252 it is {preview:?}. If that is correct, use --encoding windows-1252; otherwise try another encoding such as windows-1251 or gbk"
     )]
@@ -69,7 +69,7 @@ pub enum CsvError {
     #[error("line {line}: the values of #concat are longer than 16 MiB")]
     ConcatTooLong { line: u64 },
     #[error("the file has no rows with values")]
-    Empty,
+    NoRows,
     #[error("no row can be imported; line {line}: {error}")]
     NoValidRow { line: u64, error: RowError },
     #[error("--{option} {value}: {reason}")]
@@ -131,7 +131,7 @@ pub enum CsvError {
     #[error(
         "column {column:?}: {cell} looks like a period; use --period-start to store its start. If it ends with a UTC offset, give --time-format a pattern with %z"
     )]
-    Period { column: String, cell: ExampleCell },
+    LooksLikePeriod { column: String, cell: ExampleCell },
     #[error(
         "column {column:?}: the zone abbreviation in {cell} does not match the time zone in use; set --timezone to a zone that uses this abbreviation at that time, such as Europe/Berlin for CET and CEST"
     )]
@@ -173,17 +173,17 @@ pub enum CsvError {
     )]
     TagOrField { column: String, cell: ExampleCell },
     #[error("{0}. To import the file as it is, use --tags ''")]
-    Conflicts(Conflicts),
+    Conflicts(RowConflicts),
 }
 
 impl CsvError {
     pub(super) fn invalid_option(
-        invalid_option: &'static str,
+        option: &'static str,
         value: &str,
         reason: impl Into<String>,
     ) -> Self {
         Self::InvalidOption {
-            option: invalid_option,
+            option,
             value: value.to_string(),
             reason: reason.into(),
         }

@@ -50,7 +50,7 @@ impl ExternalSorter {
     fn spill(&mut self) -> io::Result<()> {
         let file = match &mut self.file {
             Some(file) => file,
-            empty => empty.insert(tempfile::tempfile()?),
+            slot => slot.insert(tempfile::tempfile()?),
         };
         let start = self.runs.last().map_or(0, |run| run.bytes.end);
         self.runs.push(SortedRun {

@@ -68,11 +68,11 @@ impl FieldProfile {
     /// Records a value.
     pub(super) fn observe(&mut self, line: u64, text: &str, options: &CsvOptions) {
         let text = text.trim();
-        let negative = options
+        let negative_form = options
             .accounting
             .then(|| normalize_accounting(text))
             .flatten();
-        let number = negative.as_deref().unwrap_or(text);
+        let number = negative_form.as_deref().unwrap_or(text);
         let shape = NumberShape::detect(number);
         let shape = shape.filter(|shape| options.decimal.is_none_or(|mark| shape.allows(mark)));
         self.has_numbers |= shape.is_some();
@@ -125,12 +125,12 @@ impl FieldProfile {
             .first()
             .or(self.ambiguous.first())
             .is_some();
-        let code = self.leading_zero.as_ref().filter(|_| !has_fractions);
+        let possible_code = self.leading_zero.as_ref().filter(|_| !has_fractions);
         match self
             .exceeds_float
             .as_ref()
             .or(self.many_groups.as_ref())
-            .or(code)
+            .or(possible_code)
             .cloned()
         {
             Some(cell) => Err(CsvError::CodeOrNumber { column, cell }),

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::table::{find_column, is_time_name, unique_names};
-use super::{CsvError, CsvOptions, Dialect};
+use super::{CsvDialect, CsvError, CsvOptions};
 
 /// The header must be among this many rows.
 const MAX_SAMPLE_ROWS: usize = 1000;
@@ -15,8 +15,8 @@ const DELIMITERS: [u8; 4] = *b",;\t|";
 
 /// The dialect, the delimiter and the header position of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct FileLayout {
-    pub(super) dialect: Dialect,
+pub(super) struct CsvLayout {
+    pub(super) dialect: CsvDialect,
     pub(super) delimiter: u8,
     /// The number of lines before the header, or before the data if an option names the columns.
     pub(super) skipped_lines: u64,
@@ -30,33 +30,35 @@ struct RowSample {
     rows: Vec<Record>,
 }
 
-impl FileLayout {
+impl CsvLayout {
     /// Determines the layout from the first bytes of a file.
     pub(super) fn detect(head: &[u8], options: &CsvOptions) -> Result<Self, CsvError> {
         let head = String::from_utf8_lossy(head);
         // Spreadsheets write a `sep=` line to declare the delimiter.
-        let declared = head
+        let declared_delimiter = head
             .strip_prefix("sep=")
             .and_then(|rest| rest.bytes().next());
-        let declared = declared.filter(u8::is_ascii);
-        let skipped_lines = options.skip_rows.max(u64::from(declared.is_some()));
+        let declared_delimiter = declared_delimiter.filter(u8::is_ascii);
+        let skipped_lines = options
+            .skip_rows
+            .max(u64::from(declared_delimiter.is_some()));
         let lines = head.split_inclusive('\n');
-        let rest: String = lines
+        let text: String = lines
             .skip(skipped_lines.try_into().unwrap_or(usize::MAX))
             .collect();
-        let delimiters = match options.delimiter.or(declared) {
+        let delimiters = match options.delimiter.or(declared_delimiter) {
             Some(delimiter) => vec![delimiter],
             None => DELIMITERS.to_vec(),
         };
         let layout = Self {
-            dialect: Dialect::Plain,
+            dialect: CsvDialect::Plain,
             delimiter: b',',
             skipped_lines,
             title_lines: 0,
         };
         let samples = delimiters
             .iter()
-            .map(|delimiter| RowSample::new(&rest, *delimiter));
+            .map(|delimiter| RowSample::new(&text, *delimiter));
         let samples: Vec<RowSample> = samples.collect();
         if !options.columns.is_empty() {
             let delimiter = delimiter_for_columns(&samples, &options.columns)?;
@@ -65,16 +67,16 @@ impl FileLayout {
                 ..layout
             });
         }
-        let dialect = match Dialect::detect(&rest) {
+        let dialect = match CsvDialect::detect(&text) {
             // With this option, the column `name` is not the measurement and must not be lost.
-            Dialect::InfluxV1
-                if options.measurement.is_some() && rest.starts_with("name,time,") =>
+            CsvDialect::InfluxV1
+                if options.measurement.is_some() && text.starts_with("name,time,") =>
             {
-                Dialect::Plain
+                CsvDialect::Plain
             }
             dialect => dialect,
         };
-        if dialect != Dialect::Plain {
+        if dialect != CsvDialect::Plain {
             // In these dialects, a pipe separates a column name from its type.
             let usable = samples
                 .iter()
@@ -112,7 +114,7 @@ impl FileLayout {
 
 impl RowSample {
     fn new(text: &str, delimiter: u8) -> Self {
-        let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, Dialect::Plain);
+        let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, CsvDialect::Plain);
         let mut rows = Vec::new();
         let mut record = Record::default();
         // With the wrong delimiter, quoting looks broken. With the right one, the survey reports it.
@@ -139,7 +141,7 @@ impl RowSample {
             let is_number = |cell: &&str| NumberShape::detect(cell).is_some() && cell.len() < 10;
             let is_time = |cell: &str| {
                 cell.len() >= 8
-                    && cell.starts_with(|first: char| first.is_ascii_digit())
+                    && cell.starts_with(|ch: char| ch.is_ascii_digit())
                     && !is_number(&cell)
             };
             row.line < header.line
@@ -156,13 +158,13 @@ impl RowSample {
     fn find_header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
         let rows = self.rows.iter().enumerate();
         let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));
-        let has_data = |(index, time): &(usize, usize)| {
+        let has_data = |(index, time_index): &(usize, usize)| {
             let rows_below = self.rows[index + 1..].iter().take(MAX_UNIT_ROWS + 1);
             let mut rows_below = rows_below.take_while(|row| {
-                time_column(row, options).is_none() || resembles_time(row.cell(*time))
+                time_column(row, options).is_none() || resembles_time(row.cell(*time_index))
             });
             rows_below.any(|row| {
-                row.width() <= self.rows[*index].len() && resembles_time(row.cell(*time))
+                row.width() <= self.rows[*index].len() && resembles_time(row.cell(*time_index))
             })
         };
         let best = candidates
@@ -175,7 +177,7 @@ impl RowSample {
 
 /// Distinguishes a time from a column name such as `PM10`, whatever its format.
 pub(super) fn resembles_time(text: &str) -> bool {
-    text.starts_with(|first: char| first.is_ascii_digit() || first == '-')
+    text.starts_with(|ch: char| ch.is_ascii_digit() || ch == '-')
         || text.bytes().filter(u8::is_ascii_digit).count() >= 4
 }
 
@@ -222,11 +224,11 @@ fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError
     let rows = samples.iter().flat_map(|sample| &sample.rows);
     // The header is probably the first of the rows with the most names.
     let is_name = |cell: &&str| !cell.is_empty() && !resembles_time(cell);
-    let likeliest = rows
+    let likely_header = rows
         .rev()
         .max_by_key(|row| (row.cells().filter(is_name).count(), row.len()));
-    let Some(row) = likeliest else {
-        return CsvError::Empty;
+    let Some(row) = likely_header else {
+        return CsvError::NoRows;
     };
     let names = unique_names(row.cells().take(row.width()));
     let columns = names.join(", ");

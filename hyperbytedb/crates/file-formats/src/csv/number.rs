@@ -53,11 +53,11 @@ impl NumberShape {
                 Some(mark) => Self::RequiresMark(mark),
             });
         }
-        let (point, comma) = (
+        let (with_point, with_comma) = (
             parse_float(text, DecimalMark::Point),
             parse_float(text, DecimalMark::Comma),
         );
-        let mark = match (point, comma) {
+        let mark = match (with_point, with_comma) {
             (None, None) => return None,
             (Some(_), None) => Some(DecimalMark::Point),
             (None, Some(_)) => Some(DecimalMark::Comma),
@@ -66,7 +66,7 @@ impl NumberShape {
             _ => None,
         };
         let has_fraction = mark.is_some_and(|mark| text.contains(mark.symbol()));
-        let groups = text.split(|letter: char| !letter.is_ascii_digit());
+        let groups = text.split(|ch: char| !ch.is_ascii_digit());
         let groups: Vec<&str> = groups.filter(|group| !group.is_empty()).collect();
         Some(match (mark, groups.as_slice()) {
             (Some(mark), _) if has_fraction => Self::RequiresMark(mark),

@@ -20,26 +20,26 @@ use super::time::{ParsedTime, TimeZoneSpec};
 /// Limits the memory for time ranges. All rows of further series count as possible duplicates.
 const MAX_TRACKED_SERIES: usize = 1 << 17;
 const FILTER_WORDS: usize = 1 << 18;
-const SORT_ENTRIES: usize = 1 << 17;
+const SORTER_CAPACITY: usize = 1 << 17;
 
 /// How the rows of a file overlap.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Overwrites {
+pub struct OverwriteStats {
     /// The number of rows with the series and time of an earlier row.
     pub merged_rows: u64,
     /// How many of the merged rows set a field that an earlier row already set.
     pub replacing_rows: u64,
     pub replaced_values: u64,
     /// The rows that replace a value with a different one, so that the earlier value is lost.
-    pub conflicts: Option<Conflicts>,
+    pub conflicts: Option<RowConflicts>,
 }
 
 /// Rows that replace values of earlier rows with different ones.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Conflicts {
+pub struct RowConflicts {
     pub rows: u64,
     /// The line numbers of the first such row and of the row that it replaces.
-    lines: (u64, u64),
+    first_lines: (u64, u64),
     pub(super) cause: ConflictCause,
 }
 
@@ -51,9 +51,9 @@ pub(super) enum ConflictCause {
     ClockChange,
 }
 
-impl fmt::Display for Conflicts {
+impl fmt::Display for RowConflicts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (line, earlier_line) = self.lines;
+        let (line, earlier_line) = self.first_lines;
         match self.rows {
             1 => write!(f, "1 row has")?,
             rows => write!(f, "{rows} rows have")?,
@@ -83,8 +83,8 @@ pub(super) struct DuplicateFilter {
 }
 
 impl DuplicateFilter {
-    pub(super) fn observe(&mut self, series: u64, instant: ParsedTime) {
-        match instant {
+    pub(super) fn observe(&mut self, series: u64, parsed_time: ParsedTime) {
+        match parsed_time {
             ParsedTime::Exact(time) => self.observe_time(series, time),
             // Which occurrence is meant is only known after the survey.
             ParsedTime::Repeated { earlier, later, .. } => {
@@ -98,7 +98,7 @@ impl DuplicateFilter {
         let has_capacity = self.ranges.len() < MAX_TRACKED_SERIES;
         match self.ranges.get_mut(&series) {
             Some(range) if !range.contains(&time) => {
-                *range = time.min(*range.start())..=time.max(*range.end())
+                *range = time.min(*range.start())..=time.max(*range.end());
             }
             None if has_capacity => drop(self.ranges.insert(series, time..=time)),
             _ => self.insert(series, time),
@@ -131,7 +131,7 @@ pub(super) struct OverwriteCounter(ExternalSorter);
 
 impl OverwriteCounter {
     pub(super) fn new() -> Self {
-        Self(ExternalSorter::new(SORT_ENTRIES))
+        Self(ExternalSorter::new(SORTER_CAPACITY))
     }
 
     pub(super) fn push(
@@ -160,23 +160,25 @@ impl OverwriteCounter {
         self,
         zone: TimeZoneSpec,
         has_time_of_day: bool,
-    ) -> Result<Overwrites, CsvError> {
+    ) -> Result<OverwriteStats, CsvError> {
         let mut comparison = RowComparison::default();
         self.0
             .finish(|entry| comparison.add(entry, zone))
             .map_err(CsvError::TemporaryFile)?;
         let cause = if !has_time_of_day {
             ConflictCause::NoTimeOfDay
-        } else if comparison.has_ordinary_conflict || matches!(zone, TimeZoneSpec::Named(_)) {
+        } else if comparison.has_unexplained_conflict || matches!(zone, TimeZoneSpec::Named(_)) {
             ConflictCause::MissingTags
         } else {
             ConflictCause::ClockChange
         };
         let rows = comparison.conflicting_rows;
-        Ok(Overwrites {
-            conflicts: comparison
-                .first_conflict
-                .map(|lines| Conflicts { rows, lines, cause }),
+        Ok(OverwriteStats {
+            conflicts: comparison.first_conflict.map(|first_lines| RowConflicts {
+                rows,
+                first_lines,
+                cause,
+            }),
             ..comparison.counts
         })
     }
@@ -185,11 +187,11 @@ impl OverwriteCounter {
 /// Compares values that arrive sorted by series, time and line.
 #[derive(Default)]
 struct RowComparison {
-    counts: Overwrites,
+    counts: OverwriteStats,
     conflicting_rows: u64,
     first_conflict: Option<(u64, u64)>,
     /// True if there is a conflict that no clock change explains.
-    has_ordinary_conflict: bool,
+    has_unexplained_conflict: bool,
     point: Option<(u64, u64)>,
     /// The value and the line of each field of the current point.
     fields: HashMap<u64, (u64, u64), RandomState>,
@@ -221,7 +223,7 @@ impl RowComparison {
             self.conflicting_rows += 1;
             let lines = (line, earlier_line);
             self.first_conflict = Some(self.first_conflict.map_or(lines, |first| first.min(lines)));
-            self.has_ordinary_conflict |= !may_be_clock_change(zone.local(time.cast_signed()));
+            self.has_unexplained_conflict |= !may_be_clock_change(zone.local(time.cast_signed()));
         }
     }
 }

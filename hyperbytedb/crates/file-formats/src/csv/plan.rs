@@ -2,14 +2,14 @@
 
 use std::io::{self, BufReader, Cursor, Read};
 
-use super::header::FileLayout;
+use super::header::CsvLayout;
 use super::overwrites::ConflictCause;
 use super::points::PointReader;
 use super::row_reader::RowReader;
 use super::survey::FileSurvey;
 use super::time::TimeZoneSpec;
 use super::value::NumberNotation;
-use super::{CsvError, CsvOptions, CsvSource, DecimalMark, Dialect};
+use super::{CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark};
 
 /// The header must start within this many bytes.
 const HEAD_BYTES: u64 = 256 << 10;
@@ -17,7 +17,7 @@ const HEAD_BYTES: u64 = 256 << 10;
 /// Describes how to read a file.
 pub struct CsvPlan {
     pub(super) options: CsvOptions,
-    layout: FileLayout,
+    layout: CsvLayout,
     explicit_zone: Option<TimeZoneSpec>,
     pub(super) survey: FileSurvey,
     pub(super) notation: NumberNotation,
@@ -45,14 +45,14 @@ impl CsvPlan {
         let mut source = open()?;
         let mut head = Vec::new();
         source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
-        let layout = FileLayout::detect(&head, options)?;
+        let layout = CsvLayout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
         let survey = FileSurvey::run(
             RowReader::new(Box::new(source), layout, options, explicit_zone)?,
             options,
         )?;
         // Programs write a decimal point whatever the language of their user.
-        let default_mark = (layout.dialect != Dialect::Plain).then_some(DecimalMark::Point);
+        let default_mark = (layout.dialect != CsvDialect::Plain).then_some(DecimalMark::Point);
         let mark = options
             .decimal
             .map_or_else(|| survey.fields.infer_mark(default_mark), Ok)?;
@@ -101,12 +101,12 @@ impl CsvPlan {
     /// Notes for the user on how the file is read, such as skipped or renamed lines and columns.
     #[must_use]
     pub fn notes(&self) -> Vec<String> {
-        let title = match self.layout.title_lines {
+        let title_note = match self.layout.title_lines {
             0 => None,
             1 => Some("1 line above the header is skipped".to_string()),
             lines => Some(format!("{lines} lines above the header are skipped")),
         };
-        title
+        title_note
             .into_iter()
             .chain(self.survey.notes.0.iter().cloned())
             .chain(self.separator_note())

@@ -7,9 +7,9 @@ use super::fields::FieldCache;
 use super::overwrites::OverwriteCounter;
 use super::row_buffer::RowBuffer;
 use super::row_reader::{RowKind, RowReader};
-use super::time::{Occurrence, ParsedTime, TimeError};
+use super::time::{ParsedTime, TimeError, TimeOccurrence};
 use super::value::CellSyntax;
-use super::{CsvError, CsvPlan, CsvSource, Overwrites, RowError};
+use super::{CsvError, CsvPlan, CsvSource, OverwriteStats, RowError};
 
 /// The line number of a row, and the error if the row is not a point.
 pub type ConvertedRow = (u64, Result<(), RowError>);
@@ -34,7 +34,7 @@ pub struct RowCounts {
 #[derive(Debug)]
 pub struct CsvCounts {
     pub rows: RowCounts,
-    pub overwrites: Overwrites,
+    pub overwrites: OverwriteStats,
 }
 
 /// Reads the points of a file as line protocol.
@@ -70,7 +70,7 @@ impl<'a> PointReader<'a> {
             self.remaining_rows = self
                 .remaining_rows
                 .checked_sub(1)
-                .ok_or(CsvError::Changed)?;
+                .ok_or(CsvError::FileChanged)?;
             let row = &self.reader.row;
             let time = match kind {
                 RowKind::Data => self.converter.time(row),
@@ -109,7 +109,7 @@ impl<'a> PointReader<'a> {
             return Ok(Some((row.record.line, Ok(()))));
         }
         if self.remaining_rows > 0 {
-            Err(CsvError::Changed)
+            Err(CsvError::FileChanged)
         } else {
             Ok(None)
         }
@@ -161,12 +161,12 @@ impl RowConverter<'_> {
                     .or(self.plan.options.ambiguous_time)
                     .ok_or_else(unreadable)?
                 {
-                    Occurrence::Earlier => Ok(earlier),
-                    Occurrence::Later => Ok(later),
+                    TimeOccurrence::Earlier => Ok(earlier),
+                    TimeOccurrence::Later => Ok(later),
                 }
             }
             Err(TimeError::Nonexistent) => Err(RowError::NonexistentTime(excerpt(row.time()))),
-            Err(TimeError::Unreadable | TimeError::Abbreviation) => Err(unreadable()),
+            Err(TimeError::Unreadable | TimeError::WrongAbbreviation) => Err(unreadable()),
         }
     }
 

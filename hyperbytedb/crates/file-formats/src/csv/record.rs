@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use encoding_rs::WINDOWS_1252;
 
-use super::{CsvError, CsvSource, Dialect};
+use super::{CsvDialect, CsvError, CsvSource};
 
 /// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
 pub(super) const MAX_RECORD_BYTES: usize = 16 << 20;
@@ -79,14 +79,14 @@ impl Record {
 pub(super) struct RecordReader<'a> {
     source: CsvSource<'a>,
     delimiter: u8,
-    dialect: Dialect,
+    dialect: CsvDialect,
     /// The number of lines read.
     line: u64,
     buffer: Vec<u8>,
 }
 
 impl<'a> RecordReader<'a> {
-    pub(super) fn new(source: CsvSource<'a>, delimiter: u8, dialect: Dialect) -> Self {
+    pub(super) fn new(source: CsvSource<'a>, delimiter: u8, dialect: CsvDialect) -> Self {
         Self {
             source,
             delimiter,
@@ -117,7 +117,10 @@ impl<'a> RecordReader<'a> {
         if record.text.starts_with(BYTE_ORDER_MARK) {
             record.text.drain(..BYTE_ORDER_MARK.len());
         }
-        let has_comments = matches!(self.dialect, Dialect::Annotated | Dialect::Query);
+        let has_comments = matches!(
+            self.dialect,
+            CsvDialect::Annotated | CsvDialect::QueryOutput
+        );
         if has_comments && record.text.starts_with("# ") {
             record.spans.push(CellSpan {
                 range: 0..record.content_end(),
@@ -133,9 +136,9 @@ impl<'a> RecordReader<'a> {
         let (mut start, mut end) = (0, record.content_end());
         let mut has_quotes = false;
         while start <= end {
-            let first = self.skip_spaces(record, start);
-            if record.text.as_bytes().get(first) == Some(&b'"')
-                && let Some(cell_end) = self.read_quoted(record, first + 1)?
+            let content_start = self.skip_spaces(record, start);
+            if record.text.as_bytes().get(content_start) == Some(&b'"')
+                && let Some(cell_end) = self.read_quoted(record, content_start + 1)?
             {
                 (start, end, has_quotes) = (cell_end + 1, record.content_end(), true);
                 continue;
@@ -216,9 +219,9 @@ impl<'a> RecordReader<'a> {
         }
         let start = range.end - cell.trim_start().len();
         match self.dialect {
-            Dialect::Plain => start..start + cell.trim().len(),
-            Dialect::Annotated | Dialect::InfluxV1 => start..range.end,
-            Dialect::Query => range,
+            CsvDialect::Plain => start..start + cell.trim().len(),
+            CsvDialect::Annotated | CsvDialect::InfluxV1 => start..range.end,
+            CsvDialect::QueryOutput => range,
         }
     }
 

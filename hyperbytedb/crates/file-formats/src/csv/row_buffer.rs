@@ -7,7 +7,7 @@ use super::series::{RowSeries, hash, parse_tags};
 use super::table::{ColumnRole, CsvColumn, CsvTable, TemplatePart};
 use super::time::{TimeZoneSpec, period_start};
 use super::value::{CellSyntax, unescape_literal};
-use super::{CsvError, CsvOptions, Dialect, RowError};
+use super::{CsvDialect, CsvError, CsvOptions, RowError};
 
 /// A cell that holds a field value.
 pub(super) struct FieldCell<'a> {
@@ -20,7 +20,7 @@ pub(super) struct FieldCell<'a> {
 
 /// Holds the current row, and reuses its memory for the next one.
 pub(super) struct RowBuffer<'a> {
-    dialect: Dialect,
+    dialect: CsvDialect,
     options: &'a CsvOptions,
     pub(super) table: CsvTable,
     /// The time zone for times that do not specify one.
@@ -42,7 +42,7 @@ pub(super) struct RowBuffer<'a> {
 }
 
 impl<'a> RowBuffer<'a> {
-    pub(super) fn new(dialect: Dialect, options: &'a CsvOptions) -> Self {
+    pub(super) fn new(dialect: CsvDialect, options: &'a CsvOptions) -> Self {
         Self {
             dialect,
             options,
@@ -151,12 +151,12 @@ impl<'a> RowBuffer<'a> {
         self.scratch.clear();
         self.scratch.push('\0');
         for index in self.table.measurement.iter().chain(&self.table.tags) {
-            let quote = if self.record.is_quoted(*index) {
+            let terminator = if self.record.is_quoted(*index) {
                 "\0\""
             } else {
                 "\0"
             };
-            self.scratch.extend([self.record.cell(*index), quote]);
+            self.scratch.extend([self.record.cell(*index), terminator]);
         }
         if self.scratch == self.series_cells {
             return Ok(());
@@ -242,9 +242,9 @@ impl<'a> RowBuffer<'a> {
     fn present_cell(&self, index: usize) -> Option<&str> {
         let text = self.record.cell(index);
         let is_empty = match self.dialect {
-            Dialect::Plain => text.trim_start().is_empty(),
-            Dialect::Annotated | Dialect::InfluxV1 => text.is_empty(),
-            Dialect::Query => matches!(text, "" | "-") && !self.record.is_quoted(index),
+            CsvDialect::Plain => text.trim_start().is_empty(),
+            CsvDialect::Annotated | CsvDialect::InfluxV1 => text.is_empty(),
+            CsvDialect::QueryOutput => matches!(text, "" | "-") && !self.record.is_quoted(index),
         };
         (!is_empty).then_some(text)
     }
@@ -260,7 +260,7 @@ impl<'a> RowBuffer<'a> {
         self.table.fields.iter().filter_map(|&index| {
             let column = &self.table.columns[index];
             let name = match (column.role, self.table.field_name) {
-                (ColumnRole::FieldValue, Some(name)) => self.record.cell(name),
+                (ColumnRole::FieldValue, Some(name_index)) => self.record.cell(name_index),
                 (ColumnRole::FieldValue, None) => "value",
                 _ => &column.name,
             };

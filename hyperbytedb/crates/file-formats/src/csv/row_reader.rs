@@ -2,14 +2,14 @@
 
 use super::annotations::{AnnotationScope, Annotations, is_annotation};
 use super::error::RowError;
-use super::header::{FileLayout, MAX_UNIT_ROWS, resembles_time};
+use super::header::{CsvLayout, MAX_UNIT_ROWS, resembles_time};
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::row_buffer::RowBuffer;
 use super::series::parse_series;
 use super::table::{ColumnRole, CsvTable, find_column, is_time_name, plain_columns};
 use super::time::TimeZoneSpec;
-use super::{CsvError, CsvOptions, CsvSource, Dialect};
+use super::{CsvDialect, CsvError, CsvOptions, CsvSource};
 
 /// The maximum number of notes.
 const MAX_NOTES: usize = 20;
@@ -52,7 +52,7 @@ struct TableState {
 
 pub(super) struct RowReader<'a> {
     records: RecordReader<'a>,
-    dialect: Dialect,
+    dialect: CsvDialect,
     options: &'a CsvOptions,
     explicit_zone: Option<TimeZoneSpec>,
     annotations: Annotations,
@@ -70,7 +70,7 @@ pub(super) struct RowReader<'a> {
 impl<'a> RowReader<'a> {
     pub(super) fn new(
         source: CsvSource<'a>,
-        layout: FileLayout,
+        layout: CsvLayout,
         options: &'a CsvOptions,
         explicit_zone: Option<TimeZoneSpec>,
     ) -> Result<Self, CsvError> {
@@ -123,17 +123,20 @@ impl<'a> RowReader<'a> {
     /// Processes the record if it is a comment or an annotation.
     fn read_comment(&mut self) -> Result<bool, CsvError> {
         let record = &self.row.record;
-        let first = record.cell(0);
-        let comment = first.strip_prefix("# ").filter(|_| !record.is_quoted(0));
+        let first_cell = record.cell(0);
+        let comment = first_cell
+            .strip_prefix("# ")
+            .filter(|_| !record.is_quoted(0));
         match (self.dialect, comment) {
-            (Dialect::Query, Some(series)) => {
+            (CsvDialect::QueryOutput, Some(series)) => {
                 self.row.table_series = Some(parse_series(series));
                 self.expects_header = true;
             }
-            (Dialect::Annotated, Some(_)) => {}
-            (Dialect::Annotated, None) if first == "#" && record.width() == 1 => {}
-            (Dialect::Annotated, None)
-                if is_annotation(first) || first.starts_with('#') && !record.is_quoted(0) =>
+            (CsvDialect::Annotated, Some(_)) => {}
+            (CsvDialect::Annotated, None) if first_cell == "#" && record.width() == 1 => {}
+            (CsvDialect::Annotated, None)
+                if is_annotation(first_cell)
+                    || first_cell.starts_with('#') && !record.is_quoted(0) =>
             {
                 self.read_annotation()?;
             }
@@ -158,7 +161,7 @@ impl<'a> RowReader<'a> {
     /// Processes the record if it is a header, or repeats the header or its units, as in concatenated files.
     fn read_header(&mut self) -> Result<bool, CsvError> {
         let record = &self.row.record;
-        let time = self
+        let time_index = self
             .row
             .table
             .time_columns
@@ -169,24 +172,24 @@ impl<'a> RowReader<'a> {
             let cell = record.cell(*index);
             resembles_time(cell) && !cell.contains('|') && self.state.header[*index] != cell
         };
-        if !self.expects_header && time.is_some_and(has_time) {
+        if !self.expects_header && time_index.is_some_and(has_time) {
             return Ok(false);
         }
         let cells = || record.cells().take(record.width()).map(str::trim);
         if !self.expects_header {
-            let repeats = |names: &Vec<String>| {
+            let matches_row = |names: &Vec<String>| {
                 cells().eq(without_trailing_blanks(names)
                     .iter()
                     .map(|name| name.trim()))
             };
-            if repeats(&self.state.header) || self.state.unit_rows.iter().any(repeats) {
+            if matches_row(&self.state.header) || self.state.unit_rows.iter().any(matches_row) {
                 return Ok(true);
             }
-            if time.is_none() || !self.has_time_column_name(record) {
+            if time_index.is_none() || !self.has_time_column_name(record) {
                 return Ok(false);
             }
             self.annotations.reset_columns();
-            if self.dialect == Dialect::Plain {
+            if self.dialect == CsvDialect::Plain {
                 self.notes.add(format!(
                     "line {} is a new header, which applies to the rows below it",
                     record.line
@@ -194,20 +197,20 @@ impl<'a> RowReader<'a> {
             }
         }
         // The format in `v|double:,. ` may end with a space.
-        let name = |cell: &str| {
+        let column_name = |cell: &str| {
             if cell.contains('|') {
                 cell.to_string()
             } else {
                 cell.trim().to_string()
             }
         };
-        self.start_table(record.cells().map(name).collect())?;
+        self.start_table(record.cells().map(column_name).collect())?;
         Ok(true)
     }
 
     /// Returns true if a row has the name of a time column, as a header must.
     fn has_time_column_name(&self, record: &Record) -> bool {
-        let Some(time) = self
+        let Some(time_index) = self
             .row
             .table
             .time_columns
@@ -216,7 +219,7 @@ impl<'a> RowReader<'a> {
         else {
             return false;
         };
-        let current_time_name = self.row.table.columns[*time].name.to_lowercase();
+        let current_time_name = self.row.table.columns[*time_index].name.to_lowercase();
         let mut names = record
             .cells()
             .filter_map(|cell| cell.split('|').next())
@@ -230,7 +233,7 @@ impl<'a> RowReader<'a> {
     fn start_table(&mut self, header: Vec<String>) -> Result<(), CsvError> {
         let line = self.row.record.line;
         let columns = match self.dialect {
-            Dialect::Annotated => self
+            CsvDialect::Annotated => self
                 .annotations
                 .columns(&header)
                 .map_err(|reason| CsvError::Annotation { line, reason })?,
@@ -244,13 +247,13 @@ impl<'a> RowReader<'a> {
         }
         self.has_declared_tags &= self.options.tags.is_some()
             || match self.dialect {
-                Dialect::Plain => false,
-                Dialect::Annotated => self.annotations.declares_tags(&header),
-                Dialect::InfluxV1 => table
+                CsvDialect::Plain => false,
+                CsvDialect::Annotated => self.annotations.declares_tags(&header),
+                CsvDialect::InfluxV1 => table
                     .columns
                     .iter()
                     .any(|column| column.role == ColumnRole::TagSet),
-                Dialect::Query => self
+                CsvDialect::QueryOutput => self
                     .row
                     .table_series
                     .as_ref()
@@ -291,7 +294,7 @@ impl<'a> RowReader<'a> {
         } else {
             None
         };
-        let prepared = self.row.prepare()?;
+        let prepare_result = self.row.prepare()?;
         if !self.row.time().bytes().any(|byte| byte.is_ascii_digit()) {
             if self.handle_row_without_time(width) {
                 return Ok(RowKind::Units);
@@ -300,7 +303,7 @@ impl<'a> RowReader<'a> {
             let time = self.row.table.time_name();
             return Err(CsvError::UnknownHeader { line, time });
         }
-        if let Some(error) = format_error.or(prepared.err()) {
+        if let Some(error) = format_error.or(prepare_result.err()) {
             return Ok(RowKind::Invalid(error));
         }
         self.state.has_data = true;
@@ -325,7 +328,7 @@ impl<'a> RowReader<'a> {
             return false;
         }
         let state = &mut self.state;
-        if self.dialect == Dialect::Plain
+        if self.dialect == CsvDialect::Plain
             && !state.has_data
             && state.unit_rows.len() < MAX_UNIT_ROWS
         {

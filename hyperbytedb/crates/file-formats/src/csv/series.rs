@@ -108,10 +108,10 @@ pub(super) fn parse_series(text: &str) -> (String, Vec<(String, String)>) {
 /// be misread.
 #[must_use]
 pub fn format_series(measurement: &str, tags: &[(String, String)]) -> String {
-    let join = |write: fn(&str) -> String| {
+    let join = |escape: fn(&str) -> String| {
         let pairs = tags
             .iter()
-            .map(|(key, value)| format!("{}={}", write(key), write(value)));
+            .map(|(key, value)| format!("{}={}", escape(key), escape(value)));
         pairs.collect::<Vec<String>>().join(",")
     };
     let mut text = join(str::to_string);

@@ -63,7 +63,7 @@ impl FileSurvey {
         }
         let (time_parser, timeline) = detector.finish(reader.row.table.time_name())?;
         if fields.profiles.is_empty() {
-            return Err(CsvError::Empty);
+            return Err(CsvError::NoRows);
         }
         if !reader.has_declared_tags {
             check_untyped_text(&fields)?;
@@ -98,7 +98,7 @@ impl FileSurvey {
 
 impl<'a> FieldSurvey<'a> {
     fn new(options: &'a CsvOptions) -> Self {
-        let is_digit = |letter: char| letter.is_ascii_digit();
+        let is_digit = |ch: char| ch.is_ascii_digit();
         let pairs = options
             .missing
             .windows(2)
@@ -183,8 +183,9 @@ fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<
 /// Fails if a text column may be a tag. If it were stored as a field, rows of different series would overwrite each
 /// other.
 fn check_untyped_text(fields: &FieldProfiles) -> Result<(), CsvError> {
-    let text = |field: &FieldProfile| Some((field.name.clone(), field.untyped_text()?.clone()));
-    match fields.profiles.iter().find_map(text) {
+    let text_example =
+        |field: &FieldProfile| Some((field.name.clone(), field.untyped_text()?.clone()));
+    match fields.profiles.iter().find_map(text_example) {
         Some((column, cell)) => Err(CsvError::TagOrField { column, cell }),
         None => Ok(()),
     }

@@ -6,7 +6,7 @@ use points::FieldType;
 
 use super::time::TimeFormat;
 use super::value::CellSyntax;
-use super::{CsvError, CsvOptions, Dialect};
+use super::{CsvDialect, CsvError, CsvOptions};
 
 const TIME_NAMES: [&str; 6] = [
     "time",
@@ -93,20 +93,20 @@ pub(super) struct CsvTable {
 /// The columns of a header without annotations.
 pub(super) fn plain_columns(
     header: &[String],
-    dialect: Dialect,
+    dialect: CsvDialect,
     options: &CsvOptions,
 ) -> Vec<CsvColumn> {
     let column = |(index, name): (usize, &String)| {
         let role = match (dialect, index, name.as_str()) {
-            (Dialect::InfluxV1, 0, _) => ColumnRole::Measurement,
-            (Dialect::InfluxV1, 1, "tags") => ColumnRole::TagSet,
+            (CsvDialect::InfluxV1, 0, _) => ColumnRole::Measurement,
+            (CsvDialect::InfluxV1, 1, "tags") => ColumnRole::TagSet,
             (.., "") if !options.columns.is_empty() => ColumnRole::Skipped,
             _ => ColumnRole::Field,
         };
         CsvColumn::new(name, role)
     };
     let mut columns: Vec<CsvColumn> = header.iter().enumerate().map(column).collect();
-    if dialect != Dialect::Plain
+    if dialect != CsvDialect::Plain
         && let Some(time) = columns.iter_mut().find(|column| column.name == "time")
     {
         time.role = ColumnRole::Time;
@@ -124,7 +124,7 @@ impl CsvTable {
         let original_names: Vec<String> =
             columns.iter().map(|column| column.name.clone()).collect();
         let names = assign_unique_names(&mut columns);
-        let time_indexes = time_columns(&columns, &names, options)?;
+        let time_indexes = find_time_columns(&columns, &names, options)?;
         if let Some(index) = time_indexes.iter().find(|index| {
             original_names
                 .iter()
@@ -254,7 +254,7 @@ pub(super) fn unique_names<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<Stri
 pub(super) fn is_time_name(name: &str) -> bool {
     TIME_NAMES
         .iter()
-        .any(|time| time.eq_ignore_ascii_case(name))
+        .any(|time_name| time_name.eq_ignore_ascii_case(name))
 }
 
 /// Finds the column that an option names. Letter case only matters if several columns differ in nothing else.
@@ -271,7 +271,7 @@ pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
         .or_else(case_insensitive_match)
 }
 
-fn time_columns(
+fn find_time_columns(
     columns: &[CsvColumn],
     names: &[String],
     options: &CsvOptions,
@@ -286,14 +286,15 @@ fn time_columns(
         };
         return options.time.iter().map(find).collect();
     }
-    let matching = |matches: fn(&CsvColumn) -> bool| -> Vec<usize> {
+    let columns_where = |predicate: fn(&CsvColumn) -> bool| -> Vec<usize> {
         (0..columns.len())
-            .filter(|index| matches(&columns[*index]))
+            .filter(|index| predicate(&columns[*index]))
             .collect()
     };
-    let mut indexes = matching(|column| column.role == ColumnRole::Time);
+    let mut indexes = columns_where(|column| column.role == ColumnRole::Time);
     if indexes.is_empty() {
-        indexes = matching(|column| column.role == ColumnRole::Field && is_time_name(&column.name));
+        indexes =
+            columns_where(|column| column.role == ColumnRole::Field && is_time_name(&column.name));
     }
     if indexes.len() == 1 {
         Ok(indexes)

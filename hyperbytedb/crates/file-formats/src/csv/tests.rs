@@ -24,7 +24,7 @@ struct ImportResult {
     rejected: Vec<String>,
     notes: Vec<String>,
     counts: RowCounts,
-    overwrites: Overwrites,
+    overwrites: OverwriteStats,
 }
 
 fn import_bytes(
@@ -100,20 +100,20 @@ fn options(text: &str) -> CsvOptions {
                 .map(str::to_string)
                 .collect::<Vec<String>>()
         };
-        let field_type = |item: &String| {
+        let parse_type = |item: &String| {
             item.split_once('=')
-                .map(|(name, kind)| (name.into(), FieldType::from_name(kind).unwrap()))
+                .map(|(name, type_name)| (name.into(), FieldType::from_name(type_name).unwrap()))
         };
         match name {
             "measurement" => options.measurement = Some(value.into()),
             "tags" => {
-                options.tags = Some(list().into_iter().filter(|name| !name.is_empty()).collect())
+                options.tags = Some(list().into_iter().filter(|name| !name.is_empty()).collect());
             }
             "time" => options.time = list(),
             "time-format" => options.time_format = Some(value.into()),
             "precision" => options.precision = Some(value.into()),
             "timezone" => options.zone = Some(value.into()),
-            "later" => options.ambiguous_time = Some(Occurrence::Later),
+            "later" => options.ambiguous_time = Some(TimeOccurrence::Later),
             "period-start" => options.period_start = true,
             "columns" => options.columns = list(),
             "skip-rows" => options.skip_rows = value.parse().unwrap(),
@@ -122,15 +122,15 @@ fn options(text: &str) -> CsvOptions {
                     DecimalMark::Comma
                 } else {
                     DecimalMark::Point
-                })
+                });
             }
             "accounting" => options.accounting = true,
             "missing" => options.missing = list(),
             "types" => {
                 options.types = list()
                     .iter()
-                    .map(|item| field_type(item).unwrap())
-                    .collect()
+                    .map(|item| parse_type(item).unwrap())
+                    .collect();
             }
             _ => panic!("unknown option {name}"),
         }

@@ -17,8 +17,8 @@ use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
 pub(super) use pattern::TimePattern;
 pub(super) use period::period_start;
-pub use repeated_hours::Occurrence;
 pub(super) use repeated_hours::RepeatedHours;
+pub use repeated_hours::TimeOccurrence;
 pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
@@ -152,8 +152,8 @@ impl TimeFormat {
     ) -> bool {
         match (self, parsed) {
             (_, Err(TimeError::Unreadable)) => false,
-            (Self::Unix(_) | Self::SpreadsheetDays, Ok(instant)) => {
-                PLAUSIBLE_TIMES.contains(&instant.earliest())
+            (Self::Unix(_) | Self::SpreadsheetDays, Ok(time)) => {
+                PLAUSIBLE_TIMES.contains(&time.earliest())
             }
             // By convention, dates with dots start with the day or with a four-digit year.
             (Self::Date(order), _) if *order != DateOrder::Dmy => {

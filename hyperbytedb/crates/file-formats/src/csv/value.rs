@@ -71,8 +71,8 @@ impl CellSyntax {
             {
                 Ok(Some(FieldValue::String(text)))
             }
-            Self::Number(declared, format) => {
-                format.parse(text.trim(), field_type.unwrap_or(*declared), notation)
+            Self::Number(declared_type, format) => {
+                format.parse(text.trim(), field_type.unwrap_or(*declared_type), notation)
             }
             Self::Boolean(truthy, falsy)
                 if field_type.is_none_or(|explicit_type| explicit_type == FieldType::Boolean) =>
@@ -115,28 +115,28 @@ impl NumberFormat {
         let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
         // With `double:,.`, dropping the dot of `21.5` would give 215.
         let integer_part = text.split(mark).next().unwrap_or_default();
-        let last_group = integer_part
-            .rsplit_once(|letter| matches!(letter, '.' | ',') && ignored.contains(letter));
+        let last_group =
+            integer_part.rsplit_once(|ch| matches!(ch, '.' | ',') && ignored.contains(ch));
         if last_group
             .is_some_and(|(_, group)| group.bytes().take_while(u8::is_ascii_digit).count() != 3)
         {
             return Err("a number in the format of its column");
         }
         let mut normalized = String::with_capacity(text.len());
-        for letter in text.chars().filter(|letter| !ignored.contains(*letter)) {
-            match letter {
-                _ if letter == mark && self.is_strict => return Err("an integer"),
-                _ if letter == mark => normalized.push('.'),
+        for ch in text.chars().filter(|ch| !ignored.contains(*ch)) {
+            match ch {
+                _ if ch == mark && self.is_strict => return Err("an integer"),
+                _ if ch == mark => normalized.push('.'),
                 '.' | ',' => return Err("a number in the format of its column"),
-                _ => normalized.push(letter),
+                _ => normalized.push(ch),
             }
         }
-        let negative = notation
+        let negative_form = notation
             .accounting
             .then(|| normalize_accounting(&normalized))
             .flatten();
         parse_number(
-            &negative.unwrap_or(normalized),
+            &negative_form.unwrap_or(normalized),
             field_type,
             DecimalMark::Point,
         )
@@ -148,12 +148,12 @@ fn parse_as(text: &str, field_type: FieldType, notation: NumberNotation) -> Pars
         return Ok(Some(FieldValue::String(text)));
     }
     let text = text.trim();
-    let negative = notation
+    let negative_form = notation
         .accounting
         .then(|| normalize_accounting(text))
         .flatten();
     parse_number(
-        negative.as_deref().unwrap_or(text),
+        negative_form.as_deref().unwrap_or(text),
         field_type,
         notation.mark,
     )
@@ -195,13 +195,13 @@ pub(super) fn is_boolean(text: &str) -> bool {
 }
 
 fn parse_declared_boolean(text: &str, truthy: &[String], falsy: &[String]) -> Option<bool> {
-    let is_in = |words: &[String]| words.iter().any(|word| word == text);
-    let is_any = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
+    let is_listed = |words: &[String]| words.iter().any(|word| word == text);
+    let matches_any = |words: [&str; 5]| words.iter().any(|word| word.eq_ignore_ascii_case(text));
     match (truthy.is_empty(), falsy.is_empty()) {
-        (true, true) if is_any(["true", "t", "yes", "y", "1"]) => Some(true),
-        (true, true) => is_any(["false", "f", "no", "n", "0"]).then_some(false),
-        _ if is_in(falsy) => Some(false),
-        _ if is_in(truthy) => Some(true),
+        (true, true) if matches_any(["true", "t", "yes", "y", "1"]) => Some(true),
+        (true, true) => matches_any(["false", "f", "no", "n", "0"]).then_some(false),
+        _ if is_listed(falsy) => Some(false),
+        _ if is_listed(truthy) => Some(true),
         (true, false) => Some(true),
         (false, true) => Some(false),
         (false, false) => None,
@@ -241,12 +241,12 @@ fn parse_duration(text: &str) -> Option<i64> {
         return Some(nanoseconds);
     }
     let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
+    let is_numeric = |ch: char| ch.is_ascii_digit() || ch == '.';
     let mut total = 0_i64;
     loop {
-        let (number, tail) = rest.split_at(rest.find(|letter| !is_numeric(letter))?);
+        let (number, tail) = rest.split_at(rest.find(|ch| !is_numeric(ch))?);
         let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let unit = match unit {
+        let unit_ns = match unit {
             "ns" => 1,
             "us" | "\u{b5}s" | "\u{3bc}s" => 1000,
             "ms" => 1_000_000,
@@ -257,7 +257,7 @@ fn parse_duration(text: &str) -> Option<i64> {
             "w" => 7 * DAY_NS,
             _ => return None,
         };
-        total = total.checked_add(parse_scaled(number, unit)?)?;
+        total = total.checked_add(parse_scaled(number, unit_ns)?)?;
         rest = tail;
         if rest.is_empty() {
             return Some(if text.starts_with('-') { -total } else { total });

@@ -135,9 +135,9 @@ mod tests {
         handle.allow(2);
         assert_eq!(rejected.await.unwrap().status(), 401);
         let admitted = tokio::spawn(service.oneshot(request(Some("mine"))));
-        let (received, send) = handle.next_request().await.unwrap();
+        let (received, responder) = handle.next_request().await.unwrap();
         assert_eq!(received.extensions().get(), Some(&Ticket("mine".into())));
-        send.send_response(Response::new(()));
+        responder.send_response(Response::new(()));
         assert_eq!(admitted.await.unwrap().unwrap().status(), 200);
     }
 

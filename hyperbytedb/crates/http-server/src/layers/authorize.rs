@@ -96,9 +96,9 @@ mod tests {
             .await;
         assert_eq!(rejected.unwrap_err().to_string(), "no");
         let granted = tokio::spawn(service.oneshot(TestRequest { is_allowed: true }));
-        let (received, send) = handle.next_request().await.unwrap();
+        let (received, responder) = handle.next_request().await.unwrap();
         assert_eq!(received, TestRequest { is_allowed: true });
-        send.send_response("done");
+        responder.send_response("done");
         assert_eq!(granted.await.unwrap().unwrap(), "done");
     }
 }

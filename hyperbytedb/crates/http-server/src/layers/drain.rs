@@ -111,13 +111,13 @@ where
     fn call(&mut self, request: Request<In>) -> Self::Future {
         let (head, body) = request.into_parts();
         let mut body = DrainingBody::new(body, self.limits);
-        body.busy = head.extensions.get::<BusyGuard>().cloned();
+        body.busy_guard = head.extensions.get::<BusyGuard>().cloned();
         // HTTP/2 can respond before the request is complete.
         let expects_continue =
             head.headers.contains_key(EXPECT) && head.version <= Version::HTTP_11;
         body.continued = expects_continue.then(Arc::default);
-        let continued = ContinueTracker(body.continued.clone());
-        FinishFuture::new(self.inner.call(Request::from_parts(head, body)), continued)
+        let tracker = ContinueTracker(body.continued.clone());
+        FinishFuture::new(self.inner.call(Request::from_parts(head, body)), tracker)
     }
 }
 
@@ -146,7 +146,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for ContinueTracker {
 pub struct DrainingBody<B: Body<Data = Bytes> + Unpin + Send + 'static> {
     body: Option<B>,
     limits: ReceiveLimits,
-    busy: Option<BusyGuard>,
+    busy_guard: Option<BusyGuard>,
     /// Set once the client has received `100 Continue`, which the first read of the body triggers.
     continued: Option<Arc<AtomicBool>>,
 }
@@ -157,7 +157,7 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> DrainingBody<B> {
         Self {
             body: Some(body),
             limits,
-            busy: None,
+            busy_guard: None,
             continued: None,
         }
     }
@@ -209,13 +209,13 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Drop for DrainingBody<B> {
             return;
         }
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
-            runtime.spawn(discard(body, self.limits, self.busy.take()));
+            runtime.spawn(discard(body, self.limits, self.busy_guard.take()));
         }
     }
 }
 
 /// Reads a body to its end or to the limits, and discards it.
-async fn discard<B>(mut body: B, limits: ReceiveLimits, _busy: Option<BusyGuard>)
+async fn discard<B>(mut body: B, limits: ReceiveLimits, _busy_guard: Option<BusyGuard>)
 where
     B: Body<Data = Bytes> + Unpin,
 {
@@ -260,35 +260,37 @@ mod tests {
     }
 
     /// Responds without reading the body, which the test can send through the channel.
-    async fn respond_without_reading(expect: bool) -> (Response<()>, mpsc::Sender<&'static str>) {
+    async fn respond_without_reading(
+        expects_continue: bool,
+    ) -> (Response<()>, mpsc::Sender<&'static str>) {
         let inner = tower::service_fn(|_request: Request<DrainingBody<ChannelBody>>| async move {
             Ok::<_, Infallible>(Response::new(()))
         });
-        let (send, receive) = mpsc::channel(1);
+        let (sender, receiver) = mpsc::channel(1);
         let mut request = Request::post("/");
-        if expect {
+        if expects_continue {
             request = request.header(EXPECT, "100-continue");
         }
-        let request = request.body(ChannelBody(receive)).unwrap();
+        let request = request.body(ChannelBody(receiver)).unwrap();
         let response = DrainLayer::new(LIMITS).layer(inner).call(request).await;
-        (response.unwrap(), send)
+        (response.unwrap(), sender)
     }
 
     #[tokio::test]
     async fn drains_body_up_to_limit_after_response() {
-        let (response, send) = respond_without_reading(false).await;
+        let (response, sender) = respond_without_reading(false).await;
         assert!(!response.headers().contains_key(CONNECTION));
         for _ in 0..3 {
-            send.send("four").await.unwrap();
+            sender.send("four").await.unwrap();
         }
         // The body exceeds the limit of eight bytes, so nobody reads it any more.
-        send.closed().await;
+        sender.closed().await;
     }
 
     #[tokio::test]
     async fn expect_continue_body_is_not_drained() {
-        let (response, send) = respond_without_reading(true).await;
+        let (response, sender) = respond_without_reading(true).await;
         assert_eq!(response.headers()[CONNECTION], "close");
-        assert!(send.is_closed());
+        assert!(sender.is_closed());
     }
 }

@@ -15,7 +15,7 @@ pub enum HeadError {
     #[error("malformed HTTP request: {0}")]
     Malformed(&'static str),
     #[error("unsupported HTTP version: this server speaks HTTP/1.0, HTTP/1.1 and HTTP/2")]
-    Version,
+    UnsupportedVersion,
     /// Holds the limit in bytes.
     #[error("the request line and headers are longer than {0} bytes (server.max_header_bytes)")]
     TooLarge(usize),

@@ -14,11 +14,11 @@ use super::{AttachGuard, FinishFuture, GuardedBody, RequestId};
 
 /// The running requests, in the order of their arrival.
 #[derive(Debug, Clone, Default)]
-pub struct InFlight(Arc<RequestRegistry>);
+pub struct InFlightRequests(Arc<RequestRegistry>);
 
 #[derive(Debug, Default)]
 struct RequestRegistry {
-    next_number: AtomicU64,
+    next_sequence: AtomicU64,
     running: Mutex<BTreeMap<u64, RequestRecord>>,
 }
 
@@ -41,7 +41,7 @@ pub struct RunningRequest {
     pub age: Duration,
 }
 
-impl InFlight {
+impl InFlightRequests {
     /// The requests whose responses are not fully sent, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<RunningRequest> {
@@ -57,17 +57,17 @@ impl InFlight {
 
     fn register<B>(&self, request: &Request<B>) -> InFlightGuard {
         let id = request.extensions().get::<RequestId>();
-        let number = self.0.next_number.fetch_add(1, Ordering::Relaxed);
-        let running = RequestRecord {
+        let sequence = self.0.next_sequence.fetch_add(1, Ordering::Relaxed);
+        let record = RequestRecord {
             id: id.map_or_else(|| Arc::from(""), |id| id.0.clone()),
             method: request.method().clone(),
             path: request.uri().path().to_string(),
             started: Instant::now(),
         };
-        self.0.running.lock().insert(number, running);
+        self.0.running.lock().insert(sequence, record);
         InFlightGuard {
             requests: self.0.clone(),
-            number,
+            sequence,
         }
     }
 }
@@ -76,18 +76,18 @@ impl InFlight {
 #[derive(Debug)]
 pub struct InFlightGuard {
     requests: Arc<RequestRegistry>,
-    number: u64,
+    sequence: u64,
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.requests.running.lock().remove(&self.number);
+        self.requests.running.lock().remove(&self.sequence);
     }
 }
 
 /// Wraps services in [`InFlightService`].
 #[derive(Debug, Clone)]
-pub struct InFlightLayer(pub InFlight);
+pub struct InFlightLayer(pub InFlightRequests);
 
 impl<S> Layer<S> for InFlightLayer {
     type Service = InFlightService<S>;
@@ -104,7 +104,7 @@ impl<S> Layer<S> for InFlightLayer {
 #[derive(Debug, Clone)]
 pub struct InFlightService<S> {
     inner: S,
-    in_flight: InFlight,
+    in_flight: InFlightRequests,
 }
 
 impl<S, In, Out> Service<Request<In>> for InFlightService<S>
@@ -131,7 +131,7 @@ mod tests {
 
     #[tokio::test]
     async fn request_is_listed_until_response_is_dropped() {
-        let in_flight = InFlight::default();
+        let in_flight = InFlightRequests::default();
         let observer = in_flight.clone();
         let inner = tower::service_fn(move |_request: Request<()>| {
             let listed = observer.list();
@@ -155,7 +155,7 @@ mod tests {
 
     #[tokio::test]
     async fn cancelled_request_is_not_listed() {
-        let in_flight = InFlight::default();
+        let in_flight = InFlightRequests::default();
         let inner = tower::service_fn(|_request: Request<()>| {
             std::future::pending::<Result<Response<()>, std::convert::Infallible>>()
         });

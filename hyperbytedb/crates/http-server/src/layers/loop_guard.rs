@@ -176,13 +176,13 @@ mod tests {
     fn is_replicated(
         peers: &PeerAuth,
         headers: &[(HeaderName, &str)],
-        certificate: bool,
+        has_certificate: bool,
     ) -> Result<bool, ForgedReplicationHeader> {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.clone(), value.parse().unwrap()));
         let mut extensions = Extensions::new();
-        if certificate {
+        if has_certificate {
             extensions.insert(Certificate);
         }
         let result = peers.check::<Certificate>(&headers.collect(), &extensions);
@@ -192,46 +192,49 @@ mod tests {
     #[test]
     fn replication_header_is_trusted_only_from_peers() {
         let header = || (REPLICATED, "true");
-        let open = PeerAuth::default();
-        let auth = PeerAuth {
+        let unsecured = PeerAuth::default();
+        let with_auth = PeerAuth {
             auth_enabled: true,
             ..PeerAuth::default()
         };
-        let secret = PeerAuth {
+        let with_secret = PeerAuth {
             secret: "s".into(),
-            ..auth.clone()
+            ..with_auth.clone()
         };
-        let certificates = PeerAuth {
+        let with_certificates = PeerAuth {
             trusts_certificates: true,
-            ..auth.clone()
+            ..with_auth.clone()
         };
-        assert_eq!(is_replicated(&secret, &[], false), Ok(false));
+        assert_eq!(is_replicated(&with_secret, &[], false), Ok(false));
         assert_eq!(
-            is_replicated(&secret, &[(REPLICATED, "false")], false),
+            is_replicated(&with_secret, &[(REPLICATED, "false")], false),
             Ok(false)
         );
-        assert_eq!(is_replicated(&open, &[header()], false), Ok(true));
+        assert_eq!(is_replicated(&unsecured, &[header()], false), Ok(true));
         assert_eq!(
-            is_replicated(&auth, &[header()], true),
+            is_replicated(&with_auth, &[header()], true),
             Err(ForgedReplicationHeader)
         );
         assert_eq!(
-            is_replicated(&secret, &[header()], true),
+            is_replicated(&with_secret, &[header()], true),
             Err(ForgedReplicationHeader)
         );
         assert_eq!(
-            is_replicated(&secret, &[header(), (CLUSTER_SECRET, "t")], false),
+            is_replicated(&with_secret, &[header(), (CLUSTER_SECRET, "t")], false),
             Err(ForgedReplicationHeader)
         );
         assert_eq!(
-            is_replicated(&secret, &[header(), (CLUSTER_SECRET, "s")], false),
+            is_replicated(&with_secret, &[header(), (CLUSTER_SECRET, "s")], false),
             Ok(true)
         );
         assert_eq!(
-            is_replicated(&certificates, &[header()], false),
+            is_replicated(&with_certificates, &[header()], false),
             Err(ForgedReplicationHeader)
         );
-        assert_eq!(is_replicated(&certificates, &[header()], true), Ok(true));
+        assert_eq!(
+            is_replicated(&with_certificates, &[header()], true),
+            Ok(true)
+        );
     }
 
     #[tokio::test]

@@ -17,20 +17,20 @@ type Labels = [&'static str; 3];
 /// The metrics of responses.
 struct ResponseMetrics {
     requests: Counter,
-    seconds: Histogram,
+    duration: Histogram,
 }
 
 impl ResponseMetrics {
     fn register([route, method, status]: Labels) -> Self {
         Self {
             requests: counter!(names::HTTP_REQUESTS, "route" => route, "method" => method, "status" => status),
-            seconds: histogram!(names::HTTP_SECONDS, "route" => route),
+            duration: histogram!(names::HTTP_SECONDS, "route" => route),
         }
     }
 
     fn add(&self, elapsed: Duration) {
         self.requests.increment(1);
-        self.seconds.record(elapsed);
+        self.duration.record(elapsed);
     }
 }
 
@@ -132,7 +132,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RecordResponse {
         let elapsed = self.started.elapsed();
         self.responses
             .record(labels, ResponseMetrics::register, |metrics| {
-                metrics.add(elapsed)
+                metrics.add(elapsed);
             });
         Ok(response)
     }
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn disconnected_request_leaves_in_flight_gauge() {
+    async fn disconnect_decrements_in_flight_gauge() {
         let recorder = PrometheusBuilder::new().build_recorder();
         let handle = recorder.handle();
         let _recording = metrics::set_default_local_recorder(&recorder);

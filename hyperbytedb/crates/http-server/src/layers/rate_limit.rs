@@ -66,13 +66,13 @@ impl RateLimitLayer {
     #[must_use]
     pub fn new(per_second: Option<u64>, classify: Classify) -> Self {
         let now = Instant::now();
-        let buckets = |per_second: u64| {
+        let new_buckets = |per_second: u64| {
             let bucket = || TokenBucket::new(per_second.max(1), now);
             Arc::new(PerClass::new(bucket))
         };
         Self {
             classify,
-            buckets: per_second.map(buckets),
+            buckets: per_second.map(new_buckets),
         }
     }
 }
@@ -83,7 +83,7 @@ impl<S> Layer<S> for RateLimitLayer {
     fn layer(&self, inner: S) -> RateLimit<S> {
         RateLimit {
             inner,
-            limits: self.clone(),
+            settings: self.clone(),
         }
     }
 }
@@ -92,7 +92,7 @@ impl<S> Layer<S> for RateLimitLayer {
 #[derive(Clone)]
 pub struct RateLimit<S> {
     inner: S,
-    limits: RateLimitLayer,
+    settings: RateLimitLayer,
 }
 
 impl<S, B> Service<Request<B>> for RateLimit<S>
@@ -109,9 +109,9 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let class = (self.limits.classify)(request.uri().path(), request.headers());
+        let class = (self.settings.classify)(request.uri().path(), request.headers());
         let bucket = self
-            .limits
+            .settings
             .buckets
             .as_ref()
             .and_then(|buckets| buckets.get(class));

@@ -22,7 +22,7 @@ use super::{Replicated, names};
 /// The unit in which memory is counted, in bytes.
 const UNIT_BYTES: usize = 1024;
 /// The largest buffer that is allocated before the body arrives.
-const PREALLOCATED_BYTES_MAX: usize = 256 << 10;
+const MAX_PREALLOCATED_BYTES: usize = 256 << 10;
 
 /// The reason why a body was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -237,7 +237,7 @@ impl Drop for BodyReservation {
 struct BodyReader {
     body_bytes_max: usize,
     minimum_rate: MinimumRate,
-    bytes: usize,
+    received_bytes: usize,
     /// The memory reserved so far.
     reservation: BodyReservation,
 }
@@ -248,7 +248,7 @@ impl BodyReader {
             minimum_rate: MinimumRate::new(settings.limits.read_timeout),
             reservation: settings.memory.empty_reservation(),
             body_bytes_max,
-            bytes: 0,
+            received_bytes: 0,
         }
     }
 
@@ -258,35 +258,35 @@ impl BodyReader {
         B::Error: std::fmt::Display,
     {
         let limit = self.body_bytes_max;
-        let expected = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
-        if expected > limit {
+        let declared_length = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
+        if declared_length > limit {
             return Err(ReceiveError::TooLarge);
         }
-        let mut first = Bytes::new();
+        let mut first_chunk = Bytes::new();
         let mut buffer = BytesMut::new();
         while let Some(data) = self.next_chunk(body).await? {
-            if self.bytes > limit {
+            if self.received_bytes > limit {
                 return Err(ReceiveError::TooLarge);
             }
-            self.reservation.grow(self.bytes)?;
-            if first.is_empty() && buffer.is_empty() {
-                first = data;
+            self.reservation.grow(self.received_bytes)?;
+            if first_chunk.is_empty() && buffer.is_empty() {
+                first_chunk = data;
                 continue;
             }
             if buffer.is_empty() {
                 // Most bodies arrive in one piece and are never copied.
                 buffer.reserve(
-                    expected
-                        .min(PREALLOCATED_BYTES_MAX)
-                        .max(first.len() + data.len()),
+                    declared_length
+                        .min(MAX_PREALLOCATED_BYTES)
+                        .max(first_chunk.len() + data.len()),
                 );
-                buffer.extend_from_slice(&first);
-                first = Bytes::new();
+                buffer.extend_from_slice(&first_chunk);
+                first_chunk = Bytes::new();
             }
             buffer.extend_from_slice(&data);
         }
         let complete_body = if buffer.is_empty() {
-            first
+            first_chunk
         } else {
             buffer.freeze()
         };
@@ -300,7 +300,7 @@ impl BodyReader {
         B::Error: std::fmt::Display,
     {
         loop {
-            let deadline = self.minimum_rate.deadline(self.bytes);
+            let deadline = self.minimum_rate.deadline(self.received_bytes);
             let frame = tokio::time::timeout_at(deadline, body.frame()).await;
             let Some(frame) = frame.map_err(|_| ReceiveError::Timeout)? else {
                 return Ok(None);
@@ -310,7 +310,7 @@ impl BodyReader {
             if let Ok(data) = frame.into_data()
                 && !data.is_empty()
             {
-                self.bytes += data.len();
+                self.received_bytes += data.len();
                 return Ok(Some(data));
             }
         }
@@ -328,13 +328,13 @@ mod tests {
     /// A body in chunks, which then either ends or stays pending.
     struct ChunkedBody {
         chunks: VecDeque<&'static str>,
-        ends: bool,
+        is_finite: bool,
     }
 
-    fn chunked_body(chunks: Vec<&'static str>, ends: bool) -> ChunkedBody {
+    fn chunked_body(chunks: Vec<&'static str>, is_finite: bool) -> ChunkedBody {
         ChunkedBody {
             chunks: chunks.into(),
-            ends,
+            is_finite,
         }
     }
 
@@ -348,7 +348,7 @@ mod tests {
         ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
             match self.chunks.pop_front() {
                 Some(chunk) => Poll::Ready(Some(Ok(Frame::data(Bytes::from(chunk))))),
-                None if self.ends => Poll::Ready(None),
+                None if self.is_finite => Poll::Ready(None),
                 None => Poll::Pending,
             }
         }

@@ -28,14 +28,14 @@ pub struct ShedLimits {
     /// The maximum number of waiting requests.
     pub waiting_max: usize,
     /// The longest time that a request waits.
-    pub wait: Duration,
+    pub wait_timeout: Duration,
 }
 
 #[derive(Debug)]
 struct ConcurrencyLimiter {
     running: Arc<Semaphore>,
     waiting: Arc<Semaphore>,
-    wait: Duration,
+    wait_timeout: Duration,
 }
 
 impl ConcurrencyLimiter {
@@ -43,7 +43,7 @@ impl ConcurrencyLimiter {
         Self {
             running: Arc::new(Semaphore::new(limits.running_max)),
             waiting: Arc::new(Semaphore::new(limits.waiting_max)),
-            wait: limits.wait,
+            wait_timeout: limits.wait_timeout,
         }
     }
 
@@ -53,7 +53,8 @@ impl ConcurrencyLimiter {
         }
         let _waiting = self.waiting.try_acquire().map_err(|_| Overloaded)?;
         let _gauge_guard = WaitingGaugeGuard::new();
-        let permit = tokio::time::timeout(self.wait, self.running.clone().acquire_owned()).await;
+        let permit =
+            tokio::time::timeout(self.wait_timeout, self.running.clone().acquire_owned()).await;
         permit.map_err(|_| Overloaded)?.map_err(|_| Overloaded)
     }
 }
@@ -99,7 +100,7 @@ impl<S> Layer<S> for ShedLayer {
     fn layer(&self, inner: S) -> Shed<S> {
         Shed {
             inner,
-            limits: self.clone(),
+            settings: self.clone(),
         }
     }
 }
@@ -108,7 +109,7 @@ impl<S> Layer<S> for ShedLayer {
 #[derive(Clone)]
 pub struct Shed<S> {
     inner: S,
-    limits: ShedLayer,
+    settings: ShedLayer,
 }
 
 impl<S, B> Service<Request<B>> for Shed<S>
@@ -130,8 +131,8 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         // This clone has not been polled for readiness; `oneshot` polls it once the request is admitted.
         let inner = self.inner.clone();
-        let class = (self.limits.classify)(request.uri().path(), request.headers());
-        let limiters = self.limits.limiters.clone();
+        let class = (self.settings.classify)(request.uri().path(), request.headers());
+        let limiters = self.settings.limiters.clone();
         Box::pin(async move {
             let Some(limiter) = limiters.get(class) else {
                 return inner.oneshot(request).await.map_err(Into::into);
@@ -184,11 +185,11 @@ mod tests {
         Request::get(path).body(()).unwrap()
     }
 
-    fn limits(wait: Duration) -> ShedLimits {
+    fn limits(wait_timeout: Duration) -> ShedLimits {
         ShedLimits {
             running_max: 1,
             waiting_max: 1,
-            wait,
+            wait_timeout,
         }
     }
 

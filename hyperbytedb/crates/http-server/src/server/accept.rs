@@ -23,20 +23,20 @@ use super::activity::ConnectionTimeouts;
 use super::connection::ConnectionHandler;
 use super::connection_limit::{ConnectionLimit, ConnectionPermit};
 use super::metrics;
-use super::request_head::{HeadLimits, TARGET_BYTES_MAX};
+use super::request_head::{HeadLimits, MAX_TARGET_BYTES};
 use super::tls::{self, SharedTls};
 use super::unix::UnixSocket;
 use crate::layers::PeerCertificate;
 
 /// The maximum number of concurrent requests on an HTTP/2 connection.
-const STREAMS_MAX: u32 = 256;
+const MAX_STREAMS: u32 = 256;
 /// The accept backlog; the system may allow less. The usual 128 is too small when thousands of agents reconnect at
 /// once.
 const BACKLOG: u32 = 4096;
 /// The flow-control window of an HTTP/2 connection, in bytes.
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of headers in a request, as imposed by the HTTP library.
-const HEADERS_MAX: usize = 100;
+const MAX_HEADERS: usize = 100;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
@@ -56,7 +56,7 @@ pub struct ServerSettings {
     pub connections_max: usize,
     /// The maximum size of a request head, in bytes.
     pub head_bytes_max: usize,
-    pub limits: ConnectionTimeouts,
+    pub timeouts: ConnectionTimeouts,
     /// Accept only HTTPS on the TCP listener.
     pub tls: Option<ServerTlsFiles>,
 }
@@ -118,10 +118,10 @@ impl Server {
             limit: ConnectionLimit::new(settings.connections_max),
             handler: ConnectionHandler {
                 protocol: protocol_builder(settings.head_bytes_max),
-                limits: settings.limits,
+                timeouts: settings.timeouts,
                 head_limits: HeadLimits {
-                    bytes: settings.head_bytes_max,
-                    headers: HEADERS_MAX,
+                    max_bytes: settings.head_bytes_max,
+                    max_headers: MAX_HEADERS,
                 },
                 stopping,
             },
@@ -216,7 +216,7 @@ impl Server {
         let handler = self.handler.clone();
         let config = self.tls.as_ref().map(|tls| tls.get().config);
         async move {
-            let _unsupported = stream.set_nodelay(true);
+            let _ignored = stream.set_nodelay(true);
             let activity = permit.activity.clone();
             let Some(config) = config else {
                 let stream = Box::new(stream);
@@ -224,7 +224,7 @@ impl Server {
                 return;
             };
             let handshake = tokio::select! {
-                handshake = tokio::time::timeout(handler.limits.head, accept_tls(stream, config)) => handshake,
+                handshake = tokio::time::timeout(handler.timeouts.head, accept_tls(stream, config)) => handshake,
                 () = activity.close_signal.notified() => return,
             };
             match handshake {
@@ -273,11 +273,11 @@ fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
         // `ConnectionActivity` enforces this timeout, and also covers the first bytes, TLS and HTTP/2.
         .header_read_timeout(None)
         // The head reader enforces the limit. Percent-encoding can make a head larger than that.
-        .max_buf_size(head_bytes_max + TARGET_BYTES_MAX);
+        .max_buf_size(head_bytes_max + MAX_TARGET_BYTES);
     protocol
         .http2()
         .timer(TokioTimer::new())
-        .max_concurrent_streams(STREAMS_MAX)
+        .max_concurrent_streams(MAX_STREAMS)
         .max_header_list_size(u32::try_from(head_bytes_max).unwrap_or(u32::MAX))
         .initial_stream_window_size(WINDOW_BYTES)
         .initial_connection_window_size(WINDOW_BYTES)

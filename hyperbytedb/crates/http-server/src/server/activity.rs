@@ -45,7 +45,7 @@ pub struct ConnectionActivity {
 
 #[derive(Debug)]
 struct ActivityState {
-    requests: usize,
+    running_requests: usize,
     /// When the last request ended.
     idle_since: Instant,
     /// When the first byte after the last request arrived.
@@ -63,7 +63,7 @@ impl ConnectionActivity {
     pub fn new(now: Instant) -> Self {
         Self {
             state: Mutex::new(ActivityState {
-                requests: 0,
+                running_requests: 0,
                 idle_since: now,
                 head_since: None,
                 stalled_since: None,
@@ -77,15 +77,15 @@ impl ConnectionActivity {
     /// Records that bytes have arrived.
     pub fn record_received(&self, now: Instant) {
         let mut state = self.state.lock();
-        if state.requests == 0 && !state.multiplexed {
+        if state.running_requests == 0 && !state.multiplexed {
             state.head_since.get_or_insert(now);
         }
     }
 
     /// Records whether the transport is blocked on writes.
-    pub fn set_stalled(&self, set_stalled: bool, now: Instant) {
+    pub fn set_stalled(&self, is_stalled: bool, now: Instant) {
         let mut state = self.state.lock();
-        if set_stalled {
+        if is_stalled {
             state.stalled_since.get_or_insert(now);
         } else {
             state.stalled_since = None;
@@ -93,17 +93,17 @@ impl ConnectionActivity {
     }
 
     /// Records that a request head is complete.
-    pub fn request_began(&self, multiplexed: bool) {
+    pub fn begin_request(&self, multiplexed: bool) {
         let mut state = self.state.lock();
-        state.requests += 1;
+        state.running_requests += 1;
         state.head_since = None;
         state.multiplexed |= multiplexed;
     }
 
     /// Records that a request has completed or was abandoned.
-    pub fn request_ended(&self, now: Instant) {
+    pub fn end_request(&self, now: Instant) {
         let mut state = self.state.lock();
-        state.requests = state.requests.saturating_sub(1);
+        state.running_requests = state.running_requests.saturating_sub(1);
         state.idle_since = now;
     }
 
@@ -116,13 +116,13 @@ impl ConnectionActivity {
         let since = state
             .idle_since
             .max(state.head_since.unwrap_or(state.idle_since));
-        (state.requests == 0 && !state.close_requested).then_some(since)
+        (state.running_requests == 0 && !state.close_requested).then_some(since)
     }
 
     /// True while a request runs.
     #[must_use]
     pub fn is_busy(&self) -> bool {
-        self.state.lock().requests > 0
+        self.state.lock().running_requests > 0
     }
 
     /// Asks the connection to close.
@@ -133,18 +133,18 @@ impl ConnectionActivity {
 
     /// Checks the timeouts of the connection.
     #[must_use]
-    pub fn check_timeouts(&self, limits: &ConnectionTimeouts, now: Instant) -> TimeoutCheck {
+    pub fn check_timeouts(&self, timeouts: &ConnectionTimeouts, now: Instant) -> TimeoutCheck {
         let state = self.state.lock();
-        let mut wait = limits.head.min(limits.idle).min(limits.write_stall) / 2;
+        let mut wait = timeouts.head.min(timeouts.idle).min(timeouts.write_stall) / 2;
         let mut deadlines = [None, None, None];
         deadlines[0] = state
             .stalled_since
-            .map(|since| (since + limits.write_stall, CloseReason::Reader));
-        if state.requests == 0 {
-            deadlines[1] = Some((state.idle_since + limits.idle, CloseReason::Idle));
+            .map(|since| (since + timeouts.write_stall, CloseReason::Reader));
+        if state.running_requests == 0 {
+            deadlines[1] = Some((state.idle_since + timeouts.idle, CloseReason::Idle));
             deadlines[2] = state
                 .head_since
-                .map(|since| (since + limits.head, CloseReason::Head));
+                .map(|since| (since + timeouts.head, CloseReason::Head));
         }
         for (deadline, reason) in deadlines.into_iter().flatten() {
             let remaining = deadline.saturating_duration_since(now);
@@ -161,7 +161,7 @@ impl ConnectionActivity {
 mod tests {
     use super::*;
 
-    const LIMITS: ConnectionTimeouts = ConnectionTimeouts {
+    const TIMEOUTS: ConnectionTimeouts = ConnectionTimeouts {
         head: Duration::from_secs(10),
         idle: Duration::from_secs(100),
         write_stall: Duration::from_secs(20),
@@ -175,17 +175,17 @@ mod tests {
     fn idle_and_head_timeouts_apply_separately() {
         let start = Instant::now();
         let activity = ConnectionActivity::new(start);
-        let check_at = |seconds| activity.check_timeouts(&LIMITS, after(start, seconds));
+        let check_at = |seconds| activity.check_timeouts(&TIMEOUTS, after(start, seconds));
         assert_eq!(check_at(99), TimeoutCheck::Wait(Duration::from_secs(1)));
         assert_eq!(check_at(100), TimeoutCheck::Close(CloseReason::Idle));
         activity.record_received(after(start, 50));
         activity.record_received(after(start, 59));
         assert_eq!(check_at(59), TimeoutCheck::Wait(Duration::from_secs(1)));
         assert_eq!(check_at(60), TimeoutCheck::Close(CloseReason::Head));
-        activity.request_began(false);
+        activity.begin_request(false);
         assert!(matches!(check_at(1000), TimeoutCheck::Wait(_)));
         assert_eq!(activity.closable_since(), None);
-        activity.request_ended(after(start, 1000));
+        activity.end_request(after(start, 1000));
         assert!(matches!(check_at(1099), TimeoutCheck::Wait(_)));
         assert_eq!(check_at(1100), TimeoutCheck::Close(CloseReason::Idle));
     }
@@ -194,10 +194,10 @@ mod tests {
     fn http2_frames_do_not_start_head_timeout() {
         let start = Instant::now();
         let activity = ConnectionActivity::new(start);
-        activity.request_began(true);
-        activity.request_ended(start);
+        activity.begin_request(true);
+        activity.end_request(start);
         activity.record_received(after(start, 1));
-        let check = activity.check_timeouts(&LIMITS, after(start, 99));
+        let check = activity.check_timeouts(&TIMEOUTS, after(start, 99));
         assert_eq!(check, TimeoutCheck::Wait(Duration::from_secs(1)));
     }
 
@@ -205,17 +205,17 @@ mod tests {
     fn stalled_client_times_out() {
         let start = Instant::now();
         let activity = ConnectionActivity::new(start);
-        activity.request_began(false);
+        activity.begin_request(false);
         activity.set_stalled(true, start);
         activity.set_stalled(true, after(start, 19));
         let deadline = after(start, 20);
         assert_eq!(
-            activity.check_timeouts(&LIMITS, deadline),
+            activity.check_timeouts(&TIMEOUTS, deadline),
             TimeoutCheck::Close(CloseReason::Reader)
         );
         activity.set_stalled(false, deadline);
         assert!(matches!(
-            activity.check_timeouts(&LIMITS, deadline),
+            activity.check_timeouts(&TIMEOUTS, deadline),
             TimeoutCheck::Wait(_)
         ));
     }

@@ -28,14 +28,14 @@ use crate::layers::{
 const CLOSE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// Any kind of stream. It is boxed so that the large connection-serving code is compiled only once.
-pub trait Duplex: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Duplex for S {}
+pub trait DuplexStream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> DuplexStream for S {}
 
 /// The settings shared by all connections.
 #[derive(Clone)]
 pub struct ConnectionHandler {
     pub protocol: auto::Builder<TokioExecutor>,
-    pub limits: ConnectionTimeouts,
+    pub timeouts: ConnectionTimeouts,
     pub head_limits: HeadLimits,
     /// True once the server is stopping.
     pub stopping: watch::Receiver<bool>,
@@ -46,7 +46,7 @@ impl ConnectionHandler {
     /// has completed.
     pub async fn serve<S, B>(
         mut self,
-        stream: Box<dyn Duplex>,
+        stream: Box<dyn DuplexStream>,
         service: S,
         activity: Arc<ConnectionActivity>,
         certificate: Option<PeerCertificate>,
@@ -65,7 +65,7 @@ impl ConnectionHandler {
         let stream = HeadReader::new(
             stream,
             self.head_limits,
-            self.limits.head,
+            self.timeouts.head,
             annotations.clone(),
         );
         let service = TrackedService {
@@ -81,7 +81,7 @@ impl ConnectionHandler {
         let mut closing_since: Option<Instant> = None;
         loop {
             let wait = match (
-                activity.check_timeouts(&self.limits, Instant::now()),
+                activity.check_timeouts(&self.timeouts, Instant::now()),
                 closing_since,
             ) {
                 // On the next poll, the head reader rejects the head with an error that the client can see.
@@ -145,8 +145,8 @@ where
         FinishFuture<Either<S::Future, ClonedServiceFuture<S>>, AttachGuard<Arc<RequestGuard>>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        let running = RequestGuard::new(&self.activity, request.version() == Version::HTTP_2);
-        let running = Arc::new(running);
+        let guard = RequestGuard::new(&self.activity, request.version() == Version::HTTP_2);
+        let guard = Arc::new(guard);
         let extensions = request.extensions_mut();
         match self.annotations.begin_request() {
             Some(RequestAnnotation::Query(query)) => {
@@ -160,7 +160,7 @@ where
         if !request.body().is_end_stream() {
             request
                 .extensions_mut()
-                .insert(BusyGuard::new(running.clone()));
+                .insert(BusyGuard::new(guard.clone()));
         }
         if let Some(certificate) = &self.certificate {
             request.extensions_mut().insert(certificate.clone());
@@ -172,7 +172,7 @@ where
             Poll::Ready(Ok(())) => Either::Left(service.call(request)),
             _ => Either::Right(service.clone().oneshot(request)),
         };
-        FinishFuture::new(response, AttachGuard(running))
+        FinishFuture::new(response, AttachGuard(guard))
     }
 }
 
@@ -181,14 +181,14 @@ struct RequestGuard(Arc<ConnectionActivity>);
 
 impl RequestGuard {
     fn new(activity: &Arc<ConnectionActivity>, multiplexed: bool) -> Self {
-        activity.request_began(multiplexed);
+        activity.begin_request(multiplexed);
         Self(activity.clone())
     }
 }
 
 impl Drop for RequestGuard {
     fn drop(&mut self) {
-        self.0.request_ended(Instant::now());
+        self.0.end_request(Instant::now());
     }
 }
 
@@ -212,9 +212,9 @@ impl<T: AsyncRead + Unpin> AsyncRead for TrackedStream<T> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let before = buffer.filled().len();
+        let filled_before = buffer.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        if buffer.filled().len() > before {
+        if buffer.filled().len() > filled_before {
             self.activity.record_received(Instant::now());
         }
         Poll::Ready(Ok(()))

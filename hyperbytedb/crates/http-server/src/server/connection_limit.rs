@@ -139,13 +139,11 @@ mod tests {
     async fn full_limit_closes_longest_idle_connection() {
         let limit = ConnectionLimit::new(3);
         let busy = limit.acquire().await.activate();
-        busy.activity.request_began(false);
+        busy.activity.begin_request(false);
         let older = limit.acquire().await.activate();
         let newer = limit.acquire().await.activate();
-        newer.activity.request_began(false);
-        newer
-            .activity
-            .request_ended(Instant::now() + IDLE_CLOSE_WAIT);
+        newer.activity.begin_request(false);
+        newer.activity.end_request(Instant::now() + IDLE_CLOSE_WAIT);
         assert_eq!(limit.open_count(), 3);
         let fourth = limit.acquire();
         let close_older = async {

@@ -20,7 +20,7 @@ mod target;
 pub use annotations::{AnnotationQueue, RequestAnnotation};
 pub use framing::HeadLimits;
 pub use reader::HeadReader;
-pub use target::TARGET_BYTES_MAX;
+pub use target::MAX_TARGET_BYTES;
 
 #[cfg(test)]
 mod tests;

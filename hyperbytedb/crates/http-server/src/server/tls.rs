@@ -6,14 +6,14 @@ use certificates::{Reloadable, ServerTlsFiles, TlsError, ignore_hangups};
 use metrics::gauge;
 use rustls::ServerConfig;
 
-use super::metrics::CERTIFICATE_EXPIRES;
+use super::metrics::CERTIFICATE_EXPIRY;
 
 /// The TLS configuration for new connections.
 #[derive(Clone)]
 pub struct TlsState {
     pub config: Arc<ServerConfig>,
     /// The expiry time of the certificates, in seconds since 1970.
-    expires: i64,
+    expires_at: i64,
 }
 
 pub type SharedTls = Arc<Reloadable<TlsState>>;
@@ -24,7 +24,7 @@ pub fn load(files: ServerTlsFiles) -> Result<SharedTls, TlsError> {
     let tls = Reloadable::load(files.paths(), move |content| {
         Ok(TlsState {
             config: files.config(content)?,
-            expires: files.earliest_expiry(content),
+            expires_at: files.earliest_expiry(content),
         })
     });
     Ok(Arc::new(tls?))
@@ -34,7 +34,7 @@ pub fn load(files: ServerTlsFiles) -> Result<SharedTls, TlsError> {
 pub async fn watch(tls: Option<SharedTls>) {
     match tls {
         Some(tls) => {
-            tls.watch(|tls| gauge!(CERTIFICATE_EXPIRES).set(tls.expires as f64))
+            tls.watch(|tls| gauge!(CERTIFICATE_EXPIRY).set(tls.expires_at as f64))
                 .await;
         }
         None => ignore_hangups().await,

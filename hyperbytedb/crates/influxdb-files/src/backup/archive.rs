@@ -38,7 +38,7 @@ pub(crate) struct ShardArchive {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ArchiveHead {
     Empty,
-    Tsm(TsmStamp),
+    Tsm(TsmIdentity),
     /// Tombstones for a TSM file that is not in the archive, which only `-since` causes.
     Tombstones,
     /// The archive cannot be read; unpacking it will report the reason.
@@ -47,7 +47,7 @@ pub(crate) enum ArchiveHead {
 
 /// Identifies a TSM file across backups.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct TsmStamp {
+pub(crate) struct TsmIdentity {
     pub id: TsmId,
     /// In seconds since 1970.
     pub modified: u64,
@@ -59,14 +59,19 @@ pub(crate) struct TsmStamp {
 pub(super) struct UnpackedTsm {
     /// The path to show in messages.
     pub path: PathBuf,
-    pub stamp: TsmStamp,
+    pub identity: TsmIdentity,
     pub file: File,
     pub tombstones: Tombstones,
 }
 
 impl UnpackedTsm {
     pub fn into_tsm(self) -> Result<TsmFile, Corruption> {
-        TsmFile::new(self.path, self.file, self.stamp.modified, self.tombstones)
+        TsmFile::new(
+            self.path,
+            self.file,
+            self.identity.modified,
+            self.tombstones,
+        )
     }
 }
 
@@ -99,30 +104,30 @@ impl ArchiveHead {
 
     fn try_read(path: &Path) -> io::Result<Self> {
         let mut tar = tar::Archive::new(TarStream::open(path)?);
-        let mut tombstones_for = None;
+        let mut first_id = None;
         for entry in tar.entries()? {
             let entry = entry?;
             let name = entry.path()?;
             let Some(id) = TsmId::parse(&name) else {
                 continue;
             };
-            if *tombstones_for.get_or_insert(id) != id {
+            if *first_id.get_or_insert(id) != id {
                 break;
             }
             if name.extension().is_some_and(|extension| extension == "tsm") {
-                return Ok(Self::Tsm(read_stamp(id, &entry)?));
+                return Ok(Self::Tsm(read_identity(id, &entry)?));
             }
         }
-        if tombstones_for.is_some() {
+        if first_id.is_some() {
             return Ok(Self::Tombstones);
         }
         tar.into_inner().read_tar_end()?;
         Ok(Self::Empty)
     }
 
-    pub fn stamp(self) -> Option<TsmStamp> {
+    pub fn identity(self) -> Option<TsmIdentity> {
         match self {
-            Self::Tsm(stamp) => Some(stamp),
+            Self::Tsm(identity) => Some(identity),
             _ => None,
         }
     }
@@ -131,8 +136,8 @@ impl ArchiveHead {
 impl ShardArchive {
     /// Whether the archive contains only its first TSM file.
     pub fn has_one_file(&self) -> bool {
-        let size = |stamp: TsmStamp| stamp.bytes.div_ceil(TAR_BLOCK_BYTES) + 3;
-        self.head.stamp().map(size) == Some(self.bytes / TAR_BLOCK_BYTES)
+        let block_count = |identity: TsmIdentity| identity.bytes.div_ceil(TAR_BLOCK_BYTES) + 3;
+        self.head.identity().map(block_count) == Some(self.bytes / TAR_BLOCK_BYTES)
     }
 
     /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
@@ -173,7 +178,7 @@ impl ShardArchive {
             Err(UnpackError::Tar(error))
                 if !stream.is_compressed && stream.file_bytes == self.bytes =>
             {
-                let corruption = Corruption::for_file(path, tar_reason(error));
+                let corruption = Corruption::for_file(path, classify_tar_error(error));
                 unpacked.corruptions.push(Corruption {
                     offset,
                     ..corruption
@@ -196,7 +201,7 @@ impl ShardArchive {
     }
 }
 
-fn tar_reason(error: io::Error) -> CorruptionKind {
+fn classify_tar_error(error: io::Error) -> CorruptionKind {
     match error.kind() {
         ErrorKind::Other | ErrorKind::InvalidData => CorruptionKind::InvalidTar,
         _ => error.into(),
@@ -226,7 +231,7 @@ impl UnpackedArchive {
                 copy_entry(entry, &file)?;
                 let member = UnpackedTsm {
                     path,
-                    stamp: read_stamp(id, entry)?,
+                    identity: read_identity(id, entry)?,
                     file,
                     tombstones: Tombstones::default(),
                 };
@@ -249,8 +254,8 @@ impl UnpackedArchive {
     }
 }
 
-fn read_stamp(id: TsmId, entry: &tar::Entry<'_, TarStream>) -> io::Result<TsmStamp> {
-    Ok(TsmStamp {
+fn read_identity(id: TsmId, entry: &tar::Entry<'_, TarStream>) -> io::Result<TsmIdentity> {
+    Ok(TsmIdentity {
         id,
         modified: entry.header().mtime()?,
         bytes: entry.size(),

@@ -62,13 +62,14 @@ pub(super) fn assess(
 
 /// Whether an archive has the first file that its shard ever had. If so, `-since` omitted nothing.
 pub(super) fn has_first_file(head: ArchiveHead) -> bool {
-    head.stamp().is_some_and(|stamp| stamp.id == TsmId::FIRST)
+    head.identity()
+        .is_some_and(|identity| identity.id == TsmId::FIRST)
 }
 
 fn has_gap(head: ArchiveHead) -> bool {
     match head {
         ArchiveHead::Empty | ArchiveHead::Tombstones => true,
-        ArchiveHead::Tsm(stamp) => !stamp.id.is_compacted() && stamp.id.generation > 1,
+        ArchiveHead::Tsm(identity) => !identity.id.is_compacted() && identity.id.generation > 1,
         ArchiveHead::Unreadable => false,
     }
 }
@@ -78,11 +79,11 @@ fn is_deletion(shard: &ShardMeta, head: ArchiveHead, backup: &[(&ShardMeta, Arch
     let others = || {
         backup
             .iter()
-            .filter_map(|(other, head)| Some((other, head.stamp()?)))
+            .filter_map(|(other, head)| Some((other, head.identity()?)))
     };
-    let has_older_files = others().any(|(other, stamp)| {
-        let is_older = i128::from(stamp.modified) * 1_000_000_000 < i128::from(shard.start);
-        other.id < shard.id && (stamp.id == TsmId::FIRST || is_older)
+    let has_older_files = others().any(|(other, identity)| {
+        let is_older = i128::from(identity.modified) * 1_000_000_000 < i128::from(shard.start);
+        other.id < shard.id && (identity.id == TsmId::FIRST || is_older)
     });
     let is_surrounded = || {
         others().any(|(other, _)| other.start < shard.start)

@@ -45,10 +45,10 @@ impl ArchiveChain {
         archives.drain(..last_full_index.unwrap_or(0));
         let lacks_base = lacks_base || archives.iter().any(lacks_predecessor);
         // Daily full backups contain the same single file for each cold shard.
-        let repeats =
+        let is_duplicate =
             |pair: &&[ShardArchive]| pair[0].has_one_file() && pair[0].head == pair[1].head;
-        let repeated = archives.windows(2).take_while(repeats).count();
-        archives.drain(..repeated);
+        let duplicate_count = archives.windows(2).take_while(is_duplicate).count();
+        archives.drain(..duplicate_count);
         Self {
             archives,
             lacks_base,
@@ -105,14 +105,14 @@ impl ShardState {
     fn apply(&mut self, mut next: UnpackedArchive, archive: &ShardArchive) {
         let is_new = |member: &&UnpackedTsm| {
             self.members
-                .get(&member.stamp.id)
-                .is_none_or(|existing| existing.stamp != member.stamp)
+                .get(&member.identity.id)
+                .is_none_or(|existing| existing.identity != member.identity)
         };
         let new_ids: Vec<TsmId> = next
             .tsm
             .values()
             .filter(is_new)
-            .map(|member| member.stamp.id)
+            .map(|member| member.identity.id)
             .collect();
         // A restart of InfluxDB skips one generation. A larger gap means that a backup is missing.
         if let (Some(last), Some(first)) = (self.members.keys().next_back(), new_ids.first())
@@ -144,7 +144,7 @@ impl ShardState {
         new_ids: &[TsmId],
         oldest_in_backup: Option<u64>,
     ) {
-        let times = next.tsm.values().map(|member| member.stamp.modified);
+        let times = next.tsm.values().map(|member| member.identity.modified);
         let oldest = times.chain(oldest_in_backup).min();
         self.members.retain(|id, member| {
             let replaces = |new_id: &TsmId| {
@@ -152,9 +152,9 @@ impl ShardState {
                     || !new_id.is_compacted() && new_id.generation < id.generation
             };
             // Times are rounded to seconds, so an equal one proves nothing.
-            let is_gone = oldest.is_some_and(|oldest| member.stamp.modified > oldest)
+            let is_removed = oldest.is_some_and(|oldest| member.identity.modified > oldest)
                 || new_ids.iter().any(replaces);
-            !next.tsm.contains_key(id) && (next.tombstones.contains_key(id) || !is_gone)
+            !next.tsm.contains_key(id) && (next.tombstones.contains_key(id) || !is_removed)
         });
     }
 
@@ -164,13 +164,13 @@ impl ShardState {
         let outputs = next
             .tsm
             .values()
-            .filter(|member| member.stamp.id.generation == generation);
+            .filter(|member| member.identity.id.generation == generation);
         let outputs: Vec<&UnpackedTsm> = outputs.collect();
-        let Some(output) = outputs.first().map(|member| member.stamp.id) else {
+        let Some(output) = outputs.first().map(|member| member.identity.id) else {
             return;
         };
-        let alive = next.tsm.keys().chain(next.tombstones.keys());
-        let floor = alive.filter(|id| id.generation < generation).max();
+        let live_ids = next.tsm.keys().chain(next.tombstones.keys());
+        let floor = live_ids.filter(|id| id.generation < generation).max();
         let candidates = self.members.range(..output).map(|(id, _)| *id);
         let candidates: Vec<TsmId> = candidates.filter(|id| Some(id) > floor).collect();
         let mut previous_fate = CompactionFate::Untouched;
@@ -183,10 +183,10 @@ impl ShardState {
             match previous_fate {
                 CompactionFate::Untouched => {}
                 CompactionFate::Unknown => {
-                    self.report(&member.path.clone(), CorruptionKind::MaybeCompacted)
+                    self.report(&member.path.clone(), CorruptionKind::MaybeCompacted);
                 }
                 CompactionFate::Redundant | CompactionFate::Compacted => {
-                    drop(self.members.remove(&id))
+                    drop(self.members.remove(&id));
                 }
             }
         }

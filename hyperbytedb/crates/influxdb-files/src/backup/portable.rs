@@ -15,7 +15,7 @@ use crate::schema::protobuf::PortableData;
 use crate::schema::{self, MetaDb};
 use crate::{Error, UnreadPath, UnreadReason};
 
-const MANIFEST: &str = ".manifest";
+const MANIFEST_SUFFIX: &str = ".manifest";
 
 #[derive(Debug, Deserialize)]
 struct Manifest {
@@ -42,12 +42,12 @@ struct ShardFile {
 }
 
 pub(super) fn has_manifest(names: &[String]) -> bool {
-    names.iter().any(|name| name.ends_with(MANIFEST))
+    names.iter().any(|name| name.ends_with(MANIFEST_SUFFIX))
 }
 
 /// Reads the schema of the newest backup, and finds the shard archives of all backups in the directory.
 pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents, Error> {
-    let manifests = names.iter().filter(|name| name.ends_with(MANIFEST));
+    let manifests = names.iter().filter(|name| name.ends_with(MANIFEST_SUFFIX));
     let manifests = manifests.map(|name| Ok((name, read_manifest(&directory.join(name))?)));
     let manifests: Vec<(&String, Manifest)> = manifests.collect::<Result<_, Error>>()?;
     let Some(((newest_name, newest), older)) = manifests.split_last() else {
@@ -69,7 +69,7 @@ pub(super) fn open(directory: &Path, names: &[String]) -> Result<BackupContents,
         let heads: Vec<ArchiveHead> = heads.collect();
         let oldest_in_backup = heads
             .iter()
-            .filter_map(|head| Some(head.stamp()?.modified))
+            .filter_map(|head| Some(head.identity()?.modified))
             .min();
         let taken_at = taken_at(directory, name)?;
         for (file, head) in files.iter().zip(heads) {

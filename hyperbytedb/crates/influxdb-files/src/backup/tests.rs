@@ -60,13 +60,13 @@ fn add_portable(
     directory.write(&format!("{time}.manifest"), manifest.to_string());
 }
 
-fn portable(meta: &Data, shards: &[(u64, Vec<TarMember>)]) -> TestDirectory {
+fn portable_backup(meta: &Data, shards: &[(u64, Vec<TarMember>)]) -> TestDirectory {
     let directory = TestDirectory::new();
     add_portable(&directory, 20, meta, shards);
     directory
 }
 
-fn legacy() -> TestDirectory {
+fn legacy_backup() -> TestDirectory {
     let data = meta(&[("my.db", &[1])]).encode_to_vec();
     let [magic, length, node] = [0x5959_0101, data.len() as u64, 0].map(u64::to_be_bytes);
     let directory = TestDirectory::new();
@@ -89,7 +89,7 @@ fn read(dataset: &Dataset, index: usize) -> (Vec<i64>, Vec<CorruptionKind>) {
 
 /// Reads shard 1 from a chain of backups, and checks that both backup formats give the same result.
 fn read_chain(archives: &[Vec<TarMember>]) -> (Vec<i64>, Vec<CorruptionKind>) {
-    let (portable, legacy) = (TestDirectory::new(), legacy());
+    let (portable, legacy) = (TestDirectory::new(), legacy_backup());
     for (number, members) in archives.iter().enumerate() {
         let shards = [(1, members.clone())];
         add_portable(
@@ -134,8 +134,8 @@ fn increments_apply_writes_deletes_and_compactions() {
 #[test]
 fn compaction_of_later_generations_keeps_older_file() {
     let increment = vec![file(1, "9-2", &[11, 5])];
-    let read = read_chain(&[vec![file(1, "1-4", &[1, 2])], increment]);
-    assert_eq!(read, (vec![11, 2, 5], vec![]));
+    let result = read_chain(&[vec![file(1, "1-4", &[1, 2])], increment]);
+    assert_eq!(result, (vec![11, 2, 5], vec![]));
 }
 
 #[test]
@@ -144,9 +144,9 @@ fn possibly_compacted_file_is_kept_and_reported() {
         (file(1, "1-4", &[1, 2]), [1, 5]),
         (file(1, "1-1", &[1, 2]), [11, 5]),
     ] {
-        let read = read_chain(&[vec![old], vec![file(1, "9-2", &new)]]);
+        let result = read_chain(&[vec![old], vec![file(1, "9-2", &new)]]);
         assert_eq!(
-            read,
+            result,
             (vec![new[0], 2, 5], vec![CorruptionKind::MaybeCompacted])
         );
     }
@@ -177,7 +177,7 @@ fn increment_without_predecessor_is_reported() {
     let gap = [vec![file(1, "1-1", &[1])], vec![file(1, "4-1", &[4])]];
     assert_eq!(read_chain(&gap), (vec![1, 4], missing.clone()));
 
-    let directory = legacy();
+    let directory = legacy_backup();
     directory.write("my.db.autogen.00001.00", tar(1, &gap[0]));
     directory.write("my.db.autogen.00001.02", tar(1, &[]));
     assert_eq!(read(&directory.open(), 0), (vec![1], missing));
@@ -188,7 +188,7 @@ fn empty_archive_is_empty_shard_only_in_full_backup() {
     for (empty_id, is_deletion) in [(1, false), (2, true), (3, false)] {
         let members = |id| Vec::from_iter((id != empty_id).then(|| file(id, "1-1", &[1])));
         let shards = [1, 2, 3].map(|id| (id, members(id)));
-        let directory = portable(&meta(&[("my.db", &[1, 2, 3])]), &shards);
+        let directory = portable_backup(&meta(&[("my.db", &[1, 2, 3])]), &shards);
         let dataset = directory.open();
         assert_eq!(dataset.is_complete("my.db", "autogen"), is_deletion);
         match dataset.shards[empty_id as usize - 1].read() {
@@ -202,7 +202,7 @@ fn empty_archive_is_empty_shard_only_in_full_backup() {
 fn restricted_backup_is_incomplete() {
     let meta = meta(&[("my.db", &[1, 2]), ("other", &[7]), ("empty", &[])]);
     let shards = [1, 2].map(|id| (id, vec![file(id, "1-1", &[1])]));
-    let dataset = portable(&meta, &shards).open();
+    let dataset = portable_backup(&meta, &shards).open();
     let is_complete = ["my.db", "other", "empty"].map(|name| dataset.is_complete(name, "autogen"));
     assert_eq!(
         (dataset.shards.len(), is_complete),
@@ -210,7 +210,7 @@ fn restricted_backup_is_incomplete() {
     );
     assert!(dataset.warnings[0].contains("\"other\".\"autogen\""));
 
-    let dataset = portable(&meta, &shards[..1]).open();
+    let dataset = portable_backup(&meta, &shards[..1]).open();
     assert!(!dataset.is_complete("my.db", "autogen"));
     assert!(matches!(
         dataset.shards[1].read(),
@@ -224,7 +224,7 @@ fn shard_starting_after_backup_is_never_written() {
     let groups = &mut meta.databases[0].policies[0].shard_groups;
     (groups[0].end_time, groups[1].start_time) = (19 * DAY + SECOND, 19 * DAY + SECOND);
     groups[1].end_time = 20 * DAY;
-    let dataset = portable(&meta, &[(1, vec![file(1, "1-1", &[1])])]).open();
+    let dataset = portable_backup(&meta, &[(1, vec![file(1, "1-1", &[1])])]).open();
     assert_eq!(read(&dataset, 1), (vec![], vec![]));
     assert!(dataset.is_complete("my.db", "autogen") && !dataset.shards[1].has_files);
 }
@@ -232,7 +232,7 @@ fn shard_starting_after_backup_is_never_written() {
 #[test]
 fn missing_and_unlisted_archives_are_reported() {
     let shards = [1, 5].map(|id| (id, vec![file(id, "1-1", &[1])]));
-    let directory = portable(&meta(&[("my.db", &[1])]), &shards);
+    let directory = portable_backup(&meta(&[("my.db", &[1])]), &shards);
     let archive = directory.path("19700120T000000Z.s1.tar.gz");
     std::fs::rename(&archive, directory.path("x.tar.gz")).unwrap();
     let dataset = directory.open();
@@ -256,7 +256,7 @@ fn missing_and_unlisted_archives_are_reported() {
 #[test]
 fn backups_of_two_servers_are_rejected() {
     let mut meta = meta(&[("my.db", &[1])]);
-    let directory = portable(&meta, &[]);
+    let directory = portable_backup(&meta, &[]);
     meta.cluster_id += 1;
     add_portable(&directory, 21, &meta, &[]);
     assert!(matches!(
@@ -270,7 +270,7 @@ fn truncated_plain_archive_yields_complete_files() {
     let archive = tar(1, &[file(1, "1-1", &[1]), file(1, "2-1", &[2])]);
     // Truncated between two members, and inside the second.
     for length in [1024, 1024 + 512 + 20] {
-        let directory = legacy();
+        let directory = legacy_backup();
         directory.write("my.db.autogen.00001.00", &archive[..length]);
         assert_eq!(
             read(&directory.open(), 0),

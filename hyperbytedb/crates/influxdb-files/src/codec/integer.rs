@@ -2,7 +2,7 @@
 //! integers with the same bits.
 
 use super::{
-    PACKED, RAW, RUN_LENGTH, simple8b, split_header, take_varint, take_word, words, zigzag,
+    PACKED, RAW, RUN_LENGTH, simple8b, split_header, take_varint, take_word, words, zigzag_decode,
 };
 use crate::CorruptionKind;
 
@@ -22,12 +22,12 @@ pub(crate) fn decode(
             }
             let mut value = 0_i64;
             values.extend(deltas.map(|delta| {
-                value = value.wrapping_add(zigzag(delta));
+                value = value.wrapping_add(zigzag_decode(delta));
                 value
             }));
         }
         PACKED => {
-            let first = zigzag(take_word(&mut rest)?);
+            let first = zigzag_decode(take_word(&mut rest)?);
             if simple8b::count(rest)? + 1 != count {
                 return Err(CorruptionKind::CountMismatch);
             }
@@ -35,13 +35,13 @@ pub(crate) fn decode(
             simple8b::unpack(rest, &mut values[1..])?;
             let mut value = first;
             for slot in &mut values[1..] {
-                value = value.wrapping_add(zigzag(*slot as u64));
+                value = value.wrapping_add(zigzag_decode(*slot as u64));
                 *slot = value;
             }
         }
         RUN_LENGTH => {
-            let first = zigzag(take_word(&mut rest)?);
-            let delta = zigzag(take_varint(&mut rest)?);
+            let first = zigzag_decode(take_word(&mut rest)?);
+            let delta = zigzag_decode(take_varint(&mut rest)?);
             // The number of repetitions of the delta, which excludes the first value.
             if take_varint(&mut rest)?.checked_add(1) != Some(count as u64) {
                 return Err(CorruptionKind::CountMismatch);

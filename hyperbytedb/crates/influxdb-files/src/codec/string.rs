@@ -4,17 +4,17 @@ use std::borrow::Cow;
 
 use super::{strip_header, take_varint};
 use crate::utf8::lossy_utf8;
-use crate::{CorruptionKind, Strings};
+use crate::{CorruptionKind, StringValues};
 
 /// The maximum total size of a block's strings: half the range of an offset, so that two blocks fit together.
-pub(crate) const MAX_BLOCK_BYTES: usize = Strings::MAX_BYTES / 2;
+pub(crate) const MAX_BLOCK_BYTES: usize = StringValues::MAX_BYTES / 2;
 
 /// Decodes `count` strings, using `buffer` as scratch space. Returns the number of invalid UTF-8 strings.
 pub(crate) fn decode(
     bytes: &[u8],
     count: usize,
     buffer: &mut Vec<u8>,
-    values: &mut Strings,
+    values: &mut StringValues,
 ) -> Result<usize, CorruptionKind> {
     values.clear();
     let mut rest = decompress(strip_header(bytes)?, buffer)?;
@@ -39,7 +39,7 @@ pub(crate) fn decode(
 }
 
 /// Appends a string, replacing invalid UTF-8, which can triple its size. Returns true if it was valid.
-pub(crate) fn push(values: &mut Strings, value: &[u8]) -> bool {
+pub(crate) fn push(values: &mut StringValues, value: &[u8]) -> bool {
     let text = lossy_utf8(value);
     values.push(&text);
     matches!(text, Cow::Borrowed(_))
@@ -73,7 +73,7 @@ mod tests {
     use crate::encode;
 
     fn decoded(bytes: &[u8], count: usize) -> Result<(Vec<String>, usize), CorruptionKind> {
-        let mut values = Strings::default();
+        let mut values = StringValues::default();
         let invalid_count = decode(bytes, count, &mut Vec::new(), &mut values)?;
         let texts = (0..values.len()).map(|index| values.get(index).to_string());
         Ok((texts.collect(), invalid_count))

@@ -10,7 +10,7 @@ use std::path::Path;
 type FileId = (u64, u64);
 
 /// Files are at `DATABASE/POLICY/SHARD/FILE` and `DATABASE/_series/PARTITION/FILE`.
-const DEPTH: usize = 4;
+const FILE_DEPTH: usize = 4;
 
 /// The process ID of an `influxd` that has a file below one of `directories` open.
 pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
@@ -19,7 +19,7 @@ pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
         return None;
     }
     let mut directories = directories.iter();
-    directories.find_map(|directory| find_owner(directory, DEPTH, &open_files_by_id))
+    directories.find_map(|directory| find_owner(directory, FILE_DEPTH, &open_files_by_id))
 }
 
 fn open_files() -> HashMap<FileId, u32> {

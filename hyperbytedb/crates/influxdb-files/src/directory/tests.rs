@@ -6,14 +6,14 @@ use super::*;
 use crate::fixtures::{self, DAY, SECOND, TestDirectory, meta, tsm};
 use crate::{Values, encode};
 
-const TSM: &str = "data/db/autogen/1/000000001-000000001.tsm";
-const WAL: &str = "wal/db/autogen/1/_00001.wal";
+const TSM_PATH: &str = "data/db/autogen/1/000000001-000000001.tsm";
+const WAL_PATH: &str = "wal/db/autogen/1/_00001.wal";
 
 /// A server directory whose `meta.db` lists these shards. Shard 1 has a TSM file.
-fn server(shards: &[u64]) -> TestDirectory {
+fn server_directory(shards: &[u64]) -> TestDirectory {
     let directory = TestDirectory::new();
     directory.write("meta/meta.db", meta(&[("db", shards)]).encode_to_vec());
-    directory.write(TSM, tsm(1, &[1])).write(WAL, "");
+    directory.write(TSM_PATH, tsm(1, &[1])).write(WAL_PATH, "");
     directory
 }
 
@@ -30,8 +30,8 @@ fn set_modified(directory: &TestDirectory, name: &str, time: i64) {
 }
 
 #[test]
-fn empty_shards_are_listed_and_dropped_are_not_losses() {
-    let directory = server(&[]);
+fn empty_and_dropped_shards_are_not_losses() {
+    let directory = server_directory(&[]);
     let mut data = meta(&[("db", &[1, 2, 3])]);
     data.databases[0].policies[0].shard_groups[2].deleted_at = i64::MAX;
     directory.write("meta/meta.db", data.encode_to_vec());
@@ -61,24 +61,24 @@ fn empty_shards_are_listed_and_dropped_are_not_losses() {
 
 #[test]
 fn shard_newer_than_meta_is_reported_as_loss() {
-    let dataset = server(&[1])
+    let dataset = server_directory(&[1])
         .write("data/db/autogen/10/fields.idx", "")
         .open();
     assert!(dataset.unread[0].is_loss() && !dataset.is_complete("db", "autogen"));
 }
 
 #[test]
-fn partly_missing_shard_yields_corruption_and_rest() {
-    let bad = "data/db/autogen/1/000000002-000000001.tsm.bad";
+fn partly_missing_shard_is_reported_and_still_read() {
+    let bad_file = "data/db/autogen/1/000000002-000000001.tsm.bad";
     for (name, reason, values) in [
         ("wal/db/autogen/1", CorruptionKind::WalMissing, vec![1]),
         ("data/db/autogen/1", CorruptionKind::DataMissing, vec![2]),
-        (bad, CorruptionKind::Quarantined, vec![1, 2]),
+        (bad_file, CorruptionKind::Quarantined, vec![1, 2]),
     ] {
-        let directory = server(&[1]);
-        directory.write(WAL, wal_entry(2));
-        if name == bad {
-            directory.write(bad, "?");
+        let directory = server_directory(&[1]);
+        directory.write(WAL_PATH, wal_entry(2));
+        if name == bad_file {
+            directory.write(bad_file, "?");
         } else {
             fs::remove_dir_all(directory.path(name)).unwrap();
         }
@@ -92,7 +92,7 @@ fn partly_missing_shard_yields_corruption_and_rest() {
 
 #[test]
 fn unreadable_shard_is_error() {
-    let directory = server(&[1, 2, 3, 4, 5]);
+    let directory = server_directory(&[1, 2, 3, 4, 5]);
     directory
         .write("data/db/autogen/3", "b1")
         .write("data/db/autogen/4/fields.idx", "");
@@ -121,7 +121,7 @@ fn missing_shard_is_empty_only_if_precreated() {
         ([1, 2], DAY + 1, DAY, false),
         ([1, 3], 9 * DAY, DAY, false),
     ] {
-        let directory = server(&shards);
+        let directory = server_directory(&shards);
         set_modified(&directory, "meta/meta.db", meta_time);
         set_modified(&directory, "data/db/autogen", parent_time);
         set_modified(&directory, "wal/db/autogen", parent_time);
@@ -138,9 +138,9 @@ fn missing_shard_is_empty_only_if_precreated() {
 
 #[test]
 fn points_outside_shard_range_are_reported() {
-    let directory = server(&[1]);
+    let directory = server_directory(&[1]);
     let (values, corruptions) =
-        fixtures::read(&directory.write(TSM, tsm(2, &[1])).open().shards[0]);
+        fixtures::read(&directory.write(TSM_PATH, tsm(2, &[1])).open().shards[0]);
     assert_eq!(
         (values, corruptions[0].reason),
         (vec![1], CorruptionKind::OutsideShard)
@@ -151,23 +151,23 @@ fn points_outside_shard_range_are_reported() {
 fn fingerprint_changes_when_points_change() {
     let fingerprint =
         |directory: &TestDirectory| directory.open().shards[0].read().unwrap().fingerprint();
-    let original = fingerprint(&server(&[1]));
+    let original = fingerprint(&server_directory(&[1]));
     assert_eq!(
         original,
-        fingerprint(server(&[1]).write("wal/db/autogen/1/_00002.wal", ""))
+        fingerprint(server_directory(&[1]).write("wal/db/autogen/1/_00002.wal", ""))
     );
-    let tombstone = TSM.replace("tsm", "tombstone");
+    let tombstone = TSM_PATH.replace("tsm", "tombstone");
     let mut seen = HashSet::from([original]);
     for (name, content) in [
-        (TSM, tsm(1, &[11])),
-        (WAL, wal_entry(11)),
-        (WAL, wal_entry(21)),
+        (TSM_PATH, tsm(1, &[11])),
+        (WAL_PATH, wal_entry(11)),
+        (WAL_PATH, wal_entry(21)),
         (&tombstone, encode::tombstones(&[("m#!~#v", 0, DAY)])),
         (&tombstone, encode::tombstones(&[("m#!~#v", 0, 2 * DAY)])),
-        (&format!("{TSM}.bad"), Vec::new()),
+        (&format!("{TSM_PATH}.bad"), Vec::new()),
     ] {
         assert!(
-            seen.insert(fingerprint(server(&[1]).write(name, content))),
+            seen.insert(fingerprint(server_directory(&[1]).write(name, content))),
             "{name}"
         );
     }
@@ -175,9 +175,9 @@ fn fingerprint_changes_when_points_change() {
 
 #[test]
 fn fingerprint_of_corrupt_shard_is_independent_of_path() {
-    let directories = [server(&[1]), server(&[1])];
+    let directories = [server_directory(&[1]), server_directory(&[1])];
     let [first, second] = directories.each_ref().map(|directory| {
-        directory.write(&format!("{TSM}.bad"), "");
+        directory.write(&format!("{TSM_PATH}.bad"), "");
         directory.open().shards[0].read().unwrap().fingerprint()
     });
     assert_eq!(first, second);
@@ -194,13 +194,13 @@ fn large_file_fingerprint_includes_mtime() {
             Values::Integer(<[i64]>::iter(times).map(noise).collect()),
         )
     };
-    let directory = server(&[1]);
+    let directory = server_directory(&[1]);
     directory.write(
-        TSM,
+        TSM_PATH,
         encode::tsm(&times.chunks(1000).map(block).collect::<Vec<_>>()),
     );
     let [first, same, other] = [DAY, DAY, DAY + SECOND].map(|time| {
-        set_modified(&directory, TSM, time);
+        set_modified(&directory, TSM_PATH, time);
         directory.open().shards[0].read().unwrap().fingerprint()
     });
     assert!(first == same && first != other);

@@ -61,7 +61,7 @@ fn integers(values: &[i64]) -> Values {
 
 #[test]
 fn fields_become_rows_and_last_write_wins() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let first: &[Block<'_>] = &[
         ("cpu,host=a#!~#idle", &[1, 2, 3], integers(&[10, 20, 30])),
         ("cpu,host=a#!~#user", &[1, 3], Values::Float(vec![0.1, 0.3])),
@@ -72,12 +72,12 @@ fn fields_become_rows_and_last_write_wins() {
         &[3, 5],
         &Values::Float(vec![3.3, 5.0]),
     );
-    directories
+    shard
         .write("data/000000001-000000002.tsm", &encode::tsm(first))
         .write("data/000000010-000000001.tsm", &encode::tsm(second))
         .write("data/000000011-000000001.tsm.tmp", b"unfinished")
         .write("wal/_00001.wal", &wal);
-    let (rows, corruptions) = directories.read();
+    let (rows, corruptions) = shard.read();
     let idle = Column {
         values: integers(&[10, 21, 30, 40, 0]),
         present: Some(vec![true, true, true, true, false]),
@@ -97,17 +97,17 @@ fn fields_become_rows_and_last_write_wins() {
 
 #[test]
 fn field_with_two_types_yields_two_columns() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let block: Block<'_> = ("m#!~#v", &[1], Values::Float(vec![0.5]));
-    directories
+    shard
         .write("data/000000001-000000001.tsm", &encode::tsm(&[block]))
         .write(
             "wal/_00001.wal",
             &encode::wal_write("m#!~#v", &[1], &integers(&[7])),
         );
-    let (rows, _) = directories.read();
-    let types = |(name, column): &(String, Column)| (name.clone(), column.values.clone());
-    let columns: Vec<_> = rows[0].fields.iter().map(types).collect();
+    let (rows, _) = shard.read();
+    let name_and_values = |(name, column): &(String, Column)| (name.clone(), column.values.clone());
+    let columns: Vec<_> = rows[0].fields.iter().map(name_and_values).collect();
     let expected =
         [Values::Float(vec![0.5]), integers(&[7])].map(|values| ("v".to_string(), values));
     assert_eq!(columns, expected);
@@ -115,15 +115,15 @@ fn field_with_two_types_yields_two_columns() {
 
 #[test]
 fn long_series_is_split_into_batches() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let times: Vec<i64> = (0..300_000).map(|second| second * 1_000_000_000).collect();
     let mut blocks: Vec<Block<'_>> = Vec::new();
     for field in ["m#!~#a", "m#!~#b"] {
-        let part = |times| (field, times, integers(times));
-        blocks.extend(times.chunks(1000).map(part));
+        let to_block = |times| (field, times, integers(times));
+        blocks.extend(times.chunks(1000).map(to_block));
     }
-    directories.write("data/000000001-000000001.tsm", &encode::tsm(&blocks));
-    let (rows, corruptions) = directories.read();
+    shard.write("data/000000001-000000001.tsm", &encode::tsm(&blocks));
+    let (rows, corruptions) = shard.read();
     assert_eq!(corruptions, []);
     assert!(rows.iter().all(|rows| rows.times.len() * 2 <= 65_536));
     let actual: Vec<i64> = rows.iter().flat_map(|rows| rows.times.clone()).collect();
@@ -135,14 +135,14 @@ fn long_series_is_split_into_batches() {
 
 #[test]
 fn overlapping_blocks_in_one_file_are_merged() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let blocks: &[Block<'_>] = &[
         ("m#!~#v", &[1, 3, 5], integers(&[1, 3, 5])),
         ("m#!~#v", &[2, 3, 4], integers(&[20, 30, 40])),
         ("m#!~#v", &[5, 6], integers(&[50, 60])),
     ];
-    directories.write("data/000000001-000000001.tsm", &encode::tsm(blocks));
-    let (rows, _) = directories.read();
+    shard.write("data/000000001-000000001.tsm", &encode::tsm(blocks));
+    let (rows, _) = shard.read();
     assert_eq!(rows[0].times, [1, 2, 3, 4, 5, 6]);
     assert_eq!(
         rows[0].fields[0].1.values,
@@ -152,7 +152,7 @@ fn overlapping_blocks_in_one_file_are_merged() {
 
 #[test]
 fn corruption_is_reported_and_rest_is_read() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let blocks: &[Block<'_>] = &[
         ("m#!~#a", &[1, 2], integers(&[1, 2])),
         ("m#!~#a", &[3, 4], integers(&[3, 4])),
@@ -161,13 +161,13 @@ fn corruption_is_reported_and_rest_is_read() {
     let mut file = encode::tsm(blocks);
     let second_block_offset = 5 + 4 + encode::block(blocks[0].1, &blocks[0].2).len();
     file[second_block_offset + 10] ^= 1;
-    directories
+    shard
         .write("data/000000001-000000001.tsm", &file)
         .write("data/000000002-000000001.tsm", b"not a TSM file");
-    let (rows, corruptions) = directories.read();
+    let (rows, corruptions) = shard.read();
     assert_eq!(rows.len(), 1);
     assert_eq!(rows[0].times, [1, 2]);
-    let path = |name: &str| directories.0.path().join("data").join(name);
+    let path = |name: &str| shard.0.path().join("data").join(name);
     let block_corruption = Corruption {
         file: path("000000001-000000001.tsm"),
         key: "m#!~#a".to_string(),
@@ -182,15 +182,15 @@ fn corruption_is_reported_and_rest_is_read() {
 
 #[test]
 fn invalid_utf8_is_replaced_and_counted() {
-    let directories = TestShard::new();
+    let shard = TestShard::new();
     let write = |key: &[u8], time: i64| {
         let name = [&[4], &(key.len() as u16).to_be_bytes()[..], key].concat();
         let value = [&time.to_be_bytes()[..], &[0, 0, 0, 2], b"\xb0C"].concat();
         encode::wal_entry(1, &[&name, &[0, 0, 0, 1][..], &value].concat())
     };
     let wal = [write(b"m,t=\xb0C#!~#v", 1), write(b"m,t=\xb0C#!~#v", 2)].concat();
-    directories.write("wal/_00001.wal", &wal);
-    let (rows, corruptions) = directories.read();
+    shard.write("wal/_00001.wal", &wal);
+    let (rows, corruptions) = shard.read();
     let tags = [("t".to_string(), "\u{fffd}C".to_string())];
     assert_eq!(
         (&rows[0].tags[..], &rows[0].times[..]),
@@ -211,10 +211,10 @@ fn invalid_utf8_is_replaced_and_counted() {
 
 #[test]
 fn vanished_file_is_error() {
-    let directories = TestShard::new();
-    let path = directories.0.path().join("data/000000001-000000001.tsm");
+    let shard = TestShard::new();
+    let path = shard.0.path().join("data/000000001-000000001.tsm");
     std::os::unix::fs::symlink("nowhere", path).expect("a link");
-    let error = directories.shard().read().expect_err("a missing file");
+    let error = shard.shard().read().expect_err("a missing file");
     assert!(
         matches!(error, Error::ChangedWhileReading { .. }),
         "{error}"
@@ -270,7 +270,7 @@ fn value(file_index: usize, time: i64) -> i64 {
     file_index as i64 * 1000 + time
 }
 
-fn write_file(directories: &TestShard, spec: &FileSpec, file_index: usize, is_wal: bool) {
+fn write_file(shard: &TestShard, spec: &FileSpec, file_index: usize, is_wal: bool) {
     let columns = FIELDS.iter().zip(&spec.fields);
     let columns = columns.filter(|(_, times)| !times.is_empty());
     let values = |times: &[i64]| {
@@ -293,7 +293,7 @@ fn write_file(directories: &TestShard, spec: &FileSpec, file_index: usize, is_wa
                 range.end - 1,
             ));
         }
-        directories.write(&format!("wal/_{file_index:05}.wal"), &wal);
+        shard.write(&format!("wal/_{file_index:05}.wal"), &wal);
         return;
     }
     let blocks: Vec<Block<'_>> = columns
@@ -304,12 +304,12 @@ fn write_file(directories: &TestShard, spec: &FileSpec, file_index: usize, is_wa
         })
         .collect();
     if !blocks.is_empty() {
-        directories.write(&format!("data/{name}.tsm"), &encode::tsm(&blocks));
+        shard.write(&format!("data/{name}.tsm"), &encode::tsm(&blocks));
     }
     let deleted = spec.deleted.iter().filter(|(_, range)| !range.is_empty());
     let deleted = deleted.map(|(field, range)| (FIELDS[*field], range.start, range.end - 1));
     let deleted = encode::tombstones(&deleted.collect::<Vec<_>>());
-    directories.write(&format!("data/{name}.tombstone"), &deleted);
+    shard.write(&format!("data/{name}.tombstone"), &deleted);
 }
 
 proptest! {
@@ -317,16 +317,16 @@ proptest! {
 
     #[test]
     fn any_order_of_writes_and_deletes_is_merged(files in prop::collection::vec(any_file_spec(), 0..5), wal in any_file_spec()) {
-        let directories = TestShard::new();
+        let shard = TestShard::new();
         let mut expected = Model::new();
         for (file_index, spec) in files.iter().enumerate() {
-            write_file(&directories, spec, file_index, false);
+            write_file(&shard, spec, file_index, false);
             expected.extend(model(spec, file_index));
         }
-        write_file(&directories, &wal, files.len(), true);
+        write_file(&shard, &wal, files.len(), true);
         expected.extend(model(&wal, files.len()));
 
-        let (rows, corruptions) = directories.read();
+        let (rows, corruptions) = shard.read();
         prop_assert_eq!(corruptions, vec![]);
         let mut actual = Model::new();
         for rows in rows {

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use crate::{Error, FindOptions, InfluxSource};
 
 /// Anything larger is another kind of file, such as an archive.
-const MAX_BYTES: u64 = 1 << 20;
+const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct InfluxConfig {
@@ -19,14 +19,14 @@ pub(super) struct InfluxConfig {
 impl InfluxConfig {
     /// Relative paths are resolved against the file's directory, since the server's working directory is unknown.
     pub fn read(path: &Path) -> Result<Self, Error> {
-        if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_BYTES {
-            return Err(invalid(path, "it is too large".to_string()));
+        if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_CONFIG_BYTES {
+            return Err(config_error(path, "it is too large".to_string()));
         }
         let bytes = fs::read(path).map_err(Error::read(path))?;
         let text = String::from_utf8_lossy(&bytes);
         // Use only the message: the full error quotes the line, which may contain a secret.
         let table: toml::Table = toml::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|error| invalid(path, error.message().trim().to_string()))?;
+            .map_err(|error| config_error(path, error.message().trim().to_string()))?;
         let directory = |section: &str, key: &str| {
             Some(path.parent()?.join(table.get(section)?.get(key)?.as_str()?))
         };
@@ -48,7 +48,7 @@ impl InfluxConfig {
             return Ok(config);
         }
         let reason = "neither its [meta] dir nor its [data] dir is the directory to be read";
-        Err(invalid(path, reason.to_string()))
+        Err(config_error(path, reason.to_string()))
     }
 
     /// Directories that the file does not name are looked for in `root`.
@@ -59,7 +59,7 @@ impl InfluxConfig {
     ) -> Result<InfluxSource, Error> {
         let choose = |configured: Option<PathBuf>, name: &str, key: &str| {
             let directory = configured.or_else(|| Some(root?.join(name)));
-            directory.ok_or_else(|| invalid(&self.path, format!("it does not set {key}")))
+            directory.ok_or_else(|| config_error(&self.path, format!("it does not set {key}")))
         };
         let wal = options.wal_dir.clone().or(self.wal);
         Ok(InfluxSource::Directories {
@@ -70,7 +70,7 @@ impl InfluxConfig {
     }
 }
 
-fn invalid(path: &Path, reason: String) -> Error {
+fn config_error(path: &Path, reason: String) -> Error {
     let path = path.to_path_buf();
     Error::Config { path, reason }
 }

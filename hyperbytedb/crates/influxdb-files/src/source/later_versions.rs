@@ -30,6 +30,7 @@ fn is_v2(path: &Path, names: &[String]) -> bool {
 }
 
 fn is_v3(names: &[String]) -> bool {
-    let has = |candidates: &[&str]| names.iter().any(|name| candidates.contains(&name.as_str()));
-    has(&["catalog", "catalogs"]) && has(&["wal", "dbs", "snapshots"])
+    let has_any =
+        |candidates: &[&str]| names.iter().any(|name| candidates.contains(&name.as_str()));
+    has_any(&["catalog", "catalogs"]) && has_any(&["wal", "dbs", "snapshots"])
 }

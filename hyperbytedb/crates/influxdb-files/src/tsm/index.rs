@@ -38,7 +38,7 @@ impl IndexEntry {
 /// A cursor over the index.
 #[derive(Debug)]
 pub(crate) struct IndexCursor {
-    window: ReadAhead,
+    buffer: ReadAhead,
     key: Vec<u8>,
     field_type: Option<FieldType>,
     entries: Vec<IndexEntry>,
@@ -63,7 +63,7 @@ fn weight(start: u64, length: u64) -> u64 {
 impl IndexCursor {
     pub fn new(start: u64, end: u64) -> Self {
         Self {
-            window: ReadAhead::default(),
+            buffer: ReadAhead::default(),
             key: Vec::new(),
             field_type: None,
             entries: Vec::new(),
@@ -98,12 +98,12 @@ impl IndexCursor {
                 Err(CorruptionKind::IndexMismatch)
             };
         }
-        let length = self.window.get(file, self.start, 2, self.end)?;
+        let length = self.buffer.get(file, self.start, 2, self.end)?;
         let length = length
             .iter()
             .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
         let header = self
-            .window
+            .buffer
             .get(file, self.start + 2, length + 3, self.end)?;
         let (key, type_and_count) = header.split_at(length as usize);
         let is_ordered = self.key.as_slice() < key;
@@ -127,7 +127,7 @@ impl IndexCursor {
             return Err(CorruptionKind::KeysOutOfOrder);
         }
         let entries = self
-            .window
+            .buffer
             .get(file, entries_offset, size(count), self.end)?;
         self.entries.clear();
         self.entries

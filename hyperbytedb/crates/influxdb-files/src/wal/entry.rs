@@ -59,7 +59,7 @@ impl WalReader {
         };
         let key = take_slice(data, usize::from(u16::from_be_bytes(length)))?;
         series_key::split_field(key).ok_or(CorruptionKind::InvalidKey)?;
-        let key = self.intern_key(key, field_type)?;
+        let key_id = self.intern_key(key, field_type)?;
         for _ in 0..u32::from_be_bytes(*take(data)?) {
             let time = i64::from_be_bytes(*take(data)?);
             let bits = match field_type {
@@ -74,7 +74,7 @@ impl WalReader {
             };
             let sequence = self.next_sequence()?;
             self.values.push(WalValue {
-                key,
+                key_id,
                 sequence,
                 time,
                 bits,
@@ -103,18 +103,23 @@ impl WalReader {
         Ok(())
     }
 
-    fn delete_key(&mut self, key: &[u8], min: i64, max: i64) -> Result<(), CorruptionKind> {
+    fn delete_key(
+        &mut self,
+        key: &[u8],
+        min_time: i64,
+        max_time: i64,
+    ) -> Result<(), CorruptionKind> {
         let sequence = self.next_sequence()?;
         for field_type in FieldType::ALL {
             self.key_buffer.clear();
             self.key_buffer.extend_from_slice(key);
             self.key_buffer.push(field_type as u8);
-            if let Some(&key) = self.keys.get(self.key_buffer.as_slice()) {
+            if let Some(&key_id) = self.keys.get(self.key_buffer.as_slice()) {
                 self.deletes.push(WalDelete {
-                    key,
+                    key_id,
                     sequence,
-                    min,
-                    max,
+                    min_time,
+                    max_time,
                 });
             }
         }

@@ -49,7 +49,7 @@ fn flipped_bit_in_backup_is_reported_or_harmless() {
                 fs::write(&path, flipped).expect("a file");
                 match read_unless_reported(backup) {
                     Some(content) => {
-                        assert!(content == expected, "{path:?}, byte {position}, bit {bit}")
+                        assert!(content == expected, "{path:?}, byte {position}, bit {bit}");
                     }
                     None => reported_count += 1,
                 }

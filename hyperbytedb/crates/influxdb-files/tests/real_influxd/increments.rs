@@ -119,13 +119,13 @@ fn partial_backup_is_reported_as_incomplete() {
 /// The latest modification time of a TSM file or of tombstones, for `-since`.
 fn last_modified(directory: &Path) -> String {
     let files = files_below(directory);
-    let is_saved = |file: &&std::path::PathBuf| {
+    let is_backed_up = |file: &&std::path::PathBuf| {
         file.extension()
             .is_some_and(|extension| extension == "tsm" || extension == "tombstone")
     };
     let times = files
         .iter()
-        .filter(is_saved)
+        .filter(is_backed_up)
         .filter_map(|file| file.metadata().ok()?.modified().ok());
     DateTime::<Utc>::from(times.max().unwrap_or(std::time::UNIX_EPOCH))
         .to_rfc3339_opts(SecondsFormat::Nanos, true)

@@ -59,10 +59,10 @@ fn all_values_match_real_influxdb() {
     server.write("plant", "autogen", dense_lines(3_190..3_210, 10, 4));
     let expected = query_all_points(&server);
     server.kill();
-    let (content, replaced) = read(server.directory());
+    let (content, invalid_utf8_count) = read(server.directory());
     assert_same_points(&content, &expected);
     // One tag value and two string values.
-    assert_eq!(replaced, 3);
+    assert_eq!(invalid_utf8_count, 3);
 }
 
 /// Points of four series, `seconds` apart, starting on a Monday. Each round has different values and an extra field.

@@ -109,8 +109,8 @@ impl InfluxServer {
         let shards = databases
             .iter()
             .filter_map(|series| series["values"].as_array());
-        let shard = |shard: &Value| {
-            let text = |column: usize| shard[column].as_str().expect("a text");
+        let parse_shard = |row: &Value| {
+            let text = |column: usize| row[column].as_str().expect("a text");
             // The outer bounds of the earliest and latest possible shards cannot be written in a statement.
             let start = Some(text(4)).filter(|start| *start > "1677-09-22");
             let end = Some(text(5)).filter(|end| *end < "2262-04-11");
@@ -119,7 +119,7 @@ impl InfluxServer {
             let condition: Vec<String> = start.into_iter().chain(end).collect();
             [text(1).into(), text(2).into(), condition.join(" AND ")]
         };
-        shards.flatten().map(shard).collect()
+        shards.flatten().map(parse_shard).collect()
     }
 
     /// Returns all points of a shard, by series. A field has a single type only within a shard, so a statement that

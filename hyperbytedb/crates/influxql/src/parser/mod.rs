@@ -52,17 +52,17 @@ pub fn parse_query(text: &str) -> Result<Query> {
 pub fn parse_query_with_params(text: &str, params: &Params) -> Result<Query> {
     let mut parser = Parser::new(text.trim(), params);
     let mut query = Query::default();
-    let mut separated = true;
+    let mut after_separator = true;
     loop {
         let lexeme = parser.next_significant();
         match lexeme.token {
             Token::Eof => return Ok(query),
-            Token::Semicolon => separated = true,
-            _ if !separated => return Err(ParseError::unexpected(&lexeme, &[";"])),
+            Token::Semicolon => after_separator = true,
+            _ if !after_separator => return Err(ParseError::unexpected(&lexeme, &[";"])),
             _ => {
                 parser.put_back();
                 query.statements.push(parser.parse_statement()?);
-                separated = false;
+                after_separator = false;
             }
         }
     }
@@ -236,14 +236,14 @@ impl<'a> Parser<'a> {
 
     /// Consumes the next token, which may be whitespace or a comment.
     fn next(&mut self) -> Lexeme {
-        self.fetch(Lexer::scan)
+        self.next_with(Lexer::scan)
     }
 
     fn next_regex(&mut self) -> Lexeme {
-        self.fetch(Lexer::scan_regex)
+        self.next_with(Lexer::scan_regex)
     }
 
-    fn fetch(&mut self, scan: fn(&mut Lexer) -> Lexeme) -> Lexeme {
+    fn next_with(&mut self, scan: fn(&mut Lexer) -> Lexeme) -> Lexeme {
         if self.put_back_count > 0 {
             self.put_back_count -= 1;
         } else {

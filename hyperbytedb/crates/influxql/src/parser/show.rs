@@ -227,11 +227,11 @@ impl Parser<'_> {
         if exact {
             self.require(Keyword::Cardinality)?;
         }
-        let cardinality = exact || self.accept(Keyword::Cardinality);
+        let is_cardinality = exact || self.accept(Keyword::Cardinality);
         let database = self.parse_optional_database()?;
         let sources = self.parse_optional_from()?;
         let key = self.parse_tag_key_filter()?;
-        if !cardinality {
+        if !is_cardinality {
             let show = self.parse_show_tail(database, sources)?;
             return Ok(Statement::ShowTagValues(ShowTagValues { show, key }));
         }

@@ -129,12 +129,12 @@ impl Printer<'_, '_> {
     }
 
     /// Prints ` LIMIT n` and similar clauses; 0 means absent.
-    fn count_clause(&mut self, prefix: &str, count_clause: u64) -> fmt::Result {
-        if count_clause == 0 {
+    fn count_clause(&mut self, prefix: &str, count: u64) -> fmt::Result {
+        if count == 0 {
             return Ok(());
         }
         self.text(prefix)?;
-        self.literal(&count_clause.to_string())
+        self.literal(&count.to_string())
     }
 
     pub(crate) fn select(&mut self, select: &SelectStatement) -> fmt::Result {

@@ -100,8 +100,8 @@ impl Printer<'_, '_> {
         self.count_clause(" OFFSET ", show.offset)
     }
 
-    fn key_filter(&mut self, key_filter: Option<&TagKeyFilter>) -> fmt::Result {
-        match key_filter {
+    fn key_filter(&mut self, key: Option<&TagKeyFilter>) -> fmt::Result {
+        match key {
             None => Ok(()),
             Some(TagKeyFilter::Eq(name)) => self.keyword_and_name(" WITH KEY = ", name),
             Some(TagKeyFilter::NotEq(name)) => self.keyword_and_name(" WITH KEY != ", name),

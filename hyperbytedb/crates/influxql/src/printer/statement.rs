@@ -127,7 +127,7 @@ impl Printer<'_, '_> {
 
     fn create_retention_policy(&mut self, create: &CreateRetentionPolicy) -> fmt::Result {
         self.name_on_database("CREATE RETENTION POLICY ", &create.name, &create.database)?;
-        self.policy(&create.options, create.default)
+        self.policy_options(&create.options, create.default)
     }
 
     fn alter_measurement(&mut self, alter: &AlterMeasurement) -> fmt::Result {
@@ -150,10 +150,10 @@ impl Printer<'_, '_> {
 
     fn alter_retention_policy(&mut self, alter: &AlterRetentionPolicy) -> fmt::Result {
         self.name_on_database("ALTER RETENTION POLICY ", &alter.name, &alter.database)?;
-        self.policy(&alter.options, alter.default)
+        self.policy_options(&alter.options, alter.default)
     }
 
-    fn policy(&mut self, options: &PolicyOptions, default: bool) -> fmt::Result {
+    fn policy_options(&mut self, options: &PolicyOptions, default: bool) -> fmt::Result {
         self.durations(options)?;
         if default {
             self.text(" DEFAULT")?;

@@ -17,7 +17,7 @@ use crate::ast::{
 };
 use crate::period::Period;
 
-fn key() -> impl Strategy<Value = TagKeyFilter> {
+fn tag_key_filter() -> impl Strategy<Value = TagKeyFilter> {
     prop_oneof![
         name().prop_map(TagKeyFilter::Eq),
         name().prop_map(TagKeyFilter::NotEq),
@@ -27,7 +27,7 @@ fn key() -> impl Strategy<Value = TagKeyFilter> {
     ]
 }
 
-fn show() -> impl Strategy<Value = ShowClauses> {
+fn show_clauses() -> impl Strategy<Value = ShowClauses> {
     (
         of(name()),
         measurements(),
@@ -49,14 +49,16 @@ fn show() -> impl Strategy<Value = ShowClauses> {
 }
 
 fn cardinality() -> impl Strategy<Value = ShowCardinality> {
-    (any::<bool>(), show(), dimensions()).prop_map(|(exact, show, dimensions)| ShowCardinality {
-        exact,
-        database: show.database,
-        sources: show.sources,
-        condition: show.condition,
-        dimensions,
-        limit: show.limit,
-        offset: show.offset,
+    (any::<bool>(), show_clauses(), dimensions()).prop_map(|(exact, show, dimensions)| {
+        ShowCardinality {
+            exact,
+            database: show.database,
+            sources: show.sources,
+            condition: show.condition,
+            dimensions,
+            limit: show.limit,
+            offset: show.offset,
+        }
     })
 }
 
@@ -72,7 +74,7 @@ fn show_measurements() -> impl Strategy<Value = ShowMeasurements> {
         name_or_wildcard(),
         name_or_wildcard(),
         of(measurement()),
-        show(),
+        show_clauses(),
     )
         .prop_map(|(database, policy, source, show)| {
             let has_on_clause = database != (None, false);
@@ -109,23 +111,25 @@ fn show_statement() -> impl Strategy<Value = Statement> {
         cardinality().prop_map(Statement::ShowMeasurementCardinality),
         cardinality().prop_map(Statement::ShowSeriesCardinality),
         cardinality().prop_map(Statement::ShowTagKeyCardinality),
-        (cardinality(), key()).prop_map(|(show, key)| {
+        (cardinality(), tag_key_filter()).prop_map(|(show, key)| {
             Statement::ShowTagValuesCardinality(ShowTagValuesCardinality { show, key })
         }),
-        show().prop_map(|show| Statement::ShowFieldKeys(ShowClauses {
+        show_clauses().prop_map(|show| Statement::ShowFieldKeys(ShowClauses {
             condition: None,
             ..show
         })),
-        show().prop_map(Statement::ShowSeries),
-        (show(), of(key()), count(), count()).prop_map(|(show, key, slimit, soffset)| {
-            Statement::ShowTagKeys(ShowTagKeys {
-                show,
-                key,
-                slimit,
-                soffset,
-            })
-        }),
-        (show(), key())
+        show_clauses().prop_map(Statement::ShowSeries),
+        (show_clauses(), of(tag_key_filter()), count(), count()).prop_map(
+            |(show, key, slimit, soffset)| {
+                Statement::ShowTagKeys(ShowTagKeys {
+                    show,
+                    key,
+                    slimit,
+                    soffset,
+                })
+            }
+        ),
+        (show_clauses(), tag_key_filter())
             .prop_map(|(show, key)| Statement::ShowTagValues(ShowTagValues { show, key })),
         show_measurements().prop_map(Statement::ShowMeasurements),
     ]

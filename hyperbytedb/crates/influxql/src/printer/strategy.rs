@@ -78,7 +78,7 @@ fn leaf() -> impl Strategy<Value = Expr> {
     ]
 }
 
-pub(super) const ARITHMETIC: &[BinaryOp] = &[
+pub(super) const ARITHMETIC_OPS: &[BinaryOp] = &[
     BinaryOp::Add,
     BinaryOp::Sub,
     BinaryOp::Mul,
@@ -89,7 +89,7 @@ pub(super) const ARITHMETIC: &[BinaryOp] = &[
     BinaryOp::BitXor,
 ];
 
-const COMPARISONS: &[BinaryOp] = &[
+const COMPARISON_OPS: &[BinaryOp] = &[
     BinaryOp::Eq,
     BinaryOp::NotEq,
     BinaryOp::Lt,
@@ -119,12 +119,12 @@ fn binary(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
 }
 
 /// An expression that is valid in a select list.
-fn value() -> impl Strategy<Value = Expr> {
+fn field_expr() -> impl Strategy<Value = Expr> {
     leaf().prop_recursive(4, 24, 3, |inner| {
         let argument = prop_oneof![4 => inner.clone(), 1 => regex().prop_map(Expr::Regex)];
         prop_oneof![
             (
-                prop::sample::select(ARITHMETIC),
+                prop::sample::select(ARITHMETIC_OPS),
                 inner.clone(),
                 inner.clone()
             )
@@ -141,7 +141,11 @@ fn value() -> impl Strategy<Value = Expr> {
 pub(super) fn condition() -> impl Strategy<Value = Expr> {
     let regex_op = prop_oneof![Just(BinaryOp::EqRegex), Just(BinaryOp::NotEqRegex)];
     let comparison = prop_oneof![
-        (prop::sample::select(COMPARISONS), value(), value())
+        (
+            prop::sample::select(COMPARISON_OPS),
+            field_expr(),
+            field_expr()
+        )
             .prop_map(|(op, lhs, rhs)| binary(op, lhs, rhs)),
         (regex_op, column(), regex()).prop_map(|(op, name, regex)| {
             binary(op, Expr::VarRef { name, cast: None }, Expr::Regex(regex))
@@ -218,12 +222,12 @@ pub(super) fn count() -> impl Strategy<Value = u64> {
 }
 
 pub(super) fn dimensions() -> impl Strategy<Value = Vec<Expr>> {
-    let dimension = prop_oneof![4 => value(), 1 => regex().prop_map(Expr::Regex)];
+    let dimension = prop_oneof![4 => field_expr(), 1 => regex().prop_map(Expr::Regex)];
     vec(dimension, 0..3)
 }
 
 pub(super) fn flat_select() -> impl Strategy<Value = SelectStatement> {
-    let item = prop_oneof![4 => value(), 1 => regex().prop_map(Expr::Regex)];
+    let item = prop_oneof![4 => field_expr(), 1 => regex().prop_map(Expr::Regex)];
     let field = (item, of(name())).prop_map(|(expr, alias)| Field {
         keep_field_names: alias.as_deref() == Some("a"),
         alias: alias.filter(|alias| alias != "a"),

@@ -4,7 +4,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::statement_strategy::statement;
-use super::strategy::{ARITHMETIC, condition};
+use super::strategy::{ARITHMETIC_OPS, condition};
 use crate::ast::{CreateUser, Expr, Query, Statement};
 use crate::{parse_expr, parse_query, parse_statement};
 
@@ -26,7 +26,7 @@ proptest! {
 
     #[test]
     fn printer_adds_required_parentheses(
-        ops in vec(prop::sample::select(ARITHMETIC), 3),
+        ops in vec(prop::sample::select(ARITHMETIC_OPS), 3),
         shape in 0..3,
     ) {
         let leaf = |n| Box::new(Expr::Integer(n));

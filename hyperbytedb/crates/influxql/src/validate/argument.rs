@@ -44,7 +44,9 @@ pub(super) fn check_unit(
     match unit {
         None => Ok(()),
         Some(Expr::Duration(value)) if *value > 0 => Ok(()),
-        Some(Expr::Duration(value)) => Err(ValidateError::NotPositive(format_duration(*value))),
+        Some(Expr::Duration(value)) => {
+            Err(ValidateError::NonPositiveDuration(format_duration(*value)))
+        }
         Some(other) => argument_error(type_error_message(other)),
     }
 }

@@ -28,7 +28,7 @@ pub enum ValidateError {
     #[error("aggregate function required inside the call to {0}")]
     AggregateRequired(String),
     #[error("duration argument must be positive, got {0}")]
-    NotPositive(String),
+    NonPositiveDuration(String),
     #[error("selector function {0}() cannot be combined with other functions")]
     SelectorCombined(String),
     /// An argument has the wrong kind or size.

@@ -2,7 +2,7 @@
 
 use super::CodecError;
 use super::integers::read_integers;
-use crate::varint::{VARINT_BYTES_MAX, take_varint};
+use crate::varint::{MAX_VARINT_BYTES, take_varint};
 
 pub(super) struct ByteReader<'a> {
     bytes: &'a [u8],
@@ -51,7 +51,7 @@ impl<'a> ByteReader<'a> {
                 self.offset = self.bytes.len() - rest.len();
                 Ok(value)
             }
-            None if self.remaining() < VARINT_BYTES_MAX => Err(CodecError::Truncated),
+            None if self.remaining() < MAX_VARINT_BYTES => Err(CodecError::Truncated),
             None => Err(CodecError::NumberOutOfRange),
         }
     }

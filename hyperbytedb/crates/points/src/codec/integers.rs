@@ -64,11 +64,15 @@ pub(super) fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
     }
 }
 
-fn put_fixed<const N: usize>(out: &mut Vec<u8>, values: &[i64], bytes: impl Fn(&i64) -> [u8; N]) {
+fn put_fixed<const N: usize>(
+    out: &mut Vec<u8>,
+    values: &[i64],
+    to_bytes: impl Fn(&i64) -> [u8; N],
+) {
     let start = out.len();
     out.resize(start + N * values.len(), 0);
     for (slot, value) in out[start..].chunks_exact_mut(N).zip(values) {
-        slot.copy_from_slice(&bytes(value));
+        slot.copy_from_slice(&to_bytes(value));
     }
 }
 

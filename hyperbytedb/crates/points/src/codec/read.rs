@@ -1,7 +1,7 @@
 //! Reads tables.
 
 use super::byte_reader::ByteReader;
-use super::{CodecError, REPEAT_LIMIT, UNITS};
+use super::{CodecError, REPEAT_LIMIT, TIME_UNITS};
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
 
 pub(super) fn read_table(reader: &mut ByteReader<'_>) -> Result<Table, CodecError> {
@@ -25,7 +25,7 @@ pub(super) fn read_table(reader: &mut ByteReader<'_>) -> Result<Table, CodecErro
 
 fn read_times(reader: &mut ByteReader<'_>, rows: usize) -> Result<Vec<i64>, CodecError> {
     let code = reader.byte()?;
-    let unit = *UNITS
+    let unit = *TIME_UNITS
         .get(usize::from(code))
         .ok_or(CodecError::UnknownCode {
             kind: "time unit",
@@ -42,7 +42,7 @@ fn read_times(reader: &mut ByteReader<'_>, rows: usize) -> Result<Vec<i64>, Code
 
 fn read_series(reader: &mut ByteReader<'_>) -> Result<Vec<TagSet>, CodecError> {
     let mut series: Vec<TagSet> = Vec::new();
-    let mut repeated = 0usize;
+    let mut repeated_bytes = 0usize;
     for _ in 0..reader.varint()? {
         let mut tags: Vec<(String, String)> = Vec::new();
         let count = reader.length()?;
@@ -63,8 +63,8 @@ fn read_series(reader: &mut ByteReader<'_>) -> Result<Vec<TagSet>, CodecError> {
                 .last()
                 .and_then(|previous_set| previous_set.0.get(index));
             let (key, value) = previous_tag.ok_or(CodecError::NumberOutOfRange)?;
-            repeated += key.len() + if marker == 0 { value.len() } else { 0 };
-            if repeated > repeat_budget {
+            repeated_bytes += key.len() + if marker == 0 { value.len() } else { 0 };
+            if repeated_bytes > repeat_budget {
                 return Err(CodecError::TooManyRepeatedTags);
             }
             let value = if marker == 0 { value } else { reader.text()? };

@@ -145,13 +145,18 @@ proptest! {
 
 /// The approximate memory of a batch's contents.
 fn estimated_memory(batch: &Batch) -> usize {
-    let table = |table: &Table| {
-        let tag = |(key, value): &(String, String)| key.len() + value.len() + 48;
-        let series: usize = table.series.iter().flat_map(|tags| &tags.0).map(tag).sum();
+    let table_bytes = |table: &Table| {
+        let tag_bytes = |(key, value): &(String, String)| key.len() + value.len() + 48;
+        let series: usize = table
+            .series
+            .iter()
+            .flat_map(|tags| &tags.0)
+            .map(tag_bytes)
+            .sum();
         let cells = table.rows() * (table.fields.len() * 9 + 12);
         series + 24 * table.series.len() + cells + 120 * table.fields.len()
     };
-    batch.tables.iter().map(table).sum()
+    batch.tables.iter().map(table_bytes).sum()
 }
 
 /// A batch with a single row and the given `fields`.

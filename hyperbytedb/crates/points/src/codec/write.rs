@@ -1,7 +1,7 @@
 //! Writes tables.
 
 use super::integers::put_integers;
-use super::{REPEAT_LIMIT, UNITS};
+use super::{REPEAT_LIMIT, TIME_UNITS};
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
 use crate::varint::push_varint;
 
@@ -35,15 +35,18 @@ pub(super) fn put_table(out: &mut Vec<u8>, table: &Table) {
 
 fn put_times(out: &mut Vec<u8>, times: &[i64]) {
     let is_divisible_by = |unit: i64| times.iter().all(|time| time % unit == 0);
-    let unit = (1..UNITS.len())
+    let unit_index = (1..TIME_UNITS.len())
         .rev()
-        .find(|&index| is_divisible_by(UNITS[index]))
+        .find(|&index| is_divisible_by(TIME_UNITS[index]))
         .unwrap_or(0);
-    out.push(unit as u8);
-    if unit == 0 {
+    out.push(unit_index as u8);
+    if unit_index == 0 {
         put_integers(out, times);
     } else {
-        let counts: Vec<i64> = times.iter().map(|time| time / UNITS[unit]).collect();
+        let counts: Vec<i64> = times
+            .iter()
+            .map(|time| time / TIME_UNITS[unit_index])
+            .collect();
         put_integers(out, &counts);
     }
 }
@@ -51,7 +54,7 @@ fn put_times(out: &mut Vec<u8>, times: &[i64]) {
 fn put_series(out: &mut Vec<u8>, series: &[TagSet]) {
     push_varint(out, series.len() as u64);
     let mut previous_tags: &[(String, String)] = &[];
-    let mut repeated = 0usize;
+    let mut repeated_bytes = 0usize;
     for tags in series {
         push_varint(out, tags.0.len() as u64);
         for (index, (key, value)) in tags.0.iter().enumerate() {
@@ -61,14 +64,14 @@ fn put_series(out: &mut Vec<u8>, series: &[TagSet]) {
                 Some(tag) if tag.0 == *key => (1, key.len()),
                 _ => (2, 0),
             };
-            let marker = if repeated + cost > repeat_budget {
+            let marker = if repeated_bytes + cost > repeat_budget {
                 2
             } else {
                 marker
             };
             out.push(marker);
             if marker < 2 {
-                repeated += cost;
+                repeated_bytes += cost;
             } else {
                 put_text(out, key);
             }

@@ -13,13 +13,13 @@ type DecodedColumn = (Values, Option<Vec<bool>>);
 /// When the column is malformed, or its values have different types.
 pub fn read_column(mut reader: MsgpackReader<'_>, allow_unsigned: bool) -> Result<DecodedColumn> {
     let start = reader.clone();
-    let column = match reader.item()? {
+    let column = match reader.read_item()? {
         MsgpackItem::Array(length) => {
             let field_type = infer_field_type(reader.clone(), length)?;
             read_values(reader, length, field_type)?
         }
-        MsgpackItem::Map(keys) => read_typed(reader, keys)?,
-        _ => return Err(start.clone().item()?.unexpected("an array or a map")),
+        MsgpackItem::Map(key_count) => read_typed_column(reader, key_count)?,
+        _ => return Err(start.clone().read_item()?.unexpected("an array or a map")),
     };
     match column.0 {
         Values::Unsigned(_) if !allow_unsigned => Err(ColumnarError::new(
@@ -31,9 +31,9 @@ pub fn read_column(mut reader: MsgpackReader<'_>, allow_unsigned: bool) -> Resul
 
 /// The common type of all values of an array; float if there are none.
 fn infer_field_type(mut reader: MsgpackReader<'_>, length: usize) -> Result<FieldType> {
-    let mut kind = None;
+    let mut field_type = None;
     for row in 0..length {
-        let item_type = match reader.item()? {
+        let item_type = match reader.read_item()? {
             MsgpackItem::Nil => continue,
             MsgpackItem::Boolean(_) => FieldType::Boolean,
             MsgpackItem::Integer(_) => FieldType::Integer,
@@ -42,44 +42,47 @@ fn infer_field_type(mut reader: MsgpackReader<'_>, length: usize) -> Result<Fiel
             MsgpackItem::Text(_) => FieldType::String,
             other => return Err(other.unexpected("a value")),
         };
-        let is_number = |kind: FieldType| {
+        let is_number = |field_type: FieldType| {
             let numbers = [FieldType::Float, FieldType::Integer, FieldType::Unsigned];
-            numbers.contains(&kind)
+            numbers.contains(&field_type)
         };
-        kind = Some(match kind {
+        field_type = Some(match field_type {
             None => item_type,
-            Some(kind) if kind == item_type => item_type,
+            Some(field_type) if field_type == item_type => item_type,
             // Mixed numbers become floats if any is a float, and unsigned otherwise.
-            Some(kind) if is_number(kind) && is_number(item_type) => match kind.min(item_type) {
-                FieldType::Float => FieldType::Float,
-                _ => FieldType::Unsigned,
-            },
-            Some(kind) => {
-                let message =
-                    format!("row {row} has type {item_type}, but earlier rows have type {kind}");
+            Some(field_type) if is_number(field_type) && is_number(item_type) => {
+                match field_type.min(item_type) {
+                    FieldType::Float => FieldType::Float,
+                    _ => FieldType::Unsigned,
+                }
+            }
+            Some(field_type) => {
+                let message = format!(
+                    "row {row} has type {item_type}, but earlier rows have type {field_type}"
+                );
                 return Err(ColumnarError::new(message));
             }
         });
     }
-    Ok(kind.unwrap_or(FieldType::Float))
+    Ok(field_type.unwrap_or(FieldType::Float))
 }
 
 fn read_values(
     mut reader: MsgpackReader<'_>,
     length: usize,
-    kind: FieldType,
+    field_type: FieldType,
 ) -> Result<DecodedColumn> {
-    let (mut values, mut present) = (Values::new(kind), Vec::with_capacity(length));
+    let (mut values, mut present) = (Values::new(field_type), Vec::with_capacity(length));
     for row in 0..length {
-        let item = reader.item()?;
+        let item = reader.read_item()?;
         present.push(item != MsgpackItem::Nil);
-        push(&mut values, item).map_err(|error| error.with_context(&format!("[{row}]")))?;
+        push_value(&mut values, item).map_err(|error| error.with_context(&format!("[{row}]")))?;
     }
     let all_present = present.iter().all(|is_present| *is_present);
     Ok((values, (!all_present).then_some(present)))
 }
 
-fn push(values: &mut Values, item: MsgpackItem<'_>) -> Result<()> {
+fn push_value(values: &mut Values, item: MsgpackItem<'_>) -> Result<()> {
     match (values, item) {
         (values, MsgpackItem::Nil) => values.pad(values.len() + 1),
         (Values::Float(values), MsgpackItem::Float(value)) => values.push(check_finite(value)?),
@@ -121,30 +124,30 @@ fn check_finite(value: f64) -> Result<f64> {
 }
 
 /// Reads a column with an explicit type. The map header has already been read.
-fn read_typed(mut reader: MsgpackReader<'_>, keys: usize) -> Result<DecodedColumn> {
-    let (mut kind, mut data, mut valid) = (None, None, None);
-    for _ in 0..keys {
+fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<DecodedColumn> {
+    let (mut field_type, mut data, mut valid) = (None, None, None);
+    for _ in 0..key_count {
         match reader.read_string()? {
-            "type" => kind = Some(parse_type_name(reader.read_string()?)?),
+            "type" => field_type = Some(parse_type_name(reader.read_string()?)?),
             "data" => data = Some(reader.skip()?),
-            "valid" => match reader.item()? {
+            "valid" => match reader.read_item()? {
                 MsgpackItem::Bytes(bits) => valid = Some(bits),
                 other => return Err(other.unexpected("bytes").with_context("valid")),
             },
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
-    let (Some(kind), Some(mut data)) = (kind, data) else {
+    let (Some(field_type), Some(mut data)) = (field_type, data) else {
         return Err(ColumnarError::new("the keys type and data are required"));
     };
     let data_start = data.clone();
-    let (mut values, mut present) = match data.item()? {
-        MsgpackItem::Bytes(bytes) => (unpack(bytes, kind)?, None),
-        MsgpackItem::Array(length) => read_values(data, length, kind)?,
+    let (mut values, mut present) = match data.read_item()? {
+        MsgpackItem::Bytes(bytes) => (unpack(bytes, field_type)?, None),
+        MsgpackItem::Array(length) => read_values(data, length, field_type)?,
         _ => {
             return Err(data_start
                 .clone()
-                .item()?
+                .read_item()?
                 .unexpected("bytes or an array")
                 .with_context("data"));
         }
@@ -191,8 +194,8 @@ fn parse_type_name(name: &str) -> Result<FieldType> {
 }
 
 /// Decodes adjacent little-endian values.
-fn unpack(bytes: &[u8], kind: FieldType) -> Result<Values> {
-    Ok(match kind {
+fn unpack(bytes: &[u8], field_type: FieldType) -> Result<Values> {
+    Ok(match field_type {
         FieldType::Float => Values::Float(split_words(bytes)?.map(f64::from_le_bytes).collect()),
         FieldType::Integer => {
             Values::Integer(split_words(bytes)?.map(i64::from_le_bytes).collect())
@@ -223,12 +226,12 @@ fn split_words(bytes: &[u8]) -> Result<impl Iterator<Item = [u8; 8]>> {
 /// # Errors
 /// When the integers are malformed.
 pub fn read_integers(mut reader: MsgpackReader<'_>) -> Result<Vec<i64>> {
-    match reader.item()? {
+    match reader.read_item()? {
         MsgpackItem::Bytes(bytes) => Ok(split_words(bytes)?.map(i64::from_le_bytes).collect()),
         MsgpackItem::Array(length) => {
             let mut integers = Vec::with_capacity(length);
             for index in 0..length {
-                match reader.item()? {
+                match reader.read_item()? {
                     MsgpackItem::Integer(value) => integers.push(value),
                     other => {
                         let error = other.unexpected("an integer");

@@ -89,10 +89,10 @@ fn write_column(out: &mut Vec<u8>, field: &FieldColumn) {
     match &field.values {
         Values::Float(values) => write_packed(out, values.iter().map(|value| value.to_le_bytes())),
         Values::Integer(values) => {
-            write_packed(out, values.iter().map(|value| value.to_le_bytes()))
+            write_packed(out, values.iter().map(|value| value.to_le_bytes()));
         }
         Values::Unsigned(values) => {
-            write_packed(out, values.iter().map(|value| value.to_le_bytes()))
+            write_packed(out, values.iter().map(|value| value.to_le_bytes()));
         }
         Values::Boolean(values) => write_packed(out, values.iter().map(|value| [u8::from(*value)])),
         Values::String(strings) => {
@@ -114,30 +114,27 @@ fn write_column(out: &mut Vec<u8>, field: &FieldColumn) {
     }
 }
 
-fn write_length(out: &mut Vec<u8>, marker: u8, write_length: usize) {
+fn write_length(out: &mut Vec<u8>, marker: u8, length: usize) {
     out.push(marker);
-    out.extend_from_slice(&(write_length as u32).to_be_bytes());
+    out.extend_from_slice(&(length as u32).to_be_bytes());
 }
 
-fn write_map_header(out: &mut Vec<u8>, keys: usize) {
-    write_length(out, 0xdf, keys);
+fn write_map_header(out: &mut Vec<u8>, key_count: usize) {
+    write_length(out, 0xdf, key_count);
 }
 
-fn write_bytes(out: &mut Vec<u8>, marker: u8, write_bytes: &[u8]) {
-    write_length(out, marker, write_bytes.len());
-    out.extend_from_slice(write_bytes);
+fn write_bytes(out: &mut Vec<u8>, marker: u8, bytes: &[u8]) {
+    write_length(out, marker, bytes.len());
+    out.extend_from_slice(bytes);
 }
 
-fn write_string(out: &mut Vec<u8>, write_string: &str) {
-    write_bytes(out, 0xdb, write_string.as_bytes());
+fn write_string(out: &mut Vec<u8>, text: &str) {
+    write_bytes(out, 0xdb, text.as_bytes());
 }
 
-fn write_packed<const N: usize>(
-    out: &mut Vec<u8>,
-    write_packed: impl ExactSizeIterator<Item = [u8; N]>,
-) {
-    write_length(out, 0xc6, N * write_packed.len());
-    for number in write_packed {
+fn write_packed<const N: usize>(out: &mut Vec<u8>, values: impl ExactSizeIterator<Item = [u8; N]>) {
+    write_length(out, 0xc6, N * values.len());
+    for number in values {
         out.extend_from_slice(&number);
     }
 }

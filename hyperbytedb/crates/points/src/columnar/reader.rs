@@ -69,7 +69,7 @@ impl<'a> MsgpackReader<'a> {
         Ok(head)
     }
 
-    fn fixed<const N: usize>(&mut self) -> Result<[u8; N]> {
+    fn take_array<const N: usize>(&mut self) -> Result<[u8; N]> {
         let (head, rest) = self
             .bytes
             .split_first_chunk::<N>()
@@ -79,8 +79,8 @@ impl<'a> MsgpackReader<'a> {
     }
 
     /// Reads a big-endian length that is `width` bytes long.
-    fn length(&mut self, bytes: usize) -> Result<usize> {
-        let length_bytes = self.take(bytes)?.iter();
+    fn read_length(&mut self, width: usize) -> Result<usize> {
+        let length_bytes = self.take(width)?.iter();
         Ok(length_bytes.fold(0, |length, byte| length << 8 | usize::from(*byte)))
     }
 
@@ -92,7 +92,7 @@ impl<'a> MsgpackReader<'a> {
         }
     }
 
-    fn text(&mut self, length: usize) -> Result<MsgpackItem<'a>> {
+    fn read_text(&mut self, length: usize) -> Result<MsgpackItem<'a>> {
         let text = std::str::from_utf8(self.take(length)?);
         text.map(MsgpackItem::Text)
             .map_err(|_| ColumnarError::new("string is not valid UTF-8"))
@@ -102,42 +102,42 @@ impl<'a> MsgpackReader<'a> {
     ///
     /// # Errors
     /// When the body ends within the item, or the item has an unsupported type.
-    pub fn item(&mut self) -> Result<MsgpackItem<'a>> {
-        let [marker] = self.fixed()?;
+    pub fn read_item(&mut self) -> Result<MsgpackItem<'a>> {
+        let [marker] = self.take_array()?;
         Ok(match marker {
             0x00..=0x7f => MsgpackItem::Integer(i64::from(marker)),
             0x80..=0x8f => MsgpackItem::Map(self.check_count(usize::from(marker & 0x0f), 2)?),
             0x90..=0x9f => MsgpackItem::Array(self.check_count(usize::from(marker & 0x0f), 1)?),
-            0xa0..=0xbf => self.text(usize::from(marker & 0x1f))?,
+            0xa0..=0xbf => self.read_text(usize::from(marker & 0x1f))?,
             0xc0 => MsgpackItem::Nil,
             0xc2 | 0xc3 => MsgpackItem::Boolean(marker == 0xc3),
             0xc4..=0xc6 => {
-                let length = self.length(1 << (marker - 0xc4))?;
+                let length = self.read_length(1 << (marker - 0xc4))?;
                 MsgpackItem::Bytes(self.take(length)?)
             }
-            0xca => MsgpackItem::Float(f64::from(f32::from_be_bytes(self.fixed()?))),
-            0xcb => MsgpackItem::Float(f64::from_be_bytes(self.fixed()?)),
-            0xcc => MsgpackItem::Integer(i64::from(u8::from_be_bytes(self.fixed()?))),
-            0xcd => MsgpackItem::Integer(i64::from(u16::from_be_bytes(self.fixed()?))),
-            0xce => MsgpackItem::Integer(i64::from(u32::from_be_bytes(self.fixed()?))),
+            0xca => MsgpackItem::Float(f64::from(f32::from_be_bytes(self.take_array()?))),
+            0xcb => MsgpackItem::Float(f64::from_be_bytes(self.take_array()?)),
+            0xcc => MsgpackItem::Integer(i64::from(u8::from_be_bytes(self.take_array()?))),
+            0xcd => MsgpackItem::Integer(i64::from(u16::from_be_bytes(self.take_array()?))),
+            0xce => MsgpackItem::Integer(i64::from(u32::from_be_bytes(self.take_array()?))),
             0xcf => {
-                let number = u64::from_be_bytes(self.fixed()?);
+                let number = u64::from_be_bytes(self.take_array()?);
                 i64::try_from(number).map_or(MsgpackItem::Unsigned(number), MsgpackItem::Integer)
             }
-            0xd0 => MsgpackItem::Integer(i64::from(i8::from_be_bytes(self.fixed()?))),
-            0xd1 => MsgpackItem::Integer(i64::from(i16::from_be_bytes(self.fixed()?))),
-            0xd2 => MsgpackItem::Integer(i64::from(i32::from_be_bytes(self.fixed()?))),
-            0xd3 => MsgpackItem::Integer(i64::from_be_bytes(self.fixed()?)),
+            0xd0 => MsgpackItem::Integer(i64::from(i8::from_be_bytes(self.take_array()?))),
+            0xd1 => MsgpackItem::Integer(i64::from(i16::from_be_bytes(self.take_array()?))),
+            0xd2 => MsgpackItem::Integer(i64::from(i32::from_be_bytes(self.take_array()?))),
+            0xd3 => MsgpackItem::Integer(i64::from_be_bytes(self.take_array()?)),
             0xd9..=0xdb => {
-                let length = self.length(1 << (marker - 0xd9))?;
-                self.text(length)?
+                let length = self.read_length(1 << (marker - 0xd9))?;
+                self.read_text(length)?
             }
             0xdc | 0xdd => {
-                let length = self.length(2 << (marker - 0xdc))?;
+                let length = self.read_length(2 << (marker - 0xdc))?;
                 MsgpackItem::Array(self.check_count(length, 1)?)
             }
             0xde | 0xdf => {
-                let length = self.length(2 << (marker - 0xde))?;
+                let length = self.read_length(2 << (marker - 0xde))?;
                 MsgpackItem::Map(self.check_count(length, 2)?)
             }
             0xe0..=0xff => MsgpackItem::Integer(i64::from(marker.cast_signed())),
@@ -153,7 +153,7 @@ impl<'a> MsgpackReader<'a> {
     /// # Errors
     /// When the next item is not a string.
     pub fn read_string(&mut self) -> Result<&'a str> {
-        match self.item()? {
+        match self.read_item()? {
             MsgpackItem::Text(text) => Ok(text),
             other => Err(other.unexpected("a string")),
         }
@@ -164,7 +164,7 @@ impl<'a> MsgpackReader<'a> {
     /// # Errors
     /// When the next item is not a map.
     pub fn read_map_len(&mut self) -> Result<usize> {
-        match self.item()? {
+        match self.read_item()? {
             MsgpackItem::Map(length) => Ok(length),
             other => Err(other.unexpected("a map")),
         }
@@ -184,7 +184,7 @@ impl<'a> MsgpackReader<'a> {
                 continue;
             };
             *remaining = decremented;
-            let child_count = match self.item()? {
+            let child_count = match self.read_item()? {
                 MsgpackItem::Array(length) => length,
                 MsgpackItem::Map(length) => 2 * length,
                 _ => continue,

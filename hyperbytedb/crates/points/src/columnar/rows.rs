@@ -16,7 +16,7 @@ use crate::line_protocol::{
 pub fn decode_rows(body: &[u8], options: &ColumnarOptions, aliases: Aliases<'_>) -> Result<Batch> {
     let mut reader = MsgpackReader::new(body);
     let mut lines = Vec::new();
-    match reader.item()? {
+    match reader.read_item()? {
         MsgpackItem::Array(length) if length > options.max_points => {
             return Err(ColumnarError::TooManyPoints(options.max_points));
         }
@@ -69,7 +69,7 @@ fn write_point(
                 fields.extend(value.map(|value| (name, value)));
                 Ok(())
             })?,
-            "timestamp" => match value.item()? {
+            "timestamp" => match value.read_item()? {
                 MsgpackItem::Nil => {}
                 MsgpackItem::Integer(units) => {
                     let nanoseconds = units.checked_mul(options.precision.nanoseconds());
@@ -92,10 +92,10 @@ fn write_point(
 
 /// Reads a value, either bare or with the name of its type; `None` if the field is absent.
 fn read_scalar<'a>(reader: &mut MsgpackReader<'a>) -> Result<Option<FieldValue<'a>>> {
-    let item = match reader.item()? {
+    let item = match reader.read_item()? {
         MsgpackItem::Map(1) => {
             let _type = reader.read_string()?;
-            reader.item()?
+            reader.read_item()?
         }
         item => item,
     };

@@ -26,11 +26,11 @@ struct TableParts<'a> {
 /// When the table is malformed.
 pub fn read_table(
     reader: &mut MsgpackReader<'_>,
-    keys: usize,
+    key_count: usize,
     options: &ColumnarOptions,
 ) -> Result<Table> {
     let mut parts = TableParts::default();
-    for _ in 0..keys {
+    for _ in 0..key_count {
         let key = reader.read_string()?;
         let value = reader.skip().map_err(|error| error.with_context(key))?;
         let text = || {
@@ -230,8 +230,8 @@ pub fn map_array<T>(
     reader: &mut MsgpackReader<'_>,
     mut convert: impl FnMut(MsgpackItem<'_>) -> Result<T>,
 ) -> Result<Vec<T>> {
-    match reader.item()? {
-        MsgpackItem::Array(length) => (0..length).map(|_| convert(reader.item()?)).collect(),
+    match reader.read_item()? {
+        MsgpackItem::Array(length) => (0..length).map(|_| convert(reader.read_item()?)).collect(),
         other => Err(other.unexpected("an array")),
     }
 }

@@ -26,17 +26,17 @@ pub enum TagColumn {
 /// When the values are malformed, or their number differs from the number of rows.
 pub fn read_tag(mut reader: MsgpackReader<'_>, rows: usize) -> Result<TagColumn> {
     let start = reader.clone();
-    match reader.item()? {
+    match reader.read_item()? {
         MsgpackItem::Text("") => Err(ColumnarError::new("tag value cannot be empty")),
         MsgpackItem::Text(value) => Ok(TagColumn::Constant(value.to_owned())),
         MsgpackItem::Array(length) => {
             check_row_count(rows, length)?;
             read_per_row_tag(reader, length)
         }
-        MsgpackItem::Map(keys) => read_dictionary_tag(reader, keys, rows),
+        MsgpackItem::Map(key_count) => read_dictionary_tag(reader, key_count, rows),
         _ => Err(start
             .clone()
-            .item()?
+            .read_item()?
             .unexpected("a string, an array or a map")),
     }
 }
@@ -60,11 +60,11 @@ fn read_per_row_tag(mut reader: MsgpackReader<'_>, length: usize) -> Result<TagC
 
 fn read_dictionary_tag(
     mut reader: MsgpackReader<'_>,
-    keys: usize,
+    key_count: usize,
     rows: usize,
 ) -> Result<TagColumn> {
     let (mut values, mut index) = (None, None);
-    for _ in 0..keys {
+    for _ in 0..key_count {
         match reader.read_string()? {
             "values" => {
                 let mut values_reader = reader.skip()?;

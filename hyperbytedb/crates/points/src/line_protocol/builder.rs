@@ -9,13 +9,13 @@ use super::fields::{ParsedValue, unescape_string};
 use crate::batch::{FieldColumn, FieldType, Table, TagSet, Values};
 
 /// From this many columns on, a table uses a hash index to find them; below it, a linear search.
-const INDEXED_COLUMNS: usize = 12;
+const MIN_COLUMNS_FOR_INDEX: usize = 12;
 
 /// A table holds at most this many cells (rows times columns) and
 /// [`CELLS_PER_BYTE`] more for each byte of its lines. Rows that share few
 /// fields go to several tables instead, so that absent values cannot take up
 /// more memory than a small multiple of the text.
-const FREE_CELLS: usize = 1024;
+const BASE_CELLS: usize = 1024;
 const CELLS_PER_BYTE: usize = 2;
 
 /// A table under construction, with rows of one measurement.
@@ -24,12 +24,12 @@ pub(super) struct TableBuilder {
     /// Counts the tables finished so far: an index into `series` is only valid within one generation.
     pub(super) generation: u32,
     series: Vec<TagSet>,
-    series_of_row: Vec<u32>,
+    series_indexes: Vec<u32>,
     times: Vec<i64>,
     columns: Vec<ColumnBuilder>,
     index: HashTable<u32>,
     /// The columns of the latest row in the order of its line.
-    order: Vec<u32>,
+    last_row_columns: Vec<u32>,
     /// The total length of the lines that the rows were parsed from.
     line_bytes: usize,
 }
@@ -37,7 +37,7 @@ pub(super) struct TableBuilder {
 struct ColumnBuilder {
     name: String,
     /// `name=`, if the name needs no escape.
-    label: Option<Box<[u8]>>,
+    key_prefix: Option<Box<[u8]>>,
     values: Values,
     rows: usize,
     /// As in [`FieldColumn`], for the first `rows` rows.
@@ -50,11 +50,11 @@ impl TableBuilder {
             measurement,
             generation: 0,
             series: Vec::new(),
-            series_of_row: Vec::new(),
+            series_indexes: Vec::new(),
             times: Vec::new(),
             columns: Vec::new(),
             index: HashTable::new(),
-            order: Vec::new(),
+            last_row_columns: Vec::new(),
             line_bytes: 0,
         }
     }
@@ -69,17 +69,17 @@ impl TableBuilder {
     }
 
     /// The columns that the next row probably has, with their `key=` prefixes.
-    pub(super) fn labels(&self) -> impl Iterator<Item = (u32, Option<&[u8]>)> {
-        self.order
+    pub(super) fn key_prefixes(&self) -> impl Iterator<Item = (u32, Option<&[u8]>)> {
+        self.last_row_columns
             .iter()
-            .map(|&column| (column, self.columns[column as usize].label.as_deref()))
+            .map(|&column| (column, self.columns[column as usize].key_prefix.as_deref()))
     }
 
     /// Whether the table can take another row of `field_count` fields from a line of `bytes` bytes.
     pub(super) fn has_capacity(&self, field_count: usize, bytes: usize) -> bool {
         let rows = self.times.len() + 1;
         let cells = rows.saturating_mul(self.columns.len() + field_count);
-        let max_cells = FREE_CELLS + (self.line_bytes + bytes).saturating_mul(CELLS_PER_BYTE);
+        let max_cells = BASE_CELLS + (self.line_bytes + bytes).saturating_mul(CELLS_PER_BYTE);
         let max_text_bytes = i32::MAX as usize - bytes.min(i32::MAX as usize);
         cells <= max_cells && self.line_bytes <= max_text_bytes
     }
@@ -98,7 +98,7 @@ impl TableBuilder {
         is_plain: bool,
         hasher: &RandomState,
     ) -> u32 {
-        let existing = if self.columns.len() < INDEXED_COLUMNS {
+        let existing = if self.columns.len() < MIN_COLUMNS_FOR_INDEX {
             self.columns
                 .iter()
                 .position(|column| column.matches(name, field_type))
@@ -146,15 +146,15 @@ impl TableBuilder {
     pub(super) fn set(&mut self, position: usize, column: u32, value: &ParsedValue<'_>) {
         let row = self.times.len();
         self.columns[column as usize].set(row, value);
-        match self.order.get_mut(position) {
+        match self.last_row_columns.get_mut(position) {
             Some(expected) => *expected = column,
-            None => self.order.push(column),
+            None => self.last_row_columns.push(column),
         }
     }
 
     /// Completes a row whose fields are set.
     pub(super) fn end_row(&mut self, series: u32, time: i64, bytes: usize) {
-        self.series_of_row.push(series);
+        self.series_indexes.push(series);
         self.times.push(time);
         self.line_bytes += bytes;
     }
@@ -164,12 +164,12 @@ impl TableBuilder {
         let rows = self.times.len();
         self.generation += 1;
         self.line_bytes = 0;
-        self.order.clear();
+        self.last_row_columns.clear();
         self.index.clear();
         Table {
             measurement: self.measurement.clone(),
             series: std::mem::take(&mut self.series),
-            series_indexes: std::mem::take(&mut self.series_of_row),
+            series_indexes: std::mem::take(&mut self.series_indexes),
             times: std::mem::take(&mut self.times),
             fields: std::mem::take(&mut self.columns)
                 .into_iter()
@@ -183,7 +183,7 @@ impl ColumnBuilder {
     fn new(name: &str, field_type: FieldType, is_plain: bool) -> ColumnBuilder {
         ColumnBuilder {
             name: name.to_owned(),
-            label: is_plain.then(|| [name.as_bytes(), b"="].concat().into_boxed_slice()),
+            key_prefix: is_plain.then(|| [name.as_bytes(), b"="].concat().into_boxed_slice()),
             values: Values::new(field_type),
             rows: 0,
             present: None,

@@ -182,14 +182,14 @@ impl<'a> LineDecoder<'a> {
     }
 
     /// Decodes one line; `fields` is a reusable buffer. Returns `false` if there are too many points.
-    fn decode_line(&mut self, decode_line: &'a [u8], fields: &mut Vec<ParsedField<'a>>) -> bool {
+    fn decode_line(&mut self, line: &'a [u8], fields: &mut Vec<ParsedField<'a>>) -> bool {
         self.decoded.lines += 1;
-        match self.decode_point(decode_line, fields) {
+        match self.decode_point(line, fields) {
             Ok(accepted) => accepted,
             Err(reason) => {
                 self.decoded.failed_lines += 1;
                 if self.decoded.errors.len() < MAX_ERRORS {
-                    let line = String::from_utf8_lossy(decode_line).into_owned();
+                    let line = String::from_utf8_lossy(line).into_owned();
                     self.decoded.errors.push(LineError { line, reason });
                 }
                 true
@@ -211,14 +211,16 @@ impl<'a> LineDecoder<'a> {
                 return Err(LineErrorKind::KeyTooLong(key.len()));
             }
         }
-        let scan = FieldScanner {
+        let scanner = FieldScanner {
             line,
             key_end: key.len(),
             allow_unsigned: self.options.allow_unsigned,
         };
         let (fields_end, value_error) = match location {
-            Some(location) => scan.scan(self.tables[location.table as usize].labels(), fields)?,
-            None => scan.scan(std::iter::empty(), fields)?,
+            Some(location) => {
+                scanner.scan(self.tables[location.table as usize].key_prefixes(), fields)?
+            }
+            None => scanner.scan(std::iter::empty(), fields)?,
         };
         let time = scan_time(line, fields_end, self.options.precision)?;
         if let Some(value_error) = value_error {
@@ -239,7 +241,7 @@ impl<'a> LineDecoder<'a> {
             && self.rotate_if_full(cached.table, fields.len(), row.bytes)
         {
             // The columns that the fields were matched with no longer exist.
-            scan.scan(std::iter::empty(), fields)?;
+            scanner.scan(std::iter::empty(), fields)?;
             split_key(key, true, &mut self.key)?;
             location = None;
         }
@@ -380,15 +382,15 @@ impl<'a> LineDecoder<'a> {
         self.decoded.batch = Batch {
             tables: self.finished,
         };
-        let tag = self.time_tag_measurement.map(|measurement| {
+        let tag_error = self.time_tag_measurement.map(|measurement| {
             format!(
                 "invalid tag key: input tag \"time\" on measurement \"{measurement}\" is invalid"
             )
         });
-        let field = self.time_field_measurement.map(|measurement| {
+        let field_error = self.time_field_measurement.map(|measurement| {
             format!("invalid field name: input field \"time\" on measurement \"{measurement}\" is invalid")
         });
-        self.decoded.dropped.reason = tag.or(field);
+        self.decoded.dropped.reason = tag_error.or(field_error);
         self.decoded
     }
 }

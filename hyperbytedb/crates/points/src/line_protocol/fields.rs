@@ -46,41 +46,41 @@ pub(super) struct FieldScanner<'a> {
 
 impl<'a> FieldScanner<'a> {
     /// Reads the fields into `fields`. Returns their end offset and the first value error, which is reported only if
-    /// the line has no other error. `labels` are the `key=` prefixes of the previous row, in order.
+    /// the line has no other error. `key_prefixes` are the `key=` prefixes of the previous row, in order.
     ///
     /// Fields without escapes or stray quotes are read in one pass. All others are read in two passes like in InfluxDB,
     /// which may pair quotes differently in each pass.
     pub(super) fn scan<'l>(
         &self,
-        labels: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
+        key_prefixes: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
         fields: &mut Vec<ParsedField<'a>>,
     ) -> Result<(usize, Option<LineErrorKind>), LineErrorKind> {
         let start = skip_blanks(self.line, self.key_end);
         fields.clear();
-        if let Some(end) = self.scan_plain(start, labels, fields)
+        if let Some(end) = self.scan_plain(start, key_prefixes, fields)
             && self.key_end + 4 + (end - start) <= MAX_KEY_LENGTH
         {
             return Ok((end, None));
         }
         fields.clear();
-        let end = self.check(start)?;
-        let value_error = self.split(&self.line[start..end], fields)?;
+        let end = self.validate_fields(start)?;
+        let value_error = self.split_fields(&self.line[start..end], fields)?;
         Ok((end, value_error))
     }
 
     fn scan_plain<'l>(
         &self,
         start: usize,
-        mut labels: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
+        mut key_prefixes: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
         fields: &mut Vec<ParsedField<'a>>,
     ) -> Option<usize> {
         let line = self.line;
         let mut position = start;
         loop {
             let rest = &line[position..];
-            let (key, value_start) = match labels.next() {
-                Some((column, Some(label))) if rest.starts_with(label) => {
-                    (FieldKey::Column(column), position + label.len())
+            let (key, value_start) = match key_prefixes.next() {
+                Some((column, Some(prefix))) if rest.starts_with(prefix) => {
+                    (FieldKey::Column(column), position + prefix.len())
                 }
                 _ => {
                     let key_length = rest
@@ -112,7 +112,7 @@ impl<'a> FieldScanner<'a> {
     }
 
     /// InfluxDB's first pass: finds the end of the fields and rejects invalid ones.
-    fn check(&self, start: usize) -> Result<usize, LineErrorKind> {
+    fn validate_fields(&self, start: usize) -> Result<usize, LineErrorKind> {
         let line = self.line;
         let mut position = start;
         let mut quoted = false;
@@ -169,7 +169,7 @@ impl<'a> FieldScanner<'a> {
     }
 
     /// InfluxDB's second pass: splits fields that passed the first.
-    fn split(
+    fn split_fields(
         &self,
         mut text: &'a [u8],
         fields: &mut Vec<ParsedField<'a>>,
@@ -179,7 +179,7 @@ impl<'a> FieldScanner<'a> {
             let equals = find_unescaped(text, 0, b'=').unwrap_or(text.len());
             let key = &text[..equals];
             if equals + 2 > text.len() {
-                return Err(LineErrorKind::FieldWithoutValue(lossy(key)));
+                return Err(LineErrorKind::FieldWithoutValue(lossy_string(key)));
             }
             let length = self.key_end + 4 + key.len();
             if length > MAX_KEY_LENGTH {
@@ -257,7 +257,7 @@ fn value_end(text: &[u8]) -> usize {
     position
 }
 
-fn lossy(bytes: &[u8]) -> String {
+fn lossy_string(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 

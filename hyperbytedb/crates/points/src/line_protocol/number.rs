@@ -45,7 +45,7 @@ struct NumberSyntax {
 pub(super) fn scan_number(
     line: &[u8],
     start: usize,
-    unsigned_allowed: bool,
+    allow_unsigned: bool,
 ) -> Result<(usize, ParsedValue<'static>), LineErrorKind> {
     let negative = line.get(start) == Some(&b'-');
     let mut position = start + usize::from(negative);
@@ -70,7 +70,7 @@ pub(super) fn scan_number(
         match byte {
             b',' | b' ' => break,
             b'i' | b'u' if position > start && syntax.suffix.is_none() => {
-                syntax.suffix = Some(byte)
+                syntax.suffix = Some(byte);
             }
             b'.' if !syntax.has_decimal_point => syntax.has_decimal_point = true,
             b'e' | b'E' if position > start => syntax.has_exponent = true,
@@ -80,7 +80,7 @@ pub(super) fn scan_number(
         }
         position += 1;
     }
-    let value = parse_typed_number(&line[start..position], negative, &syntax, unsigned_allowed)?;
+    let value = parse_typed_number(&line[start..position], negative, &syntax, allow_unsigned)?;
     Ok((position, value))
 }
 
@@ -88,7 +88,7 @@ fn parse_typed_number(
     number: &[u8],
     negative: bool,
     syntax: &NumberSyntax,
-    unsigned_allowed: bool,
+    allow_unsigned: bool,
 ) -> Result<ParsedValue<'static>, LineErrorKind> {
     if syntax.suffix.is_some() && (syntax.has_decimal_point || syntax.has_exponent) {
         return Err(LineErrorKind::InvalidNumber);
@@ -102,9 +102,7 @@ fn parse_typed_number(
             .ok_or_else(|| {
                 LineErrorKind::IntegerOutOfRange(lossy_string(&number[..number.len() - 1]))
             }),
-        (Some(b'u'), [digits @ .., b'u'])
-            if !digits.is_empty() && !negative && unsigned_allowed =>
-        {
+        (Some(b'u'), [digits @ .., b'u']) if !digits.is_empty() && !negative && allow_unsigned => {
             parse_unsigned(digits)
                 .map(ParsedValue::Unsigned)
                 .ok_or_else(|| LineErrorKind::UnsignedOutOfRange(lossy_string(digits)))

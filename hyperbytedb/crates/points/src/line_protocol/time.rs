@@ -24,15 +24,15 @@ pub(super) fn scan_time(
     if start == end {
         return Ok(None);
     }
-    let count = parse_count(&line[start..end])?;
-    let time = to_nanoseconds(count, precision).ok_or(LineErrorKind::TimeOutsideRange)?;
+    let timestamp = parse_timestamp(&line[start..end])?;
+    let time = to_nanoseconds(timestamp, precision).ok_or(LineErrorKind::TimeOutsideRange)?;
     if line[end..].iter().any(|&byte| byte != b' ') {
         return Err(LineErrorKind::InvalidPoint);
     }
     Ok(Some(time))
 }
 
-fn parse_count(text: &[u8]) -> Result<i64, LineErrorKind> {
+fn parse_timestamp(text: &[u8]) -> Result<i64, LineErrorKind> {
     let (negative, digits) = match text {
         [b'-', digits @ ..] => (true, digits),
         digits => (false, digits),
@@ -44,8 +44,8 @@ fn parse_count(text: &[u8]) -> Result<i64, LineErrorKind> {
         .ok_or_else(|| LineErrorKind::TimestampTooLarge(String::from_utf8_lossy(text).into_owned()))
 }
 
-fn to_nanoseconds(count: i64, precision: Precision) -> Option<i64> {
-    count
+fn to_nanoseconds(timestamp: i64, precision: Precision) -> Option<i64> {
+    timestamp
         .checked_mul(precision.nanoseconds())
         .filter(|time| (MIN_TIME..=MAX_TIME).contains(time))
 }

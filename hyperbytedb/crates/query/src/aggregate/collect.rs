@@ -111,8 +111,8 @@ fn median<E: Element>(sorted: &[CollectedRow<E::Item>]) -> f64 {
         return E::float(upper);
     }
     let lower = &sorted[middle - 1].item;
-    let distance = super::reduce::difference(&E::value(upper), &E::value(lower));
-    let distance = match distance {
+    let difference = super::reduce::difference(&E::value(upper), &E::value(lower));
+    let distance = match difference {
         Value::Integer(v) => v as f64,
         Value::Unsigned(v) => v as f64,
         Value::Float(v) => v,
@@ -140,11 +140,11 @@ fn stddev<E: Element>(entries: &[CollectedRow<E::Item>]) -> f64 {
 /// The most frequent value. Ties go to the value seen first, for booleans to true.
 fn mode<E: Element>(sorted: &[CollectedRow<E::Item>]) -> Value {
     if let Value::Boolean(_) = E::value(&sorted[0].item) {
-        let trues = sorted
+        let true_count = sorted
             .iter()
             .filter(|entry| E::value(&entry.item) == Value::Boolean(true))
             .count();
-        return Value::Boolean(trues * 2 >= sorted.len());
+        return Value::Boolean(true_count * 2 >= sorted.len());
     }
     let mut best: (usize, i64, &E::Item) = (0, sorted[0].time, &sorted[0].item);
     let mut run: (usize, i64, &E::Item) = best;

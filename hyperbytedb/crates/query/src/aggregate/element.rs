@@ -99,7 +99,7 @@ element!(Strings, StringArray, String, String, String,
     float: |_| f64::NAN);
 
 /// Creates the reducer for a function and a value type.
-pub(super) fn reducer(
+pub(super) fn new_reducer(
     function: &ReduceFunction,
     data_type: Option<DataType>,
     ascending: bool,
@@ -142,7 +142,7 @@ fn typed_reducer<E: Element>(
         ReduceFunction::Median => collect(Statistic::Median),
         ReduceFunction::Mode => collect(Statistic::Mode),
         ReduceFunction::Stddev => collect(Statistic::Stddev),
-        ReduceFunction::Percentile(p) => collect(Statistic::Percentile(*p)),
+        ReduceFunction::Percentile(percent) => collect(Statistic::Percentile(*percent)),
         ReduceFunction::Rows => collect(Statistic::All),
         ReduceFunction::Distinct => Box::new(DistinctReducer::<E>::new(Some(order), budget)),
         ReduceFunction::CountDistinct => Box::new(DistinctReducer::<E>::new(None, budget)),

@@ -12,17 +12,17 @@ use crate::expression::value::Value;
 
 #[derive(Default)]
 pub(super) struct CountReducer {
-    rows: usize,
+    row_count: usize,
 }
 
 impl Reducer for CountReducer {
     fn push(&mut self, _rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        self.rows += range.len();
+        self.row_count += range.len();
         Ok(())
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        let rows = i64::try_from(std::mem::take(&mut self.rows)).unwrap_or(i64::MAX);
+        let rows = i64::try_from(std::mem::take(&mut self.row_count)).unwrap_or(i64::MAX);
         out.push(start, &Value::Integer(rows), &[]);
         Ok(())
     }
@@ -80,18 +80,18 @@ impl Reducer for SumReducer {
 #[derive(Default)]
 pub(super) struct MeanReducer {
     sum: Option<Value>,
-    rows: usize,
+    row_count: usize,
 }
 
 impl Reducer for MeanReducer {
     fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        self.rows += range.len();
+        self.row_count += range.len();
         self.sum = sum_range(rows, range, self.sum.take());
         Ok(())
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        let rows = std::mem::take(&mut self.rows);
+        let rows = std::mem::take(&mut self.row_count);
         let sum = match self.sum.take() {
             Some(Value::Float(v)) => v,
             Some(Value::Integer(v)) => v as f64,

@@ -57,7 +57,7 @@ impl<E: Element> TopReducer<E> {
         }
     }
 
-    fn worse_than_all(&self, array: &E::Array, row: usize, time: i64) -> bool {
+    fn is_worse_than_all(&self, array: &E::Array, row: usize, time: i64) -> bool {
         match self.selected.last() {
             Some(worst) if self.selected.len() >= self.n => {
                 self.rank(E::compare(array, row, &worst.item), time.cmp(&worst.time))
@@ -81,7 +81,7 @@ impl<E: Element> Reducer for TopReducer<E> {
                 aux: aux_values(rows, row),
             };
             let Some(by_columns) = &self.by_columns else {
-                if !self.worse_than_all(array, row, time) {
+                if !self.is_worse_than_all(array, row, time) {
                     self.insert(select_row(row));
                 }
                 continue;

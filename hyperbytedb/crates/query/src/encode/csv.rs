@@ -90,20 +90,20 @@ impl Encode for CsvEncoder {
 }
 
 /// Formats tags as `key=value,…` with the escapes of line protocol. Empty tags are left out.
-fn format_tags(format_tags: &[(String, String)]) -> String {
+fn format_tags(tags: &[(String, String)]) -> String {
     let mut text = String::new();
-    for (key, value) in format_tags.iter().filter(|(_, value)| !value.is_empty()) {
+    for (key, value) in tags.iter().filter(|(_, value)| !value.is_empty()) {
         if !text.is_empty() {
             text.push(',');
         }
-        escape(key, &mut text);
+        push_escaped(key, &mut text);
         text.push('=');
-        escape(value, &mut text);
+        push_escaped(value, &mut text);
     }
     text
 }
 
-fn escape(part: &str, text: &mut String) {
+fn push_escaped(part: &str, text: &mut String) {
     for c in part.chars() {
         if matches!(c, ',' | '=' | ' ') {
             text.push('\\');

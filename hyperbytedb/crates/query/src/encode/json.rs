@@ -163,7 +163,7 @@ impl JsonEncoder {
 
     fn write_rows(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
         let cells: Vec<ColumnCells<'_>> = chunk.values.iter().map(ColumnCells::new).collect();
-        let mut last_time = 0..0;
+        let mut last_time_range = 0..0;
         for row in 0..chunk.rows() {
             if self.has_rows {
                 self.write_comma(out);
@@ -176,14 +176,14 @@ impl JsonEncoder {
             self.open_bracket(b'[', out);
             let mut first = true;
             if let Some(times) = &chunk.times {
-                let from = out.len();
+                let start = out.len();
                 // Points of many series share their times.
                 if row > 0 && times[row] == times[row - 1] {
-                    out.extend_from_within(last_time)
+                    out.extend_from_within(last_time_range)
                 } else {
                     self.write_time(times[row], out)
                 }
-                last_time = from..out.len();
+                last_time_range = start..out.len();
                 first = false;
             }
             for (column, cells) in chunk.values.iter().zip(&cells) {
@@ -301,15 +301,15 @@ impl JsonEncoder {
         if same_series == Some(false) {
             self.write_document(false, true, None, out);
         }
-        let mut from = 0;
-        while from < chunk.rows() {
+        let mut offset = 0;
+        while offset < chunk.rows() {
             if self.pending_rows >= max_rows {
                 self.write_document(true, true, None, out);
             }
-            let rows = (chunk.rows() - from).min(max_rows - self.pending_rows);
-            self.pending.push(chunk.slice(from, rows));
+            let rows = (chunk.rows() - offset).min(max_rows - self.pending_rows);
+            self.pending.push(chunk.slice(offset, rows));
             self.pending_rows += rows;
-            from += rows;
+            offset += rows;
         }
     }
 }

@@ -210,8 +210,8 @@ impl Encode for MsgpackEncoder {
         if chunk.times.is_none() && chunk.values.is_empty() {
             self.open_series(chunk);
         }
-        let mut from = 0;
-        while from < chunk.rows() {
+        let mut offset = 0;
+        while offset < chunk.rows() {
             let written = self.statement.rows.map_or(0, |(_, rows)| rows as usize);
             if written >= max_rows {
                 self.write_document(true, out);
@@ -220,9 +220,9 @@ impl Encode for MsgpackEncoder {
             if self.statement.open_series.is_none() {
                 self.open_series(chunk);
             }
-            let rows = (chunk.rows() - from).min(max_rows - written);
-            self.write_rows(&chunk.slice(from, rows));
-            from += rows;
+            let rows = (chunk.rows() - offset).min(max_rows - written);
+            self.write_rows(&chunk.slice(offset, rows));
+            offset += rows;
         }
     }
 
@@ -240,10 +240,10 @@ impl Encode for MsgpackEncoder {
 }
 
 /// Appends the document of a failed request.
-pub fn write_error(text: &str, out: &mut Vec<u8>) {
+pub fn write_error(message: &str, out: &mut Vec<u8>) {
     begin_map(1, out);
     write_string("error", out);
-    write_string(text, out);
+    write_string(message, out);
 }
 
 fn write_length(len: usize, out: &mut Vec<u8>) {

@@ -23,8 +23,8 @@ static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
 #[inline]
 pub(super) fn write_integer(value: i64, out: &mut Vec<u8>) {
     match SMALL_INTEGERS.get(value as usize) {
-        Some(entry @ [.., digits]) => {
-            let end = out.len() + usize::from(*digits);
+        Some(entry @ [.., digit_count]) => {
+            let end = out.len() + usize::from(*digit_count);
             out.extend_from_slice(entry);
             out.truncate(end);
         }
@@ -39,9 +39,9 @@ pub(super) fn write_unsigned(value: u64, out: &mut Vec<u8>) {
 /// Below this value, a float without a fraction is printed like an integer.
 const MAX_INTEGRAL_FLOAT: f64 = 1e15;
 
-/// Appends the shortest decimal that parses back to a finite float. With `exponents`, values below 1e-6 and from 1e21
+/// Appends the shortest decimal that parses back to a finite float. With `allow_exponent`, values below 1e-6 and from 1e21
 /// on are printed with an exponent, as in JSON.
-pub(super) fn write_float(value: f64, exponents: bool, out: &mut Vec<u8>) {
+pub(super) fn write_float(value: f64, allow_exponent: bool, out: &mut Vec<u8>) {
     if value.abs() < MAX_INTEGRAL_FLOAT && value.fract() == 0.0 {
         if value == 0.0 && value.is_sign_negative() {
             out.push(b'-');
@@ -53,12 +53,12 @@ pub(super) fn write_float(value: f64, exponents: bool, out: &mut Vec<u8>) {
     if !text.contains(&b'e') {
         let trimmed = text.strip_suffix(b".0").unwrap_or(text);
         let is_tiny = value.abs() < 1e-6;
-        if !(is_tiny && exponents) {
+        if !(is_tiny && allow_exponent) {
             out.extend_from_slice(trimmed);
             return;
         }
     }
-    write_decimal(&Decimal::parse(text), exponents, out);
+    write_decimal(&Decimal::parse(text), allow_exponent, out);
 }
 
 /// `0.digits × 10^point`.
@@ -97,13 +97,13 @@ impl Decimal {
     }
 }
 
-fn write_decimal(decimal: &Decimal, exponents: bool, out: &mut Vec<u8>) {
+fn write_decimal(decimal: &Decimal, allow_exponent: bool, out: &mut Vec<u8>) {
     let Decimal { digits, point, .. } = decimal;
     if decimal.negative {
         out.push(b'-');
     }
     let exponent = point - 1;
-    if exponents && !(-6..21).contains(&exponent) {
+    if allow_exponent && !(-6..21).contains(&exponent) {
         out.push(digits.first().copied().unwrap_or(b'0'));
         if digits.len() > 1 {
             out.push(b'.');

@@ -33,9 +33,9 @@ thread_local! {
 }
 
 /// Formats a number of days since 1970 as `YYYY-MM-DD`.
-fn date(days: i64) -> [u8; 10] {
-    let (last, text) = LAST_DATE.get();
-    if last == days {
+fn format_date(days: i64) -> [u8; 10] {
+    let (last_days, text) = LAST_DATE.get();
+    if last_days == days {
         return text;
     }
     let (year, month, day) = date_from_days(days);
@@ -51,11 +51,11 @@ pub(super) fn write_rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) 
     let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS_PER_SECOND;
     let local = time.div_euclid(NANOS_PER_SECOND) + offset;
     let nanos = time.rem_euclid(NANOS_PER_SECOND).unsigned_abs();
-    out.extend_from_slice(&date(local.div_euclid(86_400)));
+    out.extend_from_slice(&format_date(local.div_euclid(86_400)));
     let second_of_day = local.rem_euclid(86_400).unsigned_abs();
-    let from = out.len();
+    let start = out.len();
     out.extend_from_slice(b"T00:00:00");
-    let clock = &mut out[from..];
+    let clock = &mut out[start..];
     clock[1..3].copy_from_slice(&two_digits(second_of_day / 3600));
     clock[4..6].copy_from_slice(&two_digits(second_of_day / 60 % 60));
     clock[7..9].copy_from_slice(&two_digits(second_of_day % 60));
@@ -86,7 +86,7 @@ pub(super) fn write_epoch(time: i64, divisor: i64, out: &mut Vec<u8>) {
 mod tests {
     use super::write_rfc3339;
 
-    fn text(time: i64, zone: Option<&str>) -> String {
+    fn format_time(time: i64, zone: Option<&str>) -> String {
         let mut out = Vec::new();
         let zone = zone.map(|name| name.parse().expect("a zone"));
         write_rfc3339(time, zone, &mut out);
@@ -95,25 +95,37 @@ mod tests {
 
     #[test]
     fn rfc3339_omits_trailing_zeros() {
-        assert_eq!(text(0, None), "1970-01-01T00:00:00Z");
-        assert_eq!(text(1_500_000_000, None), "1970-01-01T00:00:01.5Z");
-        assert_eq!(text(1, None), "1970-01-01T00:00:00.000000001Z");
-        assert_eq!(text(-1, None), "1969-12-31T23:59:59.999999999Z");
-        assert_eq!(text(951_827_696_000_000_000, None), "2000-02-29T12:34:56Z");
-        assert_eq!(text(i64::MIN + 2, None), "1677-09-21T00:12:43.145224194Z");
-        assert_eq!(text(i64::MAX - 1, None), "2262-04-11T23:47:16.854775806Z");
+        assert_eq!(format_time(0, None), "1970-01-01T00:00:00Z");
+        assert_eq!(format_time(1_500_000_000, None), "1970-01-01T00:00:01.5Z");
+        assert_eq!(format_time(1, None), "1970-01-01T00:00:00.000000001Z");
+        assert_eq!(format_time(-1, None), "1969-12-31T23:59:59.999999999Z");
+        assert_eq!(
+            format_time(951_827_696_000_000_000, None),
+            "2000-02-29T12:34:56Z"
+        );
+        assert_eq!(
+            format_time(i64::MIN + 2, None),
+            "1677-09-21T00:12:43.145224194Z"
+        );
+        assert_eq!(
+            format_time(i64::MAX - 1, None),
+            "2262-04-11T23:47:16.854775806Z"
+        );
     }
 
     #[test]
     fn rfc3339_includes_zone_offset() {
         let winter = 1_546_300_800_000_000_000;
         assert_eq!(
-            text(winter, Some("America/New_York")),
+            format_time(winter, Some("America/New_York")),
             "2018-12-31T19:00:00-05:00"
         );
-        assert_eq!(text(winter, Some("Europe/London")), "2019-01-01T00:00:00Z");
         assert_eq!(
-            text(winter, Some("Asia/Kolkata")),
+            format_time(winter, Some("Europe/London")),
+            "2019-01-01T00:00:00Z"
+        );
+        assert_eq!(
+            format_time(winter, Some("Asia/Kolkata")),
             "2019-01-01T05:30:00+05:30"
         );
     }

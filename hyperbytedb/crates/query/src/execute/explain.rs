@@ -15,7 +15,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SeriesChunk;
 use crate::scan::{
-    AggregateCall, AggregateFunction, Batches, Scan, ScanOutput, ScanPlan, ScanReader,
+    AggregateCall, AggregateFunction, BatchStream, Scan, ScanOutput, ScanPlan, ScanReader,
 };
 use crate::schema::SchemaView;
 use crate::show::{result_chunk, string_column};
@@ -109,7 +109,7 @@ impl ScanCounters {
 }
 
 impl ScanReader for RecordingReader<'_> {
-    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
+    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
         let plan = self.reader.explain(scan, context)?;
         let counters = Arc::<ScanCounters>::default();
         self.scans.lock().push(RecordedScan {
@@ -197,8 +197,8 @@ impl RecordedScan {
     }
 }
 
-fn describe_output(describe_output: &ScanOutput) -> String {
-    match describe_output {
+fn describe_output(output: &ScanOutput) -> String {
+    match output {
         ScanOutput::Rows {
             fields,
             tags,
@@ -214,20 +214,24 @@ fn describe_output(describe_output: &ScanOutput) -> String {
                 // Writing to a string cannot fail.
                 let _infallible = write!(text, ", limit {limit} per group");
             }
-            if let Some(best) = top_n {
-                let _infallible = write!(text, ", top or bottom {} per series", best.count);
+            if let Some(top_n) = top_n {
+                let _infallible = write!(text, ", top or bottom {} per series", top_n.count);
             }
             text
         }
         ScanOutput::Aggregates { window, calls } => {
-            let call = |call: &AggregateCall| {
+            let describe_call = |call: &AggregateCall| {
                 if let AggregateFunction::Percentile(percent) = call.function {
                     return format!("percentile({}, {})", call.field.name, percent.value());
                 }
                 let function = format!("{:?}", call.function).to_lowercase();
                 format!("{function}({})", call.field.name)
             };
-            let mut text = calls.iter().map(call).collect::<Vec<_>>().join(", ");
+            let mut text = calls
+                .iter()
+                .map(describe_call)
+                .collect::<Vec<_>>()
+                .join(", ");
             if let Some(window) = window {
                 let every = format_duration(window.every);
                 let _infallible = write!(text, " per {every}");

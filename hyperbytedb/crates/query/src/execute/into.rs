@@ -18,7 +18,7 @@ use crate::scan::{FieldType, ScanReader, TimeBounds};
 use crate::schema::SchemaView;
 
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
-pub struct IntoPart<'a> {
+pub struct SelectIntoPart<'a> {
     pub output: SelectOutput<'a>,
     /// Integers are to be stored as floats where the target has floats. InfluxDB and earlier versions computed these
     /// aggregates as floats, and the targets of continuous queries must continue to accept them.
@@ -34,13 +34,13 @@ pub fn execute_into(
     schema: &dyn SchemaView,
     reader: &dyn ScanReader,
     context: &QueryContext,
-    visit: &mut dyn FnMut(IntoPart<'_>) -> Result<(), QueryError>,
+    visit: &mut dyn FnMut(SelectIntoPart<'_>) -> Result<(), QueryError>,
 ) -> Result<(), QueryError> {
     let combined_plan = plan(statement, schema, context)?;
     let target = statement.target.as_ref();
     let keeps_names = target.is_some_and(|target| target.name == MeasurementName::BackReference);
     if !keeps_names || !has_conflicting_types(&combined_plan, &mut HashMap::new()) {
-        return visit(IntoPart {
+        return visit(SelectIntoPart {
             output: run_plan(&combined_plan, reader, context)?,
             widens_integers: false,
         });
@@ -48,7 +48,7 @@ pub fn execute_into(
     for (measurement, single_statement) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let periods = match plan(&single_statement, schema, context) {
-            Ok(period_plan) => type_periods(&period_plan, schema),
+            Ok(single_plan) => type_periods(&single_plan, schema),
             Err(_) => vec![TimeBounds::ALL],
         };
         for period in periods {
@@ -57,13 +57,13 @@ pub fn execute_into(
                 match period_plan.and_then(|period_plan| run_plan(&period_plan, reader, context)) {
                     // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.
                     Err(QueryError::Invalid(_)) => run_plan(
-                        &restrict(&combined_plan, &measurement, period),
+                        &restrict_plan(&combined_plan, &measurement, period),
                         reader,
                         context,
                     )?,
                     other => other?,
                 };
-            visit(IntoPart {
+            visit(SelectIntoPart {
                 output,
                 widens_integers: !combined_plan.is_raw(),
             })?;
@@ -127,11 +127,11 @@ fn split_by_measurement(
 }
 
 /// Restricts a plan to one measurement and period, without changing its types.
-fn restrict(select: &SelectPlan, measurement: &str, period: TimeBounds) -> SelectPlan {
+fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeBounds) -> SelectPlan {
     let sources = select.sources.iter().filter_map(|source| match source {
         PlanSource::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
         PlanSource::Subquery(inner) => {
-            let inner = restrict(inner, measurement, TimeBounds::ALL);
+            let inner = restrict_plan(inner, measurement, TimeBounds::ALL);
             Some(PlanSource::Subquery(Box::new(inner)))
         }
     });
@@ -166,7 +166,7 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds>
 /// The starts of the shard groups in which a field has a different type than in the previous period.
 fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
     let mut changes = Vec::new();
-    let mut period: HashMap<String, FieldType> = HashMap::new();
+    let mut period_types: HashMap<String, FieldType> = HashMap::new();
     for start in schema.shard_groups(&table.name) {
         let fields = schema.fields_in(
             &table.name,
@@ -175,13 +175,14 @@ fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
                 max: start,
             },
         );
-        let differs =
-            |(name, new): &(String, FieldType)| period.get(name).is_some_and(|old| old != new);
+        let differs = |(name, new): &(String, FieldType)| {
+            period_types.get(name).is_some_and(|old| old != new)
+        };
         if fields.iter().any(differs) {
             changes.push(start);
-            period.clear();
+            period_types.clear();
         }
-        period.extend(fields);
+        period_types.extend(fields);
     }
     changes
 }

@@ -36,7 +36,7 @@ impl<T: ArrowPrimitiveType> Numbers<T> {
 }
 
 /// Applies `op` row by row.
-pub(super) fn binary(
+pub(super) fn evaluate_binary(
     op: BinaryOp,
     lhs: &Operand,
     rhs: &Operand,
@@ -67,7 +67,12 @@ pub(super) fn binary(
 }
 
 /// Evaluates `=~` and `!~`.
-pub(super) fn matches(op: BinaryOp, lhs: &Operand, pattern: &regex::Regex, len: usize) -> Operand {
+pub(super) fn evaluate_regex(
+    op: BinaryOp,
+    lhs: &Operand,
+    pattern: &regex::Regex,
+    len: usize,
+) -> Operand {
     let should_match = match op {
         BinaryOp::EqRegex => true,
         BinaryOp::NotEqRegex => false,

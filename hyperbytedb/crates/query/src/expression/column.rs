@@ -57,7 +57,7 @@ impl Column {
     /// Converts an Arrow array that a reader returned.
     ///
     /// # Errors
-    /// [`QueryError::Internal`] for a type that [`crate::scan::Batches`] does not allow.
+    /// [`QueryError::Internal`] for a type that [`crate::scan::BatchStream`] does not allow.
     pub fn from_array(array: &ArrayRef) -> Result<Column, QueryError> {
         let data = array.to_data();
         match array.data_type() {
@@ -157,8 +157,8 @@ impl Column {
 
     #[must_use]
     pub fn null_count(&self) -> usize {
-        let null = |v: &&Value| **v == Value::Null;
-        with_array!(self, a => a.null_count(), mixed(v) => v.iter().filter(null).count(), null(n) => *n)
+        let is_null = |v: &&Value| **v == Value::Null;
+        with_array!(self, a => a.null_count(), mixed(v) => v.iter().filter(is_null).count(), null(n) => *n)
     }
 
     /// The type of the values; `None` if there are only untyped nulls.
@@ -332,9 +332,9 @@ impl Column {
             Column::Boolean(a) => a.len() / 8 + 1,
             Column::String(a) => {
                 let offsets = a.value_offsets();
-                let text =
+                let text_bytes =
                     offsets.last().copied().unwrap_or(0) - offsets.first().copied().unwrap_or(0);
-                a.len() * 4 + usize::try_from(text).unwrap_or(0)
+                a.len() * 4 + usize::try_from(text_bytes).unwrap_or(0)
             }
             Column::Mixed(values) => values.iter().map(Value::bytes).sum(),
             Column::Null(_) => 0,

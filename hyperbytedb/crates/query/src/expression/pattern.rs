@@ -11,7 +11,7 @@ use regex::{Regex, RegexBuilder};
 use crate::error::QueryError;
 
 /// The maximum size of a compiled pattern, in bytes.
-const COMPILED_BYTES_MAX: usize = 8 << 20;
+const MAX_COMPILED_BYTES: usize = 8 << 20;
 
 /// The number of cached patterns. Dashboards send the same patterns again and again, and compiling one takes longer
 /// than a small query.
@@ -33,16 +33,16 @@ pub fn compile(pattern: &str) -> Result<Regex, QueryError> {
         return Ok(regex.clone());
     }
     let translated = translate(pattern);
-    let small = RegexBuilder::new(&translated)
+    let cacheable = RegexBuilder::new(&translated)
         .size_limit(MAX_CACHED_PATTERN_BYTES)
         .dfa_size_limit(MAX_CACHED_PATTERN_BYTES)
         .build();
-    if let Ok(regex) = small {
+    if let Ok(regex) = cacheable {
         PATTERN_CACHE.lock().put(pattern.to_string(), regex.clone());
         return Ok(regex);
     }
     RegexBuilder::new(&translated)
-        .size_limit(COMPILED_BYTES_MAX)
+        .size_limit(MAX_COMPILED_BYTES)
         .build()
         .map_err(|error| {
             let reason = error.to_string();
@@ -65,7 +65,7 @@ fn translate(pattern: &str) -> String {
                 Some('w') => out.push_str("[0-9A-Za-z_]"),
                 Some('W') => out.push_str("[^0-9A-Za-z_]"),
                 Some('b') if !in_class => out.push_str("(?-u:\\b)"),
-                Some('Q') => quote_until_end(&mut chars, &mut out),
+                Some('Q') => push_quoted_literal(&mut chars, &mut out),
                 Some('/') => out.push('/'),
                 Some(other) => {
                     out.push('\\');
@@ -110,7 +110,7 @@ fn translate(pattern: &str) -> String {
 }
 
 /// Copies the literal text of `\Q…\E`.
-fn quote_until_end(chars: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
+fn push_quoted_literal(chars: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
     let mut text = String::new();
     while let Some(c) = chars.next() {
         if c == '\\' && chars.peek() == Some(&'E') {

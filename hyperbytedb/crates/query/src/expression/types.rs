@@ -154,12 +154,12 @@ pub fn binary_type(
     let mismatch =
         |reason: String| Err(QueryError::Invalid(format!("type error: {expr}: {reason}")));
     let op_text = op.symbol();
-    let mixed = match (left, right) {
+    let mixed_operands = match (left, right) {
         (Some(Unsigned), Some(Integer)) => Some((lhs, rhs)),
         (Some(Integer), Some(Unsigned)) => Some((rhs, lhs)),
         _ => None,
     };
-    if let Some((unsigned, integer)) = mixed {
+    if let Some((unsigned, integer)) = mixed_operands {
         if is_literal(unsigned) {
             return mismatch(format!(
                 "cannot use {op_text} with an integer and unsigned literal"

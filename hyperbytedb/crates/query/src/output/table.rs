@@ -11,7 +11,7 @@ use crate::output::{SeriesChunk, SeriesKey};
 pub struct TableBuilder {
     key: SeriesKey,
     columns: Vec<String>,
-    cells: Vec<Vec<Value>>,
+    rows: Vec<Vec<Value>>,
 }
 
 impl TableBuilder {
@@ -24,7 +24,7 @@ impl TableBuilder {
                 tags: Vec::new(),
             },
             columns: columns.iter().map(ToString::to_string).collect(),
-            cells: Vec::new(),
+            rows: Vec::new(),
         }
     }
 
@@ -37,25 +37,25 @@ impl TableBuilder {
 
     /// Adds a row with one value for each column.
     pub fn push(&mut self, row: Vec<Value>) {
-        self.cells.push(row);
+        self.rows.push(row);
     }
 
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.cells.is_empty()
+        self.rows.is_empty()
     }
 
     /// Returns the table as a chunk. A table without rows has no value columns either, which is how encoders know to
     /// write its header anyway.
     #[must_use]
     pub fn finish(self) -> SeriesChunk {
-        let width = if self.cells.is_empty() {
+        let width = if self.rows.is_empty() {
             0
         } else {
             self.columns.len()
         };
         let column = |index: usize| {
-            let cells = self.cells.iter().map(|row| row.get(index));
+            let cells = self.rows.iter().map(|row| row.get(index));
             if cells
                 .clone()
                 .any(|cell| matches!(cell, Some(Value::StringList(_))))
@@ -82,12 +82,12 @@ impl TableBuilder {
 }
 
 /// A text cell.
-pub fn text(value: impl Into<String>) -> Value {
+pub fn text_cell(value: impl Into<String>) -> Value {
     Value::String(value.into())
 }
 
 /// A count as a cell, capped at `i64::MAX`.
-pub fn count(value: u64) -> Value {
+pub fn count_cell(value: u64) -> Value {
     Value::Integer(i64::try_from(value).unwrap_or(i64::MAX))
 }
 
@@ -119,7 +119,7 @@ mod tests {
     fn table(name: &str, rows: u64) -> TableBuilder {
         let mut table = TableBuilder::new(name, &["a", "b"]);
         for row in 0..rows {
-            table.push(vec![count(row), text("x")]);
+            table.push(vec![count_cell(row), text_cell("x")]);
         }
         table
     }
@@ -169,8 +169,8 @@ mod tests {
                 vec![table("m", 3)],
                 single_document,
             );
-            let marks = bytes.windows(9).filter(|part| part == b"\xa7partial\xc3");
-            marks.count()
+            let markers = bytes.windows(9).filter(|part| part == b"\xa7partial\xc3");
+            markers.count()
         };
         // The first two of three documents are partial, which marks both their series and their result.
         assert_eq!(count_partial(false), 4);

@@ -11,7 +11,7 @@ use crate::expression::compile_regex;
 ///
 /// # Errors
 /// [`QueryError::Invalid`] where InfluxDB does not allow wildcards, and for invalid patterns.
-pub(super) fn expand(
+pub(super) fn expand_wildcards(
     select: &mut SelectStatement,
     schema: &SourceColumns,
 ) -> Result<(), QueryError> {
@@ -101,7 +101,7 @@ fn wildcard_columns(
     columns
 }
 
-fn reference(name: &str, data_type: DataType) -> Expr {
+fn column_ref(name: &str, data_type: DataType) -> Expr {
     Expr::VarRef {
         name: name.to_owned(),
         cast: Some(data_type),
@@ -114,7 +114,7 @@ fn expand_field(
     out: &mut Vec<Field>,
 ) -> Result<(), QueryError> {
     let to_field = |(name, data_type): &(String, DataType)| Field {
-        expr: reference(name, *data_type),
+        expr: column_ref(name, *data_type),
         alias: None,
         keep_field_names: false,
     };
@@ -181,7 +181,7 @@ fn expand_call(
         let matches = pattern.as_ref().is_none_or(|p| p.is_match(name));
         if matches && accepts_type(function, *data_type) {
             out.push(Field {
-                expr: with_argument(&field.expr, &reference(name, *data_type)),
+                expr: with_argument(&field.expr, &column_ref(name, *data_type)),
                 alias: Some(if field.keep_field_names {
                     name.clone()
                 } else {

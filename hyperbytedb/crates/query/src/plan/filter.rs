@@ -11,8 +11,8 @@ use crate::schema::TableInfo;
 /// The remaining condition for a table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableFilter {
-    All,
-    Nothing,
+    MatchAll,
+    MatchNone,
     /// Every reference is either a field of the table, with its type as cast, or one of its tags, with a cast to tag.
     Where(Expr),
 }
@@ -24,16 +24,16 @@ pub enum TableFilter {
 /// [`QueryError::Invalid`] for invalid regular expressions.
 pub fn for_table(condition: Option<&Expr>, info: &TableInfo) -> Result<TableFilter, QueryError> {
     let Some(condition) = condition else {
-        return Ok(TableFilter::All);
+        return Ok(TableFilter::MatchAll);
     };
     let TypedExpr { expr, kind } = simplify(condition, info)?;
     Ok(match expr {
-        Expr::Boolean(true) => TableFilter::All,
-        Expr::Boolean(false) => TableFilter::Nothing,
+        Expr::Boolean(true) => TableFilter::MatchAll,
+        Expr::Boolean(false) => TableFilter::MatchNone,
         expr if kind == OperandKind::Boolean || expr.any(|e| matches!(e, Expr::Binary { .. })) => {
             TableFilter::Where(expr)
         }
-        _ => TableFilter::Nothing,
+        _ => TableFilter::MatchNone,
     })
 }
 
@@ -85,9 +85,9 @@ impl TypedExpr {
 }
 
 /// The result kind of an operator that is not a comparison.
-fn result_kind(op: BinaryOp, sides: (OperandKind, OperandKind)) -> OperandKind {
+fn result_kind(op: BinaryOp, operands: (OperandKind, OperandKind)) -> OperandKind {
     let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    match sides {
+    match operands {
         (OperandKind::Number, OperandKind::Number) => OperandKind::Number,
         (OperandKind::Boolean, OperandKind::Boolean) if is_bitwise => OperandKind::Boolean,
         _ => OperandKind::Invalid,
@@ -147,9 +147,9 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
                 .iter()
                 .map(|arg| ensure_stack(|| simplify(arg, info)))
                 .collect::<Result<Vec<TypedExpr>, _>>()?;
-            let numbers = args.iter().all(|arg| arg.kind == OperandKind::Number);
+            let all_numeric = args.iter().all(|arg| arg.kind == OperandKind::Number);
             TypedExpr {
-                kind: if numbers {
+                kind: if all_numeric {
                     OperandKind::Number
                 } else {
                     OperandKind::Invalid
@@ -166,7 +166,7 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
             let rhs = ensure_stack(|| simplify(rhs, info))?;
             match op {
                 BinaryOp::Eq | BinaryOp::NotEq if both_are_tags => {
-                    TypedExpr::boolean(equal_tags(*op, lhs.expr, rhs.expr))
+                    TypedExpr::boolean(compare_tags(*op, lhs.expr, rhs.expr))
                 }
                 BinaryOp::And | BinaryOp::Or => simplify_logical(*op, lhs, rhs),
                 _ => simplify_binary(*op, lhs, rhs)?,
@@ -188,23 +188,23 @@ fn is_tag(expr: &Expr) -> bool {
 }
 
 /// Two tags are only equal if both exist.
-fn equal_tags(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
+fn compare_tags(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
     let binary = |op, lhs: &Expr, rhs: Expr| Expr::Binary {
         op,
         lhs: Box::new(lhs.clone()),
         rhs: Box::new(rhs),
     };
-    let negative = op == BinaryOp::NotEq;
+    let is_negated = op == BinaryOp::NotEq;
     if matches!(lhs, Expr::String(_)) || matches!(rhs, Expr::String(_)) {
-        return Expr::Boolean(negative);
+        return Expr::Boolean(is_negated);
     }
-    let (presence, join) = if negative {
+    let (presence_op, join_op) = if is_negated {
         (BinaryOp::Eq, BinaryOp::Or)
     } else {
         (BinaryOp::NotEq, BinaryOp::And)
     };
-    let presence_check = binary(presence, &lhs, Expr::String(String::new()));
-    let combined = binary(join, &binary(op, &lhs, rhs), presence_check);
+    let presence_check = binary(presence_op, &lhs, Expr::String(String::new()));
+    let combined = binary(join_op, &binary(op, &lhs, rhs), presence_check);
     Expr::Paren(Box::new(combined))
 }
 
@@ -258,7 +258,7 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
     };
     let is_constant = |expr: &Expr| !expr.any(|part| matches!(part, Expr::VarRef { .. }));
     if combined.kind == OperandKind::Boolean && is_constant(&combined.expr) {
-        let constant = Expression::condition(&combined.expr, &mut |_, _| None)?;
+        let constant = Expression::compile_condition(&combined.expr, &mut |_, _| None)?;
         let value = constant.evaluate_mask(&[], 1).value(0);
         return Ok(TypedExpr::boolean(Expr::Boolean(value)));
     }

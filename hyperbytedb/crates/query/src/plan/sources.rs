@@ -13,10 +13,10 @@ use crate::shard::WEEK_NS;
 impl Planner<'_> {
     pub(super) fn resolve_sources(
         &self,
-        resolve_sources: &[AstSource],
+        sources: &[AstSource],
     ) -> Result<Vec<PlanSource>, QueryError> {
         let mut out = Vec::new();
-        for source in resolve_sources {
+        for source in sources {
             match source {
                 AstSource::Subquery(inner) => {
                     out.push(PlanSource::Subquery(Box::new(

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use influxql::ast::{DataType, Expr};
 use influxql::ensure_stack;
 
-use super::{PlanSource, companions};
+use super::{PlanSource, companion_args};
 use crate::expression::column_type;
 
 /// The fields and tags of all sources of a statement.
@@ -33,7 +33,7 @@ fn precedence(data_type: DataType) -> u8 {
 
 impl SourceColumns {
     pub(super) fn from_sources(sources: &[PlanSource]) -> SourceColumns {
-        let mut schema = SourceColumns {
+        let mut columns = SourceColumns {
             fields: BTreeMap::new(),
             tags: BTreeSet::new(),
             companions: BTreeMap::new(),
@@ -42,30 +42,30 @@ impl SourceColumns {
             match source {
                 PlanSource::Table(table) => {
                     for (name, field_type) in &table.info.fields {
-                        schema.add(name, column_type(*field_type));
+                        columns.add(name, column_type(*field_type));
                     }
-                    schema.tags.extend(table.info.tag_keys.iter().cloned());
+                    columns.tags.extend(table.info.tag_keys.iter().cloned());
                 }
                 PlanSource::Subquery(inner) => {
                     for item in &inner.fields {
                         if let Some(data_type) = item.data_type {
-                            schema.add(&item.name, data_type);
+                            columns.add(&item.name, data_type);
                         }
-                        for companion in companions(&item.expr) {
+                        for companion in companion_args(&item.expr) {
                             if let Expr::VarRef {
                                 name,
                                 cast: Some(data_type),
                             } = companion
                             {
-                                schema.companions.insert(name.clone(), *data_type);
+                                columns.companions.insert(name.clone(), *data_type);
                             }
                         }
                     }
-                    schema.tags.extend(inner.dimensions.iter().cloned());
+                    columns.tags.extend(inner.dimensions.iter().cloned());
                 }
             }
         }
-        schema
+        columns
     }
 
     fn add(&mut self, name: &str, data_type: DataType) {

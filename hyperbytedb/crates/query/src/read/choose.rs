@@ -10,7 +10,7 @@ use super::direct::{DirectReader, ScanUnits};
 use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{Batches, Scan, ScanOutput, ScanPlan, ScanReader};
+use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
 
 /// The configured executor.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -23,13 +23,13 @@ pub enum ExecutorChoice {
 }
 
 /// A [`ScanReader`] that sends each scan either to the direct reader or to ClickHouse.
-pub struct ChoosingReader {
+pub struct DispatchingReader {
     direct: DirectReader,
     clickhouse: ClickHouseReader,
     executor: ExecutorChoice,
 }
 
-impl ChoosingReader {
+impl DispatchingReader {
     #[must_use]
     pub fn new(
         direct: DirectReader,
@@ -51,11 +51,11 @@ impl ChoosingReader {
     }
 
     /// Delegates a scan to ClickHouse.
-    fn delegate(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
-        if let Some(cost) = context.scan_budget.stats()
+    fn delegate(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
+        if let Some(stats) = context.scan_budget.stats()
             && let Some(plan) = self.clickhouse.explain(scan, context)?
         {
-            cost.record_scan(true, plan.files, plan.series);
+            stats.record_scan(true, plan.files, plan.series);
         }
         self.clickhouse.scan(scan, context)
     }
@@ -70,8 +70,8 @@ impl ChoosingReader {
     }
 }
 
-impl ScanReader for ChoosingReader {
-    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
+impl ScanReader for DispatchingReader {
+    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
         context.check()?;
         let span = tracing::debug_span!("scan", rows = tracing::field::Empty).entered();
         if self.must_use_clickhouse(scan) {
@@ -86,9 +86,9 @@ impl ScanReader for ChoosingReader {
         if self.prefers_clickhouse(scan, &units) {
             return self.delegate(scan, context);
         }
-        if let Some(cost) = context.scan_budget.stats() {
+        if let Some(stats) = context.scan_budget.stats() {
             let plan = base_plan(&units.view);
-            cost.record_scan(false, plan.files, plan.series);
+            stats.record_scan(false, plan.files, plan.series);
         }
         self.direct.execute(scan, &units, context)
     }

@@ -28,24 +28,24 @@ use self::rows::read_sorted_rows;
 use super::cost::RANGE_ROWS;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{Batches, Scan, ScanOutput};
+use crate::scan::{BatchStream, Scan, ScanOutput};
 
 pub(super) use units::ScanUnits;
 
 /// Reads files and memory directly.
 pub struct DirectReader {
     engine: Arc<Engine>,
-    threads_max: usize,
+    max_threads: usize,
 }
 
 impl DirectReader {
-    /// `threads_max` limits the threads of one query; 0 means one per core.
+    /// `max_threads` limits the threads of one query; 0 means one per core.
     #[must_use]
-    pub fn new(engine: Arc<Engine>, threads_max: usize) -> Self {
+    pub fn new(engine: Arc<Engine>, max_threads: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             engine,
-            threads_max: if threads_max == 0 { cores } else { threads_max },
+            max_threads: if max_threads == 0 { cores } else { max_threads },
         }
     }
 
@@ -56,7 +56,7 @@ impl DirectReader {
         context: &QueryContext,
     ) -> Result<Option<ScanUnits>, QueryError> {
         let budget = &context.scan_budget;
-        ScanUnits::open(&self.engine, scan, None, self.threads_max, budget)
+        ScanUnits::open(&self.engine, scan, None, self.max_threads, budget)
     }
 
     /// Executes an open scan.
@@ -65,7 +65,7 @@ impl DirectReader {
         scan: &Scan,
         units: &ScanUnits,
         context: &QueryContext,
-    ) -> Result<Batches, QueryError> {
+    ) -> Result<BatchStream, QueryError> {
         match &scan.output {
             ScanOutput::Aggregates { window, calls } => {
                 let batch = aggregate(scan, *window, calls, units, context)?;
@@ -79,7 +79,7 @@ impl DirectReader {
             } => {
                 let read_in_ranges = || {
                     let engine = Arc::clone(&self.engine);
-                    read_in_ranges(engine, scan, units, self.threads_max, context)
+                    read_in_ranges(engine, scan, units, self.max_threads, context)
                 };
                 let is_large = units.rows > RANGE_ROWS;
                 if is_large && top_n.is_none() {

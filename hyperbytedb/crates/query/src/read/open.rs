@@ -21,10 +21,10 @@ pub fn tag_filter(filter: &Expr) -> Option<SeriesFilter> {
     tag_filter_within(filter, MAX_DEPTH)
 }
 
-fn tag_filter_within(filter: &Expr, levels: usize) -> Option<SeriesFilter> {
-    let child_filter = |child: &Expr| tag_filter_within(child, levels.checked_sub(1)?);
+fn tag_filter_within(filter: &Expr, max_depth: usize) -> Option<SeriesFilter> {
+    let child_filter = |child: &Expr| tag_filter_within(child, max_depth.checked_sub(1)?);
     match filter {
-        Expr::Paren(inner) => ensure_stack(|| tag_filter_within(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| tag_filter_within(inner, max_depth)),
         Expr::Binary {
             op: BinaryOp::And,
             lhs,
@@ -83,13 +83,13 @@ pub fn open_view(
     budget: &ScanBudget,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
     let time = scan.time.into();
-    let view = if budget.reads_retained() {
+    let view = if budget.reads_expired() {
         engine.read_view_with_expired(&scan.table, time)?
     } else {
         engine.read_view(&scan.table, time)?
     };
     if let Some(start) = budget.start() {
-        engine.with_schema(|schema| schema.check_name(&scan.table, start))?;
+        engine.with_schema(|schema| schema.check_not_renamed(&scan.table, start))?;
     }
     if let Some(view) = &view {
         if view.has_evicted_files() {
@@ -123,10 +123,11 @@ fn is_tag_only(filter: &Expr) -> bool {
     is_tag_only_within(filter, MAX_DEPTH)
 }
 
-fn is_tag_only_within(filter: &Expr, levels: usize) -> bool {
-    let is_tag_only_child = |child: &Expr| levels > 0 && is_tag_only_within(child, levels - 1);
+fn is_tag_only_within(filter: &Expr, max_depth: usize) -> bool {
+    let is_tag_only_child =
+        |child: &Expr| max_depth > 0 && is_tag_only_within(child, max_depth - 1);
     match filter {
-        Expr::Paren(inner) => ensure_stack(|| is_tag_only_within(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| is_tag_only_within(inner, max_depth)),
         Expr::Binary {
             op: BinaryOp::And | BinaryOp::Or,
             lhs,

@@ -8,7 +8,9 @@ use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, TimeSpan, tag_pa
 
 use crate::error::QueryError;
 use crate::scan::{TableName, TimeBounds};
-use crate::schema::{PolicyInfo, SchemaView, SeriesSelection, TableInfo, Tag, TagValuesRequest};
+use crate::schema::{
+    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
+};
 use crate::shard::{WEEK_NS, shard_range};
 
 /// A [`SchemaView`] over the storage engine.
@@ -185,7 +187,7 @@ impl SchemaView for EngineSchema {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
+        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
     ) -> Result<(), QueryError> {
         let mut selected = self.select_series(database, measurement, selection)?;
         if selected.len() == 1
@@ -197,7 +199,7 @@ impl SchemaView for EngineSchema {
         // The first keys overall are among the first keys of each table.
         let mut keys: BTreeSet<Vec<u8>> = BTreeSet::new();
         for table_series in selected {
-            let ids = table_series.first(limit);
+            let ids = table_series.first_ids(limit);
             table_series.table.with_series(|series| {
                 keys.extend(ids.into_iter().map(|id| series.key(id).to_vec()));
             });
@@ -393,24 +395,24 @@ impl TableSeries {
     }
 
     /// The first series in key order.
-    fn first(&self, limit: usize) -> Vec<SeriesId> {
+    fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
         self.table.first_series(self.series.as_ref(), limit)
     }
 
     /// Calls `visit` for the first series, until it returns false.
-    fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[Tag<'_>]) -> bool) {
-        for part in self.first(limit).chunks(SERIES_PER_LOCK) {
+    fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
+        for chunk in self.first_ids(limit).chunks(SERIES_PER_LOCK) {
             // Copies the keys into one buffer, so that the lock is not held during the visits.
-            let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(part.len()));
+            let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(chunk.len()));
             self.table.with_series(|series| {
-                for id in part {
+                for id in chunk {
                     keys.extend_from_slice(series.key(*id));
                     ends.push(keys.len());
                 }
             });
             let mut start = 0;
             for end in ends {
-                let tags: Vec<Tag<'_>> = tag_pairs(&keys[start..end]).collect();
+                let tags: Vec<TagPair<'_>> = tag_pairs(&keys[start..end]).collect();
                 if !visit(&tags) {
                     return;
                 }

@@ -197,18 +197,18 @@ pub fn evaluate_leaves<'a>(
     leaves: &[LeafCall],
     aux: &[ColumnRequest],
     grouping: &Grouping,
-    scans: &ScanContext<'a>,
+    scan_context: &ScanContext<'a>,
 ) -> Result<GroupStream<'a>, QueryError> {
     if let [leaf] = leaves
         && top::is_pushable(select, leaf, aux)
     {
-        return top::compute_groups(select, leaf, aux, grouping, scans);
+        return top::compute_groups(select, leaf, aux, grouping, scan_context);
     }
-    let mut parts = Vec::new();
+    let mut streams = Vec::new();
     let (mut pushdown_sets, mut scan_sets) = (Vec::<Vec<usize>>::new(), Vec::<Vec<usize>>::new());
-    let may_push = aux.is_empty() && pushdown::has_single_tables(select);
+    let can_push_down = aux.is_empty() && pushdown::has_one_table_per_measurement(select);
     for (index, leaf) in leaves.iter().enumerate() {
-        let pushable = may_push && pushdown::is_pushable(select, leaf);
+        let pushable = can_push_down && pushdown::is_pushable(select, leaf);
         let sets = if pushable {
             &mut pushdown_sets
         } else {
@@ -225,16 +225,16 @@ pub fn evaluate_leaves<'a>(
     }
     for leaf_indices in pushdown_sets {
         let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
-        let groups = pushdown::compute_groups(select, &set, grouping, scans)?;
-        parts.push(LeafStream {
+        let groups = pushdown::compute_groups(select, &set, grouping, scan_context)?;
+        streams.push(LeafStream {
             leaf_indices,
             groups,
         });
     }
     for leaf_indices in scan_sets {
         let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
-        let groups = from_rows::compute_groups(select, &set, aux, grouping, scans)?;
-        parts.push(LeafStream {
+        let groups = from_rows::compute_groups(select, &set, aux, grouping, scan_context)?;
+        streams.push(LeafStream {
             leaf_indices,
             groups,
         });
@@ -243,7 +243,7 @@ pub fn evaluate_leaves<'a>(
         .iter()
         .map(|leaf| GroupSeries::empty(leaf.result_type(), aux.len()))
         .collect();
-    Ok(join_streams(parts, empty, grouping.ascending))
+    Ok(join_streams(streams, empty, grouping.ascending))
 }
 
 impl LeafCall {
@@ -260,33 +260,33 @@ impl LeafCall {
 
 /// Joins the groups of several streams.
 fn join_streams(
-    parts: Vec<LeafStream<'_>>,
+    streams: Vec<LeafStream<'_>>,
     empty: Vec<GroupSeries>,
     ascending: bool,
 ) -> GroupStream<'_> {
-    let mut parts: Vec<_> = parts
+    let mut streams: Vec<_> = streams
         .into_iter()
         .map(|part| (part.leaf_indices, part.groups.peekable()))
         .collect();
     Box::new(std::iter::from_fn(move || {
-        let mut first: Option<Arc<GroupKey>> = None;
-        for (_, groups) in &mut parts {
+        let mut first_key: Option<Arc<GroupKey>> = None;
+        for (_, groups) in &mut streams {
             match groups.peek() {
                 Some(Ok(group)) => {
-                    let is_earlier = first.as_ref().is_none_or(|key| {
+                    let is_earlier = first_key.as_ref().is_none_or(|key| {
                         apply_direction(group.key.cmp(key), ascending) == Ordering::Less
                     });
                     if is_earlier {
-                        first = Some(Arc::clone(&group.key));
+                        first_key = Some(Arc::clone(&group.key));
                     }
                 }
                 Some(Err(_)) => return groups.next(),
                 None => {}
             }
         }
-        let key = first?;
+        let key = first_key?;
         let mut leaves = empty.clone();
-        for (leaf_indices, groups) in &mut parts {
+        for (leaf_indices, groups) in &mut streams {
             let is_same_group =
                 |group: &Result<GroupValues, _>| group.as_ref().is_ok_and(|g| g.key == key);
             if let Some(Ok(group)) = groups.next_if(is_same_group) {

@@ -61,11 +61,11 @@ pub fn fill(
     } else {
         buckets.window(from).0
     };
-    let open_end = to <= MIN_TIME;
+    let is_open_ended = to <= MIN_TIME;
     let end = buckets.window(to).0;
-    let keeps_rows = !matches!(fill, Fill::Number(_)) && series.times.len() <= max_rows;
+    let rows_unchanged = !matches!(fill, Fill::Number(_)) && series.times.len() <= max_rows;
     let has_both_ends = first == bucket && series.times.last() == Some(&end);
-    if keeps_rows && has_both_ends && buckets.are_consecutive(&series.times) {
+    if rows_unchanged && has_both_ends && buckets.are_consecutive(&series.times) {
         return Ok(series);
     }
     let mut plan = FillPlan::default();
@@ -79,7 +79,7 @@ pub fn fill(
             Some(time) if buckets.ascending => time > bucket,
             Some(time) => time < bucket,
             None if buckets.ascending => bucket <= end,
-            None => bucket >= end && !open_end,
+            None => bucket >= end && !is_open_ended,
         };
         match next_time {
             _ if is_gap => plan.push_gap(bucket, next_row),
@@ -120,9 +120,9 @@ impl FillPlan {
         self.gaps.push(true);
     }
 
-    fn push_row(&mut self, time: i64, push_row: usize) {
+    fn push_row(&mut self, time: i64, row: usize) {
         self.times.push(time);
-        self.rows.push(push_row);
+        self.rows.push(row);
         self.gaps.push(false);
     }
 

@@ -13,7 +13,7 @@ use crate::scan::TimeBounds;
 use crate::window::{MAX_TIME, MIN_TIME, TimeBuckets};
 
 /// With more buckets than this, reading all rows is about as fast.
-const BUCKETS_MAX: u64 = 1_000;
+const MAX_BUCKETS: u64 = 1_000;
 /// The whole range must be this many times longer than the buckets shown; otherwise all rows are read at once.
 const MIN_RANGE_RATIO: i128 = 4;
 
@@ -73,8 +73,8 @@ pub fn compute_groups(
             .iter()
             .all(|leaf| leaf.times.len() >= min_values)
     };
-    let measurements = tables_by_name(select, true).len();
-    let all_complete = groups.len() == measurements && groups.iter().all(is_complete);
+    let measurement_count = tables_by_name(select, true).len();
+    let all_complete = groups.len() == measurement_count && groups.iter().all(is_complete);
     Ok((all_complete || scans.reader.is_plan_only()).then_some(groups))
 }
 
@@ -103,7 +103,7 @@ fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
     } else {
         (max, max >= MAX_TIME)
     };
-    if buckets.every == 0 || is_open || count > BUCKETS_MAX {
+    if buckets.every == 0 || is_open || count > MAX_BUCKETS {
         return None;
     }
     let start = buckets.window(first).0;

@@ -26,8 +26,8 @@ pub struct CallBuilder {
     pub ascending: bool,
 }
 
-fn invalid(text: String) -> QueryError {
-    QueryError::Invalid(text)
+fn invalid(message: String) -> QueryError {
+    QueryError::Invalid(message)
 }
 
 fn integer_arg(args: &[Expr], index: usize) -> Option<i64> {
@@ -86,13 +86,9 @@ impl CallBuilder {
     ///
     /// # Errors
     /// [`QueryError::Invalid`] for unknown functions and for functions that do not accept the type of their argument.
-    pub fn build_call(
-        &mut self,
-        build_call: &Expr,
-        time: TimeBounds,
-    ) -> Result<CallNode, QueryError> {
-        let Expr::Call { name, args } = build_call else {
-            return self.build_leaf(ReduceFunction::Rows, build_call, time);
+    pub fn build_call(&mut self, expr: &Expr, time: TimeBounds) -> Result<CallNode, QueryError> {
+        let Expr::Call { name, args } = expr else {
+            return self.build_leaf(ReduceFunction::Rows, expr, time);
         };
         let Some(first) = args.first() else {
             return Err(invalid(format!("undefined function {name}()")));

@@ -33,7 +33,7 @@ pub(super) fn join_by_time(
         let heads = series
             .iter()
             .zip(&cursors)
-            .filter_map(|(s, p)| s.times.get(*p));
+            .filter_map(|(s, cursor)| s.times.get(*cursor));
         let next = heads.copied().reduce(|a, b| {
             if apply_direction(b.cmp(&a), ascending) == Ordering::Less {
                 b

@@ -7,7 +7,7 @@ use influxql::ast::{DataType, Expr, Fill};
 use super::fill::{fill_nulls, replace_nulls};
 use super::source::{self, RowRequest, ScanContext};
 use super::{SelectScope, references};
-use crate::blocks::{Block, Blocks, GroupKey};
+use crate::blocks::{Block, BlockStream, GroupKey};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
@@ -18,17 +18,20 @@ pub(super) fn run_raw<'a>(
     select: &SelectPlan,
     scope: &SelectScope,
     scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
+) -> Result<BlockStream<'a>, QueryError> {
     let expressions: Vec<Expr> = select.fields.iter().map(|item| item.expr.clone()).collect();
-    let requested = references(&expressions, false);
-    if requested.iter().all(|column| column.data_type.is_none()) {
+    let requested_columns = references(&expressions, false);
+    if requested_columns
+        .iter()
+        .all(|column| column.data_type.is_none())
+    {
         return Ok(Box::new(std::iter::empty()));
     }
     let outputs: Vec<Expression> = expressions
         .iter()
         .map(|expr| {
-            Expression::select(expr, &mut |name, cast| {
-                requested.find(name, |column| column.data_type == cast)
+            Expression::compile_select(expr, &mut |name, cast| {
+                requested_columns.find(name, |column| column.data_type == cast)
             })
         })
         .collect::<Result<_, _>>()?;
@@ -40,15 +43,18 @@ pub(super) fn run_raw<'a>(
         0 => None,
         limit => Some(limit.saturating_add(select.offset)),
     };
-    let types: Vec<Option<DataType>> = requested.iter().map(|column| column.data_type).collect();
+    let types: Vec<Option<DataType>> = requested_columns
+        .iter()
+        .map(|column| column.data_type)
+        .collect();
     let request = RowRequest {
-        columns: requested.into_vec(),
+        columns: requested_columns.into_vec(),
         dimensions: scope.dimensions.clone(),
         time: scope.time,
         ascending: scope.ascending,
         limit: max_rows.filter(|_| tables_only),
         interval: scope.interval,
-        keeps_types: true,
+        allow_mixed_types: true,
         sorted_by_time: false,
         top_n: None,
         bounded_columns: Vec::new(),
@@ -96,15 +102,15 @@ impl GroupLimit {
             self.rows_seen = 0;
         }
         let rows = block.len() as u64;
-        let first = self.offset.saturating_sub(self.rows_seen).min(rows);
+        let start = self.offset.saturating_sub(self.rows_seen).min(rows);
         let end = self.offset.saturating_add(self.limit);
-        let last = end.saturating_sub(self.rows_seen).min(rows);
+        let slice_end = end.saturating_sub(self.rows_seen).min(rows);
         self.rows_seen += rows;
-        if first >= last {
+        if start >= slice_end {
             return None;
         }
         let to_usize = |row: u64| usize::try_from(row).unwrap_or(usize::MAX);
-        Some(block.slice(to_usize(first), to_usize(last - first)))
+        Some(block.slice(to_usize(start), to_usize(slice_end - start)))
     }
 }
 
@@ -113,14 +119,14 @@ struct NullFiller {
     fill: Fill,
     types: Vec<Option<DataType>>,
     key: Option<Arc<GroupKey>>,
-    last: Vec<Value>,
+    last_values: Vec<Value>,
 }
 
 impl NullFiller {
     fn new(fill: Fill, types: Vec<Option<DataType>>) -> NullFiller {
         NullFiller {
             fill,
-            last: vec![Value::Null; types.len()],
+            last_values: vec![Value::Null; types.len()],
             types,
             key: None,
         }
@@ -132,7 +138,7 @@ impl NullFiller {
         }
         if self.key.as_ref() != Some(&block.key) {
             self.key = Some(Arc::clone(&block.key));
-            self.last = vec![Value::Null; self.types.len()];
+            self.last_values = vec![Value::Null; self.types.len()];
         }
         let columns = block
             .columns
@@ -144,10 +150,10 @@ impl NullFiller {
         }
         let columns: Vec<Column> = columns
             .iter()
-            .zip(&self.last)
+            .zip(&self.last_values)
             .map(|(column, last)| replace_nulls(column, last))
             .collect();
-        for (last, column) in self.last.iter_mut().zip(&columns) {
+        for (last, column) in self.last_values.iter_mut().zip(&columns) {
             if let Some(row) = column.len().checked_sub(1) {
                 *last = column.value(row);
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::SelectScope;
 use super::source::{ScanContext, run_scan};
-use crate::blocks::{Blocks, GroupKey};
+use crate::blocks::{BlockStream, GroupKey};
 use crate::error::QueryError;
 use crate::plan::filter::{TableFilter, for_table, tag_condition};
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
@@ -58,8 +58,8 @@ pub(super) fn limited_groups(
 pub(super) fn limit_groups<'a>(
     select: &SelectPlan,
     groups: Option<Arc<BTreeSet<GroupKey>>>,
-    blocks: Blocks<'a>,
-) -> Blocks<'a> {
+    blocks: BlockStream<'a>,
+) -> BlockStream<'a> {
     match groups {
         None => limit_non_empty_groups(blocks, select.slimit, select.soffset, select.ascending),
         Some(selected) => Box::new(blocks.filter(move |block| match block {
@@ -77,11 +77,11 @@ fn table_groups(
     scans: &ScanContext<'_>,
 ) -> Result<Vec<GroupKey>, QueryError> {
     let filter = match for_table(select.condition.as_ref(), &table.info)? {
-        TableFilter::Nothing => return Ok(Vec::new()),
-        TableFilter::All => None,
+        TableFilter::MatchNone => return Ok(Vec::new()),
+        TableFilter::MatchAll => None,
         TableFilter::Where(expr) => tag_condition(&expr),
     };
-    let count = |(name, field_type): &(String, _)| AggregateCall {
+    let count_call = |(name, field_type): &(String, _)| AggregateCall {
         function: AggregateFunction::Count,
         field: FieldRef {
             name: name.clone(),
@@ -89,7 +89,7 @@ fn table_groups(
         },
         with_time: false,
     };
-    let calls: Vec<AggregateCall> = table.info.fields.iter().map(count).collect();
+    let calls: Vec<AggregateCall> = table.info.fields.iter().map(count_call).collect();
     if calls.is_empty() {
         return Ok(Vec::new());
     }
@@ -111,24 +111,24 @@ fn table_groups(
 
 /// The key by which InfluxDB sorts groups: the names of the group's tags, then their values.
 fn group_sort_key(dimensions: &[String], values: &[String]) -> Vec<u8> {
-    let present = || {
+    let present_tags = || {
         let pairs = dimensions.iter().zip(values);
         pairs.filter(|(_, value)| !value.is_empty())
     };
-    let parts: Vec<&str> = present()
+    let parts: Vec<&str> = present_tags()
         .map(|(name, _)| name.as_str())
-        .chain(present().map(|(_, value)| value.as_str()))
+        .chain(present_tags().map(|(_, value)| value.as_str()))
         .collect();
     parts.join("|").into_bytes()
 }
 
 /// Applies `SLIMIT` and `SOFFSET` to the groups with rows, counted in ascending order even if the result is descending.
 fn limit_non_empty_groups(
-    blocks: Blocks<'_>,
+    blocks: BlockStream<'_>,
     slimit: u64,
     soffset: u64,
     ascending: bool,
-) -> Blocks<'_> {
+) -> BlockStream<'_> {
     if slimit == 0 && soffset == 0 {
         return blocks;
     }
@@ -150,15 +150,17 @@ fn limit_non_empty_groups(
     }))
 }
 
-fn first_groups(blocks: Blocks<'_>, slimit: u64, soffset: u64) -> Blocks<'_> {
-    let mut last: Option<Arc<GroupKey>> = None;
+fn first_groups(blocks: BlockStream<'_>, slimit: u64, soffset: u64) -> BlockStream<'_> {
+    let mut last_key: Option<Arc<GroupKey>> = None;
     let mut count = 0_u64;
     Box::new(blocks.filter(move |block| {
         let Ok(block) = block else { return true };
-        if last.as_ref() != Some(&block.key) {
-            let same_name = last.as_ref().is_some_and(|key| key.name == block.key.name);
+        if last_key.as_ref() != Some(&block.key) {
+            let same_name = last_key
+                .as_ref()
+                .is_some_and(|key| key.name == block.key.name);
             count = if same_name { count + 1 } else { 1 };
-            last = Some(Arc::clone(&block.key));
+            last_key = Some(Arc::clone(&block.key));
         }
         // `SOFFSET` without `SLIMIT` returns nothing, as in InfluxDB.
         count > soffset && count - soffset <= slimit

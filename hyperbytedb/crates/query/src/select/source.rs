@@ -9,7 +9,7 @@ use influxql::Interval;
 use influxql::ast::{DataType, Expr};
 
 use super::subquery_rows;
-use crate::blocks::{Block, BlockMerger, Blocks, GroupKey, reverse_groups};
+use crate::blocks::{Block, BlockMerger, BlockStream, GroupKey, reverse_groups};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
@@ -19,7 +19,9 @@ use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{Batches, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeBounds, TopN};
+use crate::scan::{
+    BatchStream, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeBounds, TopN,
+};
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
@@ -70,7 +72,7 @@ pub struct RowRequest {
     pub interval: Option<Interval>,
     /// Keeps values that cannot be converted to the requested type. Rows that are returned as they are may mix several
     /// types in one column.
-    pub keeps_types: bool,
+    pub allow_mixed_types: bool,
     /// True if the rows of each group must be sorted by time even if a subquery orders them otherwise.
     pub sorted_by_time: bool,
     /// Indices of columns that are truncated, in all groups, at the first value that a subquery returns outside `time`.
@@ -84,7 +86,7 @@ pub fn read_rows<'a>(
     select: &SelectPlan,
     request: &RowRequest,
     scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
+) -> Result<BlockStream<'a>, QueryError> {
     let mut inputs = Vec::new();
     let tables = tables_by_name(select, request.ascending);
     if !tables.is_empty() {
@@ -136,11 +138,11 @@ fn table_rows<'a>(
     condition: Option<Expr>,
     request: &RowRequest,
     scans: &ScanContext<'a>,
-) -> Blocks<'a> {
+) -> BlockStream<'a> {
     let scans = scans.clone();
     let request = request.clone();
-    let open = move |group: Vec<SourceTable>| -> Blocks<'a> {
-        let mut inputs: Vec<Blocks<'a>> = Vec::new();
+    let scan_measurement = move |group: Vec<SourceTable>| -> BlockStream<'a> {
+        let mut inputs: Vec<BlockStream<'a>> = Vec::new();
         for table in &group {
             match scan_table(table, condition.as_ref(), &request, &scans) {
                 Ok(Some(blocks)) => inputs.push(blocks),
@@ -154,7 +156,7 @@ fn table_rows<'a>(
             Box::new(BlockMerger::new(inputs, request.ascending, &scans.budget))
         }
     };
-    Box::new(tables.into_iter().flat_map(open))
+    Box::new(tables.into_iter().flat_map(scan_measurement))
 }
 
 /// The field to read from a table for a requested type. The values may still need a cast: floats, for example, are
@@ -164,20 +166,22 @@ pub fn readable_field(
     name: &str,
     requested_type: DataType,
 ) -> Option<FieldRef> {
-    let stored = table.info.field_type(name)?;
+    let stored_field_type = table.info.field_type(name)?;
     let is_numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
-    let stored_type = column_type(stored);
+    let stored_type = column_type(stored_field_type);
     let field_type = match requested_type {
-        DataType::AnyField => stored,
-        _ if stored_type == requested_type => stored,
-        DataType::Integer | DataType::Unsigned if stored_type == DataType::Float => stored,
+        DataType::AnyField => stored_field_type,
+        _ if stored_type == requested_type => stored_field_type,
+        DataType::Integer | DataType::Unsigned if stored_type == DataType::Float => {
+            stored_field_type
+        }
         DataType::Float if is_numeric(stored_type) => FieldType::Float,
         DataType::Integer if table.info.has_other_type(name, requested_type) => FieldType::Integer,
         DataType::Unsigned if table.info.has_other_type(name, requested_type) => {
             FieldType::Unsigned
         }
         // Readers convert only to floats.
-        DataType::Integer | DataType::Unsigned if is_numeric(stored_type) => stored,
+        DataType::Integer | DataType::Unsigned if is_numeric(stored_type) => stored_field_type,
         DataType::String if table.info.has_other_type(name, requested_type) => FieldType::String,
         DataType::Boolean if table.info.has_other_type(name, requested_type) => FieldType::Boolean,
         _ => return None,
@@ -200,10 +204,10 @@ fn scan_table<'a>(
     condition: Option<&Expr>,
     request: &RowRequest,
     scans: &ScanContext<'a>,
-) -> Result<Option<Blocks<'a>>, QueryError> {
+) -> Result<Option<BlockStream<'a>>, QueryError> {
     let filter = match for_table(condition, &table.info)? {
-        TableFilter::Nothing => return Ok(None),
-        TableFilter::All => None,
+        TableFilter::MatchNone => return Ok(None),
+        TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(expr),
     };
     let (mut fields, mut tags) = (DistinctList::default(), Vec::<String>::new());
@@ -337,25 +341,25 @@ fn empty_to_null(column: &Column) -> Column {
 
 /// Runs a scan. The blocks have the columns after `time`. The groups of a descending scan are returned in descending
 /// order.
-pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, QueryError> {
+pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<BlockStream<'a>, QueryError> {
     if scan.time.min > scan.time.max {
         return Ok(Box::new(std::iter::empty()));
     }
-    let batches: Batches = scans.reader.scan(scan, scans.context)?;
+    let batches: BatchStream = scans.reader.scan(scan, scans.context)?;
     let measurement = scan.table.measurement.clone();
-    let dimensions = scan.dimensions.len();
+    let dimension_count = scan.dimensions.len();
     let context = scans.context;
-    let blocks: Blocks<'a> = Box::new(batches.flat_map(move |batch| {
+    let blocks: BlockStream<'a> = Box::new(batches.flat_map(move |batch| {
         let blocks = context
             .check()
             .and(batch)
-            .and_then(|batch| split_by_group(&batch, &measurement, dimensions));
+            .and_then(|batch| split_by_group(&batch, &measurement, dimension_count));
         match blocks {
             Ok(blocks) => blocks.into_iter().map(Ok).collect::<Vec<_>>(),
             Err(error) => vec![Err(error)],
         }
     }));
-    if scan.descending && dimensions > 0 {
+    if scan.descending && dimension_count > 0 {
         return Ok(reverse_groups(blocks, &scans.budget));
     }
     Ok(blocks)
@@ -365,24 +369,24 @@ pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<Blocks<'a>, 
 fn split_by_group(
     batch: &RecordBatch,
     measurement: &str,
-    dimensions: usize,
+    dimension_count: usize,
 ) -> Result<Vec<Block>, QueryError> {
     let malformed = |problem: &str| QueryError::Internal(format!("scan reader returned {problem}"));
-    if batch.num_columns() <= dimensions {
+    if batch.num_columns() <= dimension_count {
         return Err(malformed("too few columns"));
     }
-    let keys: Vec<&StringArray> = batch.columns()[..dimensions]
+    let keys: Vec<&StringArray> = batch.columns()[..dimension_count]
         .iter()
         .map(|column| column.as_string_opt::<i32>())
         .collect::<Option<_>>()
         .ok_or_else(|| malformed("a non-string dimension column"))?;
     let times = batch
-        .column(dimensions)
+        .column(dimension_count)
         .as_primitive_opt::<Int64Type>()
         .ok_or_else(|| malformed("a non-integer time column"))?
         .values()
         .clone();
-    let columns: Vec<Column> = batch.columns()[dimensions + 1..]
+    let columns: Vec<Column> = batch.columns()[dimension_count + 1..]
         .iter()
         .map(Column::from_array)
         .collect::<Result<_, _>>()?;

@@ -7,12 +7,12 @@ use influxql::ast::{DataType, Expr, Fill};
 
 use super::source::{ColumnRequest, RowRequest, ScanContext};
 use super::{SelectScope, intersect_time, run};
-use crate::blocks::{Block, Blocks, GroupKey, apply_direction, concat};
+use crate::blocks::{Block, BlockStream, GroupKey, apply_direction, concat};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
-use crate::plan::{SelectPlan, companions};
+use crate::plan::{SelectPlan, companion_args};
 
 /// The origin of a column in the outer rows.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ pub(crate) fn subquery_rows<'a>(
     condition: Option<&Expr>,
     request: &RowRequest,
     scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
+) -> Result<BlockStream<'a>, QueryError> {
     let mut dimensions = inner.dimensions.clone();
     dimensions.extend(request.dimensions.iter().cloned());
     let hidden = request.columns.iter().filter(|column| column.hidden);
@@ -52,19 +52,19 @@ pub(crate) fn subquery_rows<'a>(
     };
     let blocks = remove_fill_numbers(run(inner, &scope, scans)?);
     let blocks = filter_blocks(blocks, inner, condition, &dimensions)?;
-    let mapped = project_blocks(blocks, inner, request, &dimensions);
+    let projected = project_blocks(blocks, inner, request, &dimensions);
     if dimensions == request.dimensions {
-        return Ok(truncate_to_time_range(mapped, request));
+        return Ok(truncate_to_time_range(projected, request));
     }
     let is_filled = !is_raw && scope.interval.is_some() && !matches!(scope.fill, Fill::None);
     // Filled results are returned series by series, others bucket by bucket.
-    let mapped = if is_filled {
-        truncate_to_time_range(mapped, request)
+    let projected = if is_filled {
+        truncate_to_time_range(projected, request)
     } else {
-        mapped
+        projected
     };
     let rows = regroup(
-        mapped,
+        projected,
         &Regrouping {
             inner: dimensions,
             outer: request.dimensions.clone(),
@@ -81,7 +81,7 @@ pub(crate) fn subquery_rows<'a>(
 }
 
 /// Removes the numbers that `fill(n)` inserts into string columns, because the outer statement ignores them.
-fn remove_fill_numbers(blocks: Blocks<'_>) -> Blocks<'_> {
+fn remove_fill_numbers(blocks: BlockStream<'_>) -> BlockStream<'_> {
     Box::new(blocks.map(|block| {
         block.map(|block| Block {
             columns: block
@@ -103,27 +103,27 @@ fn tag_column(block: &Block, index: usize) -> Column {
 
 /// Filters by the outer condition. A name in it refers to a result column of the subquery, or else to a tag.
 fn filter_blocks<'a>(
-    blocks: Blocks<'a>,
+    blocks: BlockStream<'a>,
     inner: &SelectPlan,
     condition: Option<&Expr>,
     dimensions: &[String],
-) -> Result<Blocks<'a>, QueryError> {
+) -> Result<BlockStream<'a>, QueryError> {
     let Some(condition) = condition else {
         return Ok(blocks);
     };
-    let columns = inner.columns.len();
-    let keys = dimensions.len();
-    let compiled = Expression::condition(condition, &mut |name, _| {
+    let column_count = inner.columns.len();
+    let dimension_count = dimensions.len();
+    let compiled = Expression::compile_condition(condition, &mut |name, _| {
         let column = inner.columns.iter().position(|column| column == name);
         let tag = || dimensions.iter().position(|key| key == name);
         // An unknown name refers to an empty tag, which is stored in the last column.
-        let index = column.or_else(|| tag().map(|tag| columns + tag));
-        Some(index.unwrap_or(columns + keys))
+        let index = column.or_else(|| tag().map(|tag| column_count + tag));
+        Some(index.unwrap_or(column_count + dimension_count))
     })?;
     Ok(Box::new(blocks.filter_map(move |block| {
         let filtered = block.and_then(|block| {
             let mut columns = block.columns.clone();
-            columns.extend((0..keys).map(|index| tag_column(&block, index)));
+            columns.extend((0..dimension_count).map(|index| tag_column(&block, index)));
             columns.push(Column::repeated(&Value::String(String::new()), block.len()));
             let mask = compiled.evaluate_mask(&columns, block.len());
             if mask.true_count() == 0 {
@@ -138,13 +138,11 @@ fn filter_blocks<'a>(
 /// Maps the names of a subquery's select items, before deduplication, to their column indices.
 fn column_indices(inner: &SelectPlan) -> HashMap<&str, usize> {
     let names = inner.fields.iter().flat_map(|item| {
-        let companions = companions(&item.expr)
-            .iter()
-            .map(|companion| match companion {
-                Expr::VarRef { name, .. } => Some(name.as_str()),
-                _ => None,
-            });
-        std::iter::once(Some(item.name.as_str())).chain(companions)
+        let aux_names = companion_args(&item.expr).iter().map(|aux| match aux {
+            Expr::VarRef { name, .. } => Some(name.as_str()),
+            _ => None,
+        });
+        std::iter::once(Some(item.name.as_str())).chain(aux_names)
     });
     let mut indices = HashMap::new();
     for (index, name) in names.enumerate() {
@@ -177,11 +175,11 @@ fn find_column(
 }
 
 fn project_blocks<'a>(
-    blocks: Blocks<'a>,
+    blocks: BlockStream<'a>,
     inner: &SelectPlan,
     request: &RowRequest,
     dimensions: &[String],
-) -> Blocks<'a> {
+) -> BlockStream<'a> {
     let columns = column_indices(inner);
     let origins: Vec<(SubqueryColumn, Option<DataType>)> = request
         .columns
@@ -193,7 +191,7 @@ fn project_blocks<'a>(
             )
         })
         .collect();
-    let keeps_types = request.keeps_types;
+    let allow_mixed_types = request.allow_mixed_types;
     Box::new(blocks.map(move |block| {
         let block = block?;
         let columns = origins
@@ -209,7 +207,9 @@ fn project_blocks<'a>(
                     SubqueryColumn::Missing => Column::Null(block.len()),
                 };
                 match data_type {
-                    Some(data_type) if keeps_types && !column.can_cast_to(*data_type) => column,
+                    Some(data_type) if allow_mixed_types && !column.can_cast_to(*data_type) => {
+                        column
+                    }
                     Some(data_type) => column.cast(*data_type),
                     None => Column::Null(block.len()),
                 }
@@ -221,32 +221,32 @@ fn project_blocks<'a>(
 
 /// Truncates columns at the first value outside the requested range, as InfluxDB does for aggregates without buckets.
 /// The first bucket of a subquery often begins before the range.
-fn truncate_to_time_range<'a>(blocks: Blocks<'a>, request: &RowRequest) -> Blocks<'a> {
+fn truncate_to_time_range<'a>(blocks: BlockStream<'a>, request: &RowRequest) -> BlockStream<'a> {
     if request.bounded_columns.is_empty() {
         return blocks;
     }
     let time = request.time;
-    let mut ended: Vec<(usize, bool)> = request
+    let mut truncation_states: Vec<(usize, bool)> = request
         .bounded_columns
         .iter()
-        .map(|p| (*p, false))
+        .map(|index| (*index, false))
         .collect();
     Box::new(blocks.map(move |block| {
         let mut block = block?;
         let is_outside = |row: &usize| !(time.min..=time.max).contains(&block.times[*row]);
-        let first = (0..block.len()).find(is_outside);
-        for (index, ended) in &mut ended {
+        let first_outside = (0..block.len()).find(is_outside);
+        for (index, is_truncated) in &mut truncation_states {
             let Some(column) = block.columns.get(*index) else {
                 continue;
             };
             let len = column.len();
-            let end = match first {
-                _ if *ended => Some(0),
+            let end = match first_outside {
+                _ if *is_truncated => Some(0),
                 Some(from) => (from..len).find(|row| is_outside(row) && !column.is_null(*row)),
                 None => None,
             };
             if let Some(end) = end {
-                *ended = true;
+                *is_truncated = true;
                 let nulls = Column::nulls(column.data_type(), len - end);
                 block.columns[*index] = Column::concat(&[column.slice(0, end), nulls])?;
             }
@@ -265,11 +265,11 @@ struct Regrouping {
 
 /// Regroups rows from the subquery's groups to the outer groups. Buffers all of them.
 fn regroup<'a>(
-    blocks: Blocks<'a>,
+    blocks: BlockStream<'a>,
     regrouping: &Regrouping,
     scans: &ScanContext<'a>,
-) -> Result<Blocks<'a>, QueryError> {
-    let outer: Vec<usize> = regrouping
+) -> Result<BlockStream<'a>, QueryError> {
+    let outer_indices: Vec<usize> = regrouping
         .outer
         .iter()
         .filter_map(|key| regrouping.inner.iter().position(|inner| inner == key))
@@ -280,7 +280,7 @@ fn regroup<'a>(
         scans.budget.reserve(block.bytes())?;
         let key = GroupKey {
             name: block.key.name.clone(),
-            values: outer
+            values: outer_indices
                 .iter()
                 .filter_map(|index| block.key.values.get(*index).cloned())
                 .collect(),

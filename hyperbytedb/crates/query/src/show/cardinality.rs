@@ -16,7 +16,7 @@ use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::scan::TimeBounds;
-use crate::schema::{SeriesSelection, Tag};
+use crate::schema::{SeriesSelection, TagPair};
 
 fn count_column(value: usize) -> Column {
     let value = i64::try_from(value).unwrap_or(i64::MAX);
@@ -56,7 +56,7 @@ enum CountTarget<'t> {
 
 impl CountTarget<'_> {
     /// The objects of this kind in one series.
-    fn items(&self, tags: &[Tag<'_>]) -> Vec<String> {
+    fn items(&self, tags: &[TagPair<'_>]) -> Vec<String> {
         match self {
             CountTarget::Series => vec![points::series_key("", tags)],
             CountTarget::TagKeys => tags.iter().map(|(key, _)| key.to_string()).collect(),
@@ -356,7 +356,7 @@ impl ShowContext<'_> {
 }
 
 /// The group of a series: its values of the grouping keys.
-fn group_values(tags: &[Tag<'_>], keys: &[String]) -> Vec<String> {
+fn group_values(tags: &[TagPair<'_>], keys: &[String]) -> Vec<String> {
     keys.iter()
         .map(|key| tag_value(tags, key).to_owned())
         .collect()
@@ -370,7 +370,7 @@ fn group_key(name: &str, keys: &[String], group: Vec<String>) -> Arc<SeriesKey> 
 }
 
 /// The value of a tag; empty if the series lacks it.
-fn tag_value<'t>(tags: &'t [Tag<'_>], key: &str) -> &'t str {
+fn tag_value<'t>(tags: &'t [TagPair<'_>], key: &str) -> &'t str {
     let index = tags.binary_search_by(|(tag_key, _)| tag_key.as_ref().cmp(key));
     index.map_or("", |index| &tags[index].1)
 }

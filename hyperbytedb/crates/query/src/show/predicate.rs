@@ -231,8 +231,8 @@ impl ShowContext<'_> {
 }
 
 /// Descends one level and fails at the maximum nesting.
-fn descend(levels: usize) -> Result<usize, QueryError> {
-    let remaining = levels.checked_sub(1);
+fn descend(depth_left: usize) -> Result<usize, QueryError> {
+    let remaining = depth_left.checked_sub(1);
     remaining.ok_or_else(|| {
         QueryError::Invalid(format!(
             "the condition has more than {MAX_DEPTH} levels of nested AND and OR"
@@ -240,10 +240,10 @@ fn descend(levels: usize) -> Result<usize, QueryError> {
     })
 }
 
-fn build(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
-    let build_child = |child: &Expr| build(child, descend(levels)?);
+fn build(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
+    let build_child = |child: &Expr| build(child, descend(depth_left)?);
     let (op, lhs, rhs) = match expr {
-        Expr::Paren(inner) => return ensure_stack(|| build(inner, levels)),
+        Expr::Paren(inner) => return ensure_stack(|| build(inner, depth_left)),
         Expr::Boolean(value) => return Ok(SeriesFilter::Const(*value)),
         Expr::Binary { op, lhs, rhs } => (*op, lhs, rhs),
         _ => return Err(invalid("invalid condition")),
@@ -256,7 +256,7 @@ fn build(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
             ]));
         }
         BinaryOp::Or => return Ok(SeriesFilter::Or(vec![build_child(lhs)?, build_child(rhs)?])),
-        _ if compares_tags(op) => {}
+        _ if is_tag_operator(op) => {}
         _ => return Err(invalid("invalid tag comparison operator")),
     }
     let positive = matches!(op, BinaryOp::Eq | BinaryOp::EqRegex);
@@ -308,8 +308,8 @@ fn check_operands(expr: &Expr) -> Result<(), QueryError> {
                 return Err(invalid(&format!("left side of '{op}' must be a tag key")));
             }
             if !matches!(**rhs, Expr::String(_)) {
-                let text = format!("right side of '{op}' must be a tag value string");
-                return Err(invalid(&text));
+                let message = format!("right side of '{op}' must be a tag value string");
+                return Err(invalid(&message));
             }
             Ok(())
         }
@@ -317,17 +317,17 @@ fn check_operands(expr: &Expr) -> Result<(), QueryError> {
     }
 }
 
-fn compares_tags(op: BinaryOp) -> bool {
+fn is_tag_operator(op: BinaryOp) -> bool {
     matches!(
         op,
         BinaryOp::Eq | BinaryOp::NotEq | BinaryOp::EqRegex | BinaryOp::NotEqRegex
     )
 }
 
-fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryError> {
-    let build_child = |child: &Expr| build_for_count(child, descend(levels)?);
+fn build_for_count(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
+    let build_child = |child: &Expr| build_for_count(child, descend(depth_left)?);
     match expr {
-        Expr::Paren(inner) => ensure_stack(|| build_for_count(inner, levels)),
+        Expr::Paren(inner) => ensure_stack(|| build_for_count(inner, depth_left)),
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
@@ -339,7 +339,7 @@ fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryErro
                 _ => SeriesFilter::Or(parts),
             })
         }
-        Expr::Binary { op, .. } if !compares_tags(*op) => Ok(SeriesFilter::Const(false)),
+        Expr::Binary { op, .. } if !is_tag_operator(*op) => Ok(SeriesFilter::Const(false)),
         Expr::Binary { op, lhs, rhs } => match (&**lhs, &**rhs) {
             (Expr::VarRef { name: left, .. }, Expr::VarRef { name: right, .. }) => {
                 let equal = SeriesFilter::EqualKeys(left.clone(), right.clone());
@@ -347,10 +347,10 @@ fn build_for_count(expr: &Expr, levels: usize) -> Result<SeriesFilter, QueryErro
                 Ok(present_and_equal.negated_unless(*op == BinaryOp::Eq))
             }
             (Expr::VarRef { .. }, Expr::String(_) | Expr::Regex(_))
-            | (Expr::String(_) | Expr::Regex(_), Expr::VarRef { .. }) => build(expr, levels),
+            | (Expr::String(_) | Expr::Regex(_), Expr::VarRef { .. }) => build(expr, depth_left),
             _ => Ok(SeriesFilter::Const(false)),
         },
-        _ => build(expr, levels),
+        _ => build(expr, depth_left),
     }
 }
 
@@ -469,8 +469,8 @@ fn collect_keys(filter: &SeriesFilter, keys: &mut Vec<String>) {
     }
 }
 
-fn invalid(text: &str) -> QueryError {
-    QueryError::Invalid(text.to_owned())
+fn invalid(message: &str) -> QueryError {
+    QueryError::Invalid(message.to_owned())
 }
 
 /// Evaluates the comparisons with the measurement's name.

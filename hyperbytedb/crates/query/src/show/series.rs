@@ -71,9 +71,9 @@ impl ShowContext<'_> {
         statement: &ShowMeasurements,
     ) -> Result<Vec<(String, Option<String>)>, QueryError> {
         let databases = if statement.wildcard_database {
-            let mut all = self.schema.databases();
-            all.retain(|name| self.context.access.can_read(name));
-            all
+            let mut names = self.schema.databases();
+            names.retain(|name| self.context.access.can_read(name));
+            names
         } else {
             vec![self.database(statement.database.as_deref())?]
         };

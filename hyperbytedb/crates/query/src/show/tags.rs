@@ -159,11 +159,11 @@ impl ShowContext<'_> {
         let measurements = MeasurementFilter::new(source_measurements(&show.sources))?;
         let (condition, range) = self.split_time_range(show.condition.as_ref())?;
         check_quotes(condition.as_ref())?;
-        let (condition, values) = split_value_conditions(condition);
+        let (condition, value_condition) = split_value_conditions(condition);
         let predicate = TagPredicate::new(condition.as_ref())?;
         let series_predicate = predicate.series_predicate();
         // Tag values are strings and never match a number.
-        let values = TagPredicate::for_count(values.as_ref())?;
+        let value_predicate = TagPredicate::for_count(value_condition.as_ref())?;
         let keys = KeyFilter::new(Some(&statement.key))?;
         let policy = self.named_policy(&database, &show.sources)?;
         let mut out = Vec::new();
@@ -180,7 +180,7 @@ impl ShowContext<'_> {
                     policy: policy.as_deref(),
                 },
                 key_filter: &|key| keys.contains(key) && predicate.matches_key(key),
-                value_filter: &|value| values.matches_single_tag(&name, "value", value),
+                value_filter: &|value| value_predicate.matches_single_tag(&name, "value", value),
                 offset: usize::try_from(show.offset).unwrap_or(usize::MAX),
                 limit: page_end(show.limit, 0),
             };

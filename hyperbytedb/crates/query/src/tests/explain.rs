@@ -1,11 +1,11 @@
 //! Tests `EXPLAIN` and `EXPLAIN ANALYZE`.
 
-use super::{run, sample};
+use super::{run, sample_database};
 
 #[test]
 fn explain_lists_each_scan_once() {
     let text = run(
-        &sample(),
+        &sample_database(),
         "EXPLAIN SELECT mean(m) FROM (SELECT max(v) AS m FROM cpu WHERE host = 'a' AND time < 50s GROUP BY time(10s), host)",
     );
     assert!(text.contains(r#""columns":["QUERY PLAN"]"#), "{text}");
@@ -23,10 +23,10 @@ fn explain_lists_each_scan_once() {
 
 #[test]
 fn explain_analyze_counts_returned_rows() {
-    let memory = sample();
+    let db = sample_database();
     let select = "SELECT v FROM cpu WHERE host = 'a'";
-    let rows = run(&memory, select).matches("],[").count() + 1;
-    let text = run(&memory, &format!("EXPLAIN ANALYZE {select}"));
+    let rows = run(&db, select).matches("],[").count() + 1;
+    let text = run(&db, &format!("EXPLAIN ANALYZE {select}"));
     assert!(text.contains(r#""columns":["EXPLAIN ANALYZE"]"#), "{text}");
     for part in [
         format!("returned: {rows} rows"),
@@ -38,12 +38,12 @@ fn explain_analyze_counts_returned_rows() {
 
 #[test]
 fn explain_reports_invalid_or_empty_select() {
-    let text = run(&sample(), "EXPLAIN SELECT mean(v), i FROM cpu");
+    let text = run(&sample_database(), "EXPLAIN SELECT mean(v), i FROM cpu");
     assert!(
         text.contains("mixing aggregate and non-aggregate"),
         "{text}"
     );
-    let text = run(&sample(), "EXPLAIN SELECT v FROM nosuch");
+    let text = run(&sample_database(), "EXPLAIN SELECT v FROM nosuch");
     assert!(text.contains("no scans"), "{text}");
 }
 
@@ -52,7 +52,7 @@ fn explain_with_limit_shows_narrowed_scan() {
     let select =
         "SELECT mean(v) FROM cpu WHERE time >= 0s AND time < 1000s GROUP BY time(10s) LIMIT 1";
     for explain in ["EXPLAIN", "EXPLAIN ANALYZE"] {
-        let text = run(&sample(), &format!("{explain} {select}"));
+        let text = run(&sample_database(), &format!("{explain} {select}"));
         assert_eq!(text.matches("SCAN ").count(), 1, "{text}");
         assert!(text.contains("to 1970-01-01T00:00:09.999999999Z"), "{text}");
     }
@@ -60,6 +60,9 @@ fn explain_with_limit_shows_narrowed_scan() {
 
 #[test]
 fn explain_shows_percentile_argument() {
-    let text = run(&sample(), "EXPLAIN SELECT percentile(v, 99.5) FROM cpu");
+    let text = run(
+        &sample_database(),
+        "EXPLAIN SELECT percentile(v, 99.5) FROM cpu",
+    );
     assert!(text.contains("percentile(v, 99.5)"), "{text}");
 }

@@ -2,18 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{SECOND, context, run_with, sample};
+use super::{SECOND, context, run_with, sample_database};
 
 #[test]
 fn unbounded_fill_hits_memory_limit() {
-    let memory = sample();
+    let db = sample_database();
     let mut context = context();
     context.now_ns = 1_700_000_000 * SECOND;
-    let response = run_with(
-        &memory,
-        "SELECT mean(v) FROM cpu GROUP BY time(1ms)",
-        &context,
-    );
+    let response = run_with(&db, "SELECT mean(v) FROM cpu GROUP BY time(1ms)", &context);
     assert!(
         response.contains("query stopped: it needs more than"),
         "{response}"
@@ -23,13 +19,13 @@ fn unbounded_fill_hits_memory_limit() {
 /// There are more than 10^12 millisecond buckets since 1970.
 #[test]
 fn buckets_beyond_limit_are_not_created() {
-    let memory = sample();
+    let db = sample_database();
     let mut context = context();
     context.now_ns = 1_700_000_000 * SECOND;
-    context.memory_bytes_max = 1 << 16;
-    let buckets = |select: &str, rest: &str| {
-        let query = format!("SELECT {select} FROM cpu WHERE time >= 0 GROUP BY time(1ms){rest}");
-        run_with(&memory, &query, &context)
+    context.max_memory_bytes = 1 << 16;
+    let buckets = |select: &str, suffix: &str| {
+        let query = format!("SELECT {select} FROM cpu WHERE time >= 0 GROUP BY time(1ms){suffix}");
+        run_with(&db, &query, &context)
     };
     let values = |rows: &str, column: &str| {
         format!(r#""series":[{{"name":"cpu","columns":["time","{column}"],"values":[{rows}]}}]"#)
@@ -70,9 +66,9 @@ fn deeply_nested_expressions_do_not_overflow_stack() {
         format!("{}{inner}{}", open.repeat(DEPTH), close.repeat(DEPTH))
     };
     let run = move || {
-        let memory = sample();
+        let db = sample_database();
         let context = context();
-        let run_query = |query: String| run_with(&memory, &query, &context);
+        let run_query = |query: String| run_with(&db, &query, &context);
         let expected = |rows: &str| {
             format!(r#""series":[{{"name":"cpu","columns":["time","x"],"values":[{rows}]}}]"#)
         };
@@ -124,30 +120,30 @@ fn deeply_nested_expressions_do_not_overflow_stack() {
 
 #[test]
 fn too_many_buckets_are_rejected() {
-    let memory = sample();
+    let db = sample_database();
     let mut context = context();
-    context.buckets_max = 3;
+    context.max_buckets = 3;
     let query = "SELECT mean(v) FROM cpu WHERE time >= 0 AND time < 50s GROUP BY time(10s)";
     assert_eq!(
-        run_with(&memory, query, &context),
+        run_with(&db, query, &context),
         r#""error":"max-select-buckets limit exceeded: (5/3)""#
     );
 }
 
 #[test]
 fn buffered_rows_count_toward_memory_limit() {
-    let memory = sample();
+    let db = sample_database();
     let mut context = context();
-    context.memory_bytes_max = 40;
-    let response = run_with(&memory, "SELECT mode(v) FROM cpu", &context);
+    context.max_memory_bytes = 40;
+    let response = run_with(&db, "SELECT mode(v) FROM cpu", &context);
     assert!(response.contains("query stopped"), "{response}");
 }
 
 #[test]
 fn killed_queries_stop() {
-    let memory = sample();
+    let db = sample_database();
     let context = context();
     context.cancelled.store(true, Ordering::Relaxed);
-    let response = run_with(&memory, "SELECT v FROM cpu", &context);
+    let response = run_with(&db, "SELECT v FROM cpu", &context);
     assert_eq!(response, r#""error":"query interrupted""#);
 }

@@ -13,10 +13,12 @@ use crate::expression::Expression;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::scan::{
-    AggregateCall, AggregateFunction, Batches, BucketInterval, FieldType, Scan, ScanOutput,
+    AggregateCall, AggregateFunction, BatchStream, BucketInterval, FieldType, Scan, ScanOutput,
     ScanPlan, ScanReader, TableName, TimeBounds,
 };
-use crate::schema::{PolicyInfo, SchemaView, SeriesSelection, TableInfo, Tag, TagValuesRequest};
+use crate::schema::{
+    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
+};
 
 type Tags = Vec<(String, String)>;
 
@@ -72,12 +74,12 @@ fn column_type(field_type: FieldType) -> DataType {
 impl MemoryDatabase {
     /// Creates a database with the policy `autogen`.
     pub fn with_database(name: &str) -> MemoryDatabase {
-        let mut memory = MemoryDatabase {
+        let mut db = MemoryDatabase {
             batch_rows: 7,
             ..MemoryDatabase::default()
         };
-        memory.create_database(name);
-        memory
+        db.create_database(name);
+        db
     }
 
     pub fn create_database(&mut self, name: &str) {
@@ -210,12 +212,12 @@ impl SchemaView for MemoryDatabase {
     fn fields_in(&self, table: &TableName, time: TimeBounds) -> Vec<(String, FieldType)> {
         let duration = self
             .policies(&table.database)
-            .and_then(|all| all.into_iter().find(|p| p.name == table.policy))
+            .and_then(|policies| policies.into_iter().find(|p| p.name == table.policy))
             .map_or(604_800_000_000_000, |policy| policy.shard_duration_ns);
         let Some(data) = MemoryDatabase::table(self, table) else {
             return Vec::new();
         };
-        let present = |name: &str| {
+        let has_field = |name: &str| {
             data.rows.iter().any(|row| {
                 let start = shard_start(row.time, duration);
                 row.fields.contains_key(name)
@@ -225,7 +227,7 @@ impl SchemaView for MemoryDatabase {
         };
         data.types
             .iter()
-            .filter(|(name, _)| present(name))
+            .filter(|(name, _)| has_field(name))
             .map(|(name, field_type)| (name.clone(), *field_type))
             .collect()
     }
@@ -236,13 +238,13 @@ impl SchemaView for MemoryDatabase {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[Tag<'_>]) -> bool,
+        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
     ) -> Result<(), QueryError> {
         let series = self.select_series(database, measurement, selection);
         let borrowed = |(key, value): &(String, String)| (key.clone().into(), value.clone().into());
         let pairs = series
             .iter()
-            .map(|tags| tags.iter().map(borrowed).collect::<Vec<Tag<'_>>>());
+            .map(|tags| tags.iter().map(borrowed).collect::<Vec<TagPair<'_>>>());
         pairs.take(limit).all(|tags| visit(&tags));
         Ok(())
     }
@@ -349,14 +351,14 @@ impl Row {
 }
 
 impl ScanReader for MemoryDatabase {
-    fn scan(&self, scan: &Scan, _context: &QueryContext) -> Result<Batches, QueryError> {
+    fn scan(&self, scan: &Scan, _context: &QueryContext) -> Result<BatchStream, QueryError> {
         let empty = Table::default();
         let table = MemoryDatabase::table(self, &scan.table).unwrap_or(&empty);
-        let in_time = |row: &&Row| scan.time.min <= row.time && row.time <= scan.time.max;
-        let mut rows: Vec<&Row> = table.rows.iter().filter(in_time).collect();
+        let in_time_range = |row: &&Row| scan.time.min <= row.time && row.time <= scan.time.max;
+        let mut rows: Vec<&Row> = table.rows.iter().filter(in_time_range).collect();
         if let Some(condition) = &scan.filter {
             let mut names: Vec<(String, Option<DataType>)> = Vec::new();
-            let compiled = Expression::condition(condition, &mut |name, cast| {
+            let compiled = Expression::compile_condition(condition, &mut |name, cast| {
                 names.push((name.to_owned(), cast));
                 Some(names.len() - 1)
             })?;

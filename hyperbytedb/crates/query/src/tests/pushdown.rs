@@ -9,8 +9,8 @@ use crate::expression::value::Value;
 /// Host, second, float (a multiple of 0.25, so that sums are exact in any order) and integer.
 type Point = (u8, i64, Option<i32>, Option<i64>);
 
-fn memory(points: &[Point]) -> MemoryDatabase {
-    let mut memory = MemoryDatabase::with_database("db");
+fn database_with_points(points: &[Point]) -> MemoryDatabase {
+    let mut db = MemoryDatabase::with_database("db");
     for (host, second, float, integer) in points {
         let mut fields = Vec::new();
         if let Some(v) = float {
@@ -20,22 +20,19 @@ fn memory(points: &[Point]) -> MemoryDatabase {
             fields.push(("i".to_owned(), Value::Integer(*v)));
         }
         let tags = vec![("host".to_owned(), host.to_string())];
-        memory.write("db", "autogen", "m", &tags, &fields, second * SECOND);
+        db.write("db", "autogen", "m", &tags, &fields, second * SECOND);
     }
-    memory
+    db
 }
 
 /// Without a lower bound, buckets begin at the first point, which may be long before the buckets shown.
 #[test]
 fn limit_without_lower_bound_fills_to_first_point() {
-    let memory = memory(&[(0, 1, Some(1), None), (0, 49, Some(1), None)]);
+    let db = database_with_points(&[(0, 1, Some(1), None), (0, 49, Some(1), None)]);
     let tail = "WHERE time < 50s GROUP BY time(2s) fill(0) ORDER BY time DESC LIMIT 5";
-    let pushed = run(&memory, &format!("SELECT sum(f) FROM m {tail}"));
-    let computed = run(
-        &memory,
-        &format!("SELECT sum(f) FROM (SELECT f FROM m) {tail}"),
-    );
-    assert_eq!(pushed, computed);
+    let pushed_down = run(&db, &format!("SELECT sum(f) FROM m {tail}"));
+    let from_rows = run(&db, &format!("SELECT sum(f) FROM (SELECT f FROM m) {tail}"));
+    assert_eq!(pushed_down, from_rows);
 }
 
 proptest! {
@@ -61,7 +58,7 @@ proptest! {
         limit in prop::sample::select(vec!["", "LIMIT 1", "LIMIT 2 OFFSET 1"]),
         from in prop::sample::select(vec!["time >= 0 AND", ""]),
     ) {
-        let memory = memory(&points);
+        let memory = database_with_points(&points);
         let tail = format!("WHERE {from} time < 50s {group} {fill} {order} {limit}");
         let function = function.replace('_', field);
         let pushed = run(&memory, &format!("SELECT {function} FROM m {tail}"));

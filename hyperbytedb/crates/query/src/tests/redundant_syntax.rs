@@ -1,6 +1,6 @@
 //! Redundant parentheses, quotes, casts and comments never change a result.
 
-use super::{run, sample};
+use super::{run, sample_database};
 
 /// Statements in which `{…}` marks an expression, `<…>` a tag, and `[…]` a float field.
 const TEMPLATES: &[&str] = &[
@@ -58,32 +58,32 @@ fn render(
 
 #[test]
 fn redundant_syntax_does_not_change_result() {
-    let memory = sample();
+    let db = sample_database();
     for template in TEMPLATES {
         let plain = render(template, DECORATIONS[0], |_| false);
-        let expected = run(&memory, &plain);
+        let expected = run(&db, &plain);
         assert!(expected.contains("values"), "{plain}: {expected}");
         for decoration in DECORATIONS {
             let positions = template.match_indices(decoration.0);
             let single_variants = positions
                 .map(|(chosen, _)| render(template, *decoration, |position| position == chosen));
             for text in single_variants.chain([render(template, *decoration, |_| true)]) {
-                assert_eq!(run(&memory, &text), expected, "{text}");
+                assert_eq!(run(&db, &text), expected, "{text}");
             }
         }
     }
 }
 
 #[test]
-fn ineffective_terms_are_rejected() {
-    let memory = sample();
-    let count = "SHOW SERIES EXACT CARDINALITY GROUP BY";
+fn invalid_dimensions_and_conditions_are_rejected() {
+    let db = sample_database();
+    let prefix = "SHOW SERIES EXACT CARDINALITY GROUP BY";
     for (text, message) in [
-        (format!("{count} 5"), "only time and tag dimensions"),
-        (format!("{count} 'host'"), "only time and tag dimensions"),
-        (format!("{count} mean(v)"), "only time() calls"),
-        (format!("{count} time"), "time() is a function"),
-        (format!("{count} (time(1m))"), "by tags only"),
+        (format!("{prefix} 5"), "only time and tag dimensions"),
+        (format!("{prefix} 'host'"), "only time and tag dimensions"),
+        (format!("{prefix} mean(v)"), "only time() calls"),
+        (format!("{prefix} time"), "time() is a function"),
+        (format!("{prefix} (time(1m))"), "by tags only"),
         (
             "SELECT sum(v) FROM cpu GROUP BY time(0s), time(1m)".to_owned(),
             "multiple time dimensions",
@@ -93,20 +93,20 @@ fn ineffective_terms_are_rejected() {
             "invalid function call in condition: mean(v)",
         ),
     ] {
-        let result = run(&memory, &text);
+        let result = run(&db, &text);
         assert!(result.contains(message), "{text}: {result}");
     }
 }
 
 #[test]
 fn casts_in_show_distinguish_tag_from_field() {
-    let memory = sample();
+    let db = sample_database();
     for statement in [
         "SHOW SERIES FROM cpu",
         "SHOW TAG VALUES FROM cpu WITH KEY = host",
         "SHOW TAG KEYS FROM cpu",
     ] {
-        let result = |condition: &str| run(&memory, &format!("{statement} {condition}"));
+        let result = |condition: &str| run(&db, &format!("{statement} {condition}"));
         assert_eq!(result("WHERE v::tag = 'x'"), "", "{statement}");
         // Comparisons with fields do not restrict series.
         assert_eq!(
@@ -121,9 +121,6 @@ fn casts_in_show_distinguish_tag_from_field() {
         );
         assert_ne!(result("WHERE host::tag = 'c'"), result(""), "{statement}");
     }
-    let cardinality = run(
-        &memory,
-        "SHOW SERIES EXACT CARDINALITY WHERE host::field = 'c'",
-    );
+    let cardinality = run(&db, "SHOW SERIES EXACT CARDINALITY WHERE host::field = 'c'");
     assert_eq!(cardinality, "");
 }

@@ -1,11 +1,11 @@
-//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
+//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample_database`].
 
-use super::{run, sample};
+use super::{run, sample_database};
 
 fn check(cases: &[(&str, &str)]) {
-    let memory = sample();
+    let db = sample_database();
     for (query, expected) in cases {
-        assert_eq!(&run(&memory, query), expected, "{query}");
+        assert_eq!(&run(&db, query), expected, "{query}");
     }
 }
 
@@ -278,11 +278,11 @@ fn wildcards_are_expanded() {
 /// This is an error in InfluxDB 1.6 and an offset in later versions.
 #[test]
 fn group_by_time_accepts_timestamp_as_offset() {
-    let memory = sample();
+    let db = sample_database();
     let buckets = |offset: &str| {
         let range = "FROM cpu WHERE time >= 0 AND time < 50s";
         run(
-            &memory,
+            &db,
             &format!("SELECT sum(v) {range} GROUP BY time(20s, {offset})"),
         )
     };
@@ -303,7 +303,7 @@ fn group_by_time_accepts_timestamp_as_offset() {
 /// InfluxDB's grammar supports neither months nor `AS *`.
 #[test]
 fn month_buckets_and_wildcard_alias_are_supported() {
-    let memory = sample();
+    let db = sample_database();
     let bounds = "time >= 0 AND time < 6000000s";
     for (query, expected) in [
         (
@@ -327,6 +327,6 @@ fn month_buckets_and_wildcard_alias_are_supported() {
             assert!(influxql::parse_statement(&query).is_err(), "{query}");
             continue;
         }
-        assert_eq!(run(&memory, &query), expected, "{query}");
+        assert_eq!(run(&db, &query), expected, "{query}");
     }
 }

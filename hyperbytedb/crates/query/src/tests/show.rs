@@ -1,11 +1,11 @@
-//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample`].
+//! Responses recorded from InfluxDB 1.6.7 for the points of [`super::sample_database`].
 
-use super::{run, sample};
+use super::{run, sample_database};
 use crate::expression::value::Value;
 
 #[test]
 fn show_statements_match_influxdb() {
-    let memory = sample();
+    let db = sample_database();
     for (query, expected) in [
         (
             "SHOW SERIES LIMIT 2",
@@ -86,14 +86,14 @@ fn show_statements_match_influxdb() {
             r#""error":"invalid tag comparison operator""#,
         ),
     ] {
-        assert_eq!(run(&memory, query), expected, "{query}");
+        assert_eq!(run(&db, query), expected, "{query}");
     }
 }
 
 /// Responses of InfluxDB 1.12. Version 1.6.7 does not support these statements, or returns other results.
 #[test]
 fn show_is_restricted_to_named_policy() {
-    let memory = sample();
+    let db = sample_database();
     for (query, expected) in [
         (
             "SHOW MEASUREMENTS ON *.* LIMIT 1",
@@ -116,16 +116,16 @@ fn show_is_restricted_to_named_policy() {
             r#""series":[{"name":"mem","columns":["cardinality estimation"],"values":[[2]]}]"#,
         ),
     ] {
-        assert_eq!(run(&memory, query), expected, "{query}");
+        assert_eq!(run(&db, query), expected, "{query}");
     }
 }
 
 #[test]
 fn exact_cardinality_uses_default_policy() {
-    let mut memory = sample();
+    let mut db = sample_database();
     let tags = vec![("host".to_owned(), "a".to_owned())];
     let fields = [("v".to_owned(), Value::Float(1.0))];
-    memory.write("db", "year", "hourly", &tags, &fields, 1);
+    db.write("db", "year", "hourly", &tags, &fields, 1);
     for (query, expected) in [
         (
             "SHOW MEASUREMENT EXACT CARDINALITY",
@@ -140,6 +140,6 @@ fn exact_cardinality_uses_default_policy() {
             r#""series":[{"name":"cpu","columns":["count"],"values":[[3]]},{"name":"mem","columns":["count"],"values":[[2]]}]"#,
         ),
     ] {
-        assert_eq!(run(&memory, query), expected, "{query}");
+        assert_eq!(run(&db, query), expected, "{query}");
     }
 }

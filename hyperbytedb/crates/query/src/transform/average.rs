@@ -67,12 +67,12 @@ impl AverageFunction {
     /// The number of results until the average has warmed up.
     fn warmup_len(self) -> usize {
         let single_warmup = self.period.saturating_sub(1);
-        let simple = self.warmup == Warmup::Simple;
+        let is_simple = self.warmup == Warmup::Simple;
         match self.kind {
             AverageKind::Exponential => single_warmup,
-            AverageKind::DoubleExponential => single_warmup * if simple { 2 } else { 1 },
-            AverageKind::TripleExponential => single_warmup * if simple { 3 } else { 1 },
-            AverageKind::TripleDerivative => single_warmup * if simple { 3 } else { 1 } + 1,
+            AverageKind::DoubleExponential => single_warmup * if is_simple { 2 } else { 1 },
+            AverageKind::TripleExponential => single_warmup * if is_simple { 3 } else { 1 },
+            AverageKind::TripleDerivative => single_warmup * if is_simple { 3 } else { 1 } + 1,
             AverageKind::RelativeStrength
             | AverageKind::KaufmansEfficiency
             | AverageKind::KaufmansAverage => self.period,
@@ -153,17 +153,17 @@ struct EfficiencyRatio {
     points: Vec<(f64, f64)>,
     noise: f64,
     count: usize,
-    newest: usize,
+    newest_index: usize,
 }
 
 impl EfficiencyRatio {
     fn next(&mut self, value: f64) -> f64 {
-        let oldest = (self.newest + 1) % self.points.len();
+        let oldest = (self.newest_index + 1) % self.points.len();
         let signal = (value - self.points[oldest].0).abs();
-        let change = (value - self.points[self.newest].0).abs();
+        let change = (value - self.points[self.newest_index].0).abs();
         self.noise -= self.points[oldest].1;
         self.noise += change;
-        self.newest = oldest;
+        self.newest_index = oldest;
         self.points[oldest] = (value, change);
         if self.count <= self.points.len() {
             self.count += 1;
@@ -187,19 +187,19 @@ struct MomentumWindow {
     gains: f64,
     losses: f64,
     started: bool,
-    newest: usize,
+    newest_index: usize,
 }
 
 impl MomentumWindow {
     fn next(&mut self, value: f64) -> f64 {
-        let oldest = if self.newest + 1 >= self.points.len() {
+        let oldest = if self.newest_index + 1 >= self.points.len() {
             0
         } else {
-            self.newest + 1
+            self.newest_index + 1
         };
         let mut change = 0.0;
         if self.started {
-            change = value - self.points.get(self.newest).map_or(0.0, |p| p.0);
+            change = value - self.points.get(self.newest_index).map_or(0.0, |p| p.0);
             if change > 0.0 {
                 self.gains += change;
             } else if change < 0.0 {
@@ -219,7 +219,7 @@ impl MomentumWindow {
             }
             *slot = (value, change);
         }
-        self.newest = oldest;
+        self.newest_index = oldest;
         self.started = true;
         out
     }
@@ -228,7 +228,7 @@ impl MomentumWindow {
 enum AverageState {
     Chain(AverageKind, Vec<ExponentialAverage>, f64),
     /// The averages of the gains and of the losses, and the previous value.
-    UpDown(AverageKind, ExponentialAverage, ExponentialAverage, f64),
+    GainLoss(AverageKind, ExponentialAverage, ExponentialAverage, f64),
     Efficiency(EfficiencyRatio),
     Adaptive(EfficiencyRatio, f64),
     Momentum(MomentumWindow),
@@ -246,7 +246,7 @@ impl AverageState {
             points: vec![(0.0, 0.0); period.max(1)],
             noise: 0.0,
             count: 0,
-            newest: 0,
+            newest_index: 0,
         };
         match average.kind {
             AverageKind::Exponential => chain(1),
@@ -260,12 +260,12 @@ impl AverageState {
                     gains: 0.0,
                     losses: 0.0,
                     started: false,
-                    newest: 0,
+                    newest_index: 0,
                 })
             }
             AverageKind::RelativeStrength | AverageKind::ChandeMomentum => {
                 let ema = ExponentialAverage::new(period + 1, 1.0 / period as f64, average.warmup);
-                AverageState::UpDown(average.kind, ema.clone(), ema, 0.0)
+                AverageState::GainLoss(average.kind, ema.clone(), ema, 0.0)
             }
         }
     }
@@ -273,20 +273,20 @@ impl AverageState {
     fn next(&mut self, value: f64) -> f64 {
         match self {
             AverageState::Chain(kind, chain, last) => next_chained(*kind, chain, last, value),
-            AverageState::UpDown(kind, ups, downs, last) => {
-                ups.next((value - *last).max(0.0));
-                downs.next((*last - value).max(0.0));
+            AverageState::GainLoss(kind, gains, losses, last) => {
+                gains.next((value - *last).max(0.0));
+                losses.next((*last - value).max(0.0));
                 *last = value;
-                let (up, down) = (ups.last, downs.last);
+                let (gain, loss) = (gains.last, losses.last);
                 match kind {
-                    AverageKind::RelativeStrength => 100.0 - (100.0 / (1.0 + up / down)),
-                    _ => 100.0 * ((up - down) / (up + down)),
+                    AverageKind::RelativeStrength => 100.0 - (100.0 / (1.0 + gain / loss)),
+                    _ => 100.0 * ((gain - loss) / (gain + loss)),
                 }
             }
             AverageState::Efficiency(efficiency) => efficiency.next(value),
             AverageState::Adaptive(efficiency, last) => {
                 if !efficiency.is_warmed_up() {
-                    *last = efficiency.points[efficiency.newest].0;
+                    *last = efficiency.points[efficiency.newest_index].0;
                 }
                 let ratio = efficiency.next(value);
                 let (fast, slow) = (2.0 / 3.0, 2.0 / 31.0);

@@ -3,13 +3,13 @@
 use crate::error::QueryError;
 
 /// The maximum number of iterations of one search.
-const ITERATIONS_MAX: usize = 1000;
+const MAX_ITERATIONS: usize = 1000;
 /// A search ends when the errors at its vertices differ by less than this.
 const EPSILON: f64 = 1.0e-4;
 /// The initial values of the searches: each combination for the four parameters is tried.
 const INITIAL_FACTORS: [f64; 2] = [0.3, 0.7];
 /// The maximum number of values between the first and the last one, including gaps.
-const VALUES_MAX: i64 = 1 << 20;
+const MAX_VALUES: i64 = 1 << 20;
 
 /// The observed values, one for each step; NaN marks a gap.
 struct HoltWintersModel {
@@ -47,7 +47,7 @@ pub(super) fn forecast(
         return Ok(Vec::new());
     }
     let steps = round_to(last.0, every).saturating_sub(round_to(first.0, every)) / every;
-    if steps <= 0 || steps > VALUES_MAX {
+    if steps <= 0 || steps > MAX_VALUES {
         return Ok(Vec::new());
     }
     let model = HoltWintersModel {
@@ -130,7 +130,7 @@ impl HoltWintersModel {
         let mut best: Option<(f64, Vec<f64>)> = None;
         let mut check_result = Ok(());
         // After a failed check, every error is infinite, which ends the search soon.
-        let mut error = |parameters: &mut [f64]| {
+        let mut objective = |parameters: &mut [f64]| {
             if check_result.is_ok() {
                 check_result = check();
             }
@@ -144,7 +144,7 @@ impl HoltWintersModel {
                 for gamma in INITIAL_FACTORS {
                     for phi in INITIAL_FACTORS {
                         start[..4].copy_from_slice(&[alpha, beta, gamma, phi]);
-                        let (error, parameters) = minimise(&mut error, &start);
+                        let (error, parameters) = minimise(&mut objective, &start);
                         if best
                             .as_ref()
                             .is_none_or(|(min_error, _)| error < *min_error)
@@ -218,18 +218,21 @@ fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f6
     let n = start.len();
     let size = n as f64;
     let root = (size + 1.0).sqrt();
-    let far = (root - 1.0 + size) / (size * 2.0_f64.sqrt());
-    let near = (root - 1.0) / (size * 2.0_f64.sqrt());
+    let main_offset = (root - 1.0 + size) / (size * 2.0_f64.sqrt());
+    let side_offset = (root - 1.0) / (size * 2.0_f64.sqrt());
     let mut vertices: Vec<Vec<f64>> = vec![start.to_vec()];
     for vertex_index in 0..n {
-        let moved = start
-            .iter()
-            .enumerate()
-            .map(|(axis, v)| v + if axis == vertex_index { far } else { near });
-        vertices.push(moved.collect());
+        let vertex = start.iter().enumerate().map(|(axis, v)| {
+            v + if axis == vertex_index {
+                main_offset
+            } else {
+                side_offset
+            }
+        });
+        vertices.push(vertex.collect());
     }
     let mut values: Vec<f64> = vertices.iter_mut().map(|vertex| f(vertex)).collect();
-    for _ in 0..ITERATIONS_MAX {
+    for _ in 0..MAX_ITERATIONS {
         simplex_step(f, &mut vertices, &mut values);
         let mean = values.iter().sum::<f64>() / (size + 1.0);
         let spread: f64 = values.iter().map(|v| (v - mean).powi(2) / size).sum();
@@ -244,10 +247,10 @@ fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f6
 }
 
 /// The index of the best value; the first one in a tie.
-fn best_index(values: &[f64], wins: impl Fn(f64, f64) -> bool) -> usize {
+fn best_index(values: &[f64], is_better: impl Fn(f64, f64) -> bool) -> usize {
     let mut best = 0;
     for (index, value) in values.iter().enumerate() {
-        if wins(*value, values[best]) {
+        if is_better(*value, values[best]) {
             best = index;
         }
     }
@@ -279,7 +282,7 @@ fn simplex_step(
             others.map(|(_, vertex)| vertex[axis]).sum::<f64>() / n as f64
         })
         .collect();
-    let towards = |from: &[f64], factor: f64| -> Vec<f64> {
+    let step_towards = |from: &[f64], factor: f64| -> Vec<f64> {
         centroid
             .iter()
             .zip(from)
@@ -297,7 +300,7 @@ fn simplex_step(
         values[worst] = reflected_value;
     }
     if reflected_value < values[best] {
-        let mut expanded = towards(&reflected, 2.0);
+        let mut expanded = step_towards(&reflected, 2.0);
         let expanded_value = f(&mut expanded);
         if expanded_value < reflected_value {
             vertices[worst] = expanded;
@@ -309,9 +312,9 @@ fn simplex_step(
     }
     if reflected_value >= values[second_worst] {
         let mut contracted = if reflected_value < values[worst] {
-            towards(&reflected, 0.5)
+            step_towards(&reflected, 0.5)
         } else {
-            towards(&vertices[worst], 0.5)
+            step_towards(&vertices[worst], 0.5)
         };
         let contracted_value = f(&mut contracted);
         if contracted_value < values[worst] {

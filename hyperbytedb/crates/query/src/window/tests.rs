@@ -171,12 +171,12 @@ const ZONES: &[Tz] = &[
 
 /// Times around clock changes, including the changes themselves.
 fn times() -> impl Strategy<Value = (Tz, i64)> {
-    let near = (
+    let inputs = (
         prop::sample::select(ZONES),
         0..400_usize,
         prop_oneof![-3 * DAY..3 * DAY, -2 * HOUR..2 * HOUR, -1..=1_i64],
     );
-    near.prop_map(|(zone, change, shift)| {
+    inputs.prop_map(|(zone, change, shift)| {
         // Since 1800.
         let changes = ZoneOffsets::get(zone).changes_after(-170 * 366 * DAY);
         let selected = changes.get(change % changes.len().max(1));

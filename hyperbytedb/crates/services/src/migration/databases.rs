@@ -61,7 +61,7 @@ pub fn plan(
 ///
 /// # Errors
 /// When no migration is open.
-pub fn plan_closing(
+pub fn plan_close(
     schema: &Schema,
     has_client_points: HasClientPoints<'_>,
 ) -> Result<SchemaPlan, StorageError> {
@@ -183,7 +183,7 @@ impl DatabasePlanner<'_> {
         match (existing, record.ownership) {
             (_, Ownership::Dropped) => {}
             (None, _) => plan.changes.push(SchemaChange::CreatePolicy { database, name, policy }),
-            (Some(existing), _) if existing.same_as(&desired) => {}
+            (Some(existing), _) if existing.has_same_options(&desired) => {}
             (Some(_), Ownership::Migration) => {
                 // Without a value, ALTER would leave a limit in place.
                 policy.future_limit_ns = Some(desired.future_limit_ns);

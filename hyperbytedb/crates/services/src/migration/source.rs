@@ -103,11 +103,14 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
 
 /// Files contain the server's ID. A URL does not reveal it, so any shared fingerprint, such as a shard, is a match.
 fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> bool {
-    let has_kind =
-        |marks: &BTreeSet<String>, kind: &str| marks.iter().any(|mark| mark.starts_with(kind));
+    let has_kind = |fingerprints: &BTreeSet<String>, kind: &str| {
+        fingerprints
+            .iter()
+            .any(|fingerprint| fingerprint.starts_with(kind))
+    };
     let mut shared = recorded.intersection(actual);
     if has_kind(recorded, "cluster:") && has_kind(actual, "cluster:") {
-        return shared.any(|mark| mark.starts_with("cluster:"));
+        return shared.any(|fingerprint| fingerprint.starts_with("cluster:"));
     }
     // A server without shards had nothing that could be lost.
     shared.next().is_some() || !has_kind(recorded, "shard:")
@@ -118,9 +121,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn server_id_takes_precedence_over_other_marks() {
-        let marks = |text: &str| text.split(' ').map(str::to_string).collect();
-        let is_same = |recorded, actual| is_same_server(&marks(recorded), &marks(actual));
+    fn server_id_overrides_other_fingerprints() {
+        let fingerprints = |text: &str| text.split(' ').map(str::to_string).collect();
+        let is_same =
+            |recorded, actual| is_same_server(&fingerprints(recorded), &fingerprints(actual));
         assert!(is_same("cluster:1 shard:a", "cluster:1 shard:b"));
         assert!(!is_same("cluster:1 shard:a", "cluster:2 shard:a"));
         assert!(is_same("url:x shard:a", "cluster:2 shard:a"));

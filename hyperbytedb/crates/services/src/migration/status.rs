@@ -1,12 +1,12 @@
 //! Describes the databases of a node and their state in the migration.
 
-use migration_protocol::{DatabaseStatus, PolicyStatus, Status};
+use migration_protocol::{DatabaseStatus, MigrationStatus, PolicyStatus};
 use storage::Schema;
 use storage::migration::Ownership;
 
 /// `as_of_ns` is the time of the source that the caller wants to compare with.
-pub fn describe(schema: &Schema, as_of_ns: i64) -> Status {
-    let mut status = Status::default();
+pub fn describe(schema: &Schema, as_of_ns: i64) -> MigrationStatus {
+    let mut status = MigrationStatus::default();
     for database in schema.databases.values() {
         let policies = database.policies.iter().map(|policy| {
             let status = PolicyStatus {

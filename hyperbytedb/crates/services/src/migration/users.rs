@@ -172,16 +172,16 @@ fn sync_privileges(
 
 /// Drops users and revokes admin privileges, but leaves one admin: without one, anybody could create an admin.
 fn demote(schema: &Schema, demotions: Vec<(&User, SchemaChange)>, plan: &mut SchemaPlan) {
-    let mut admins = schema.users.iter().filter(|user| user.admin).count();
+    let mut admin_count = schema.users.iter().filter(|user| user.admin).count();
     for (user, change) in demotions {
-        if user.admin && admins == 1 {
+        if user.admin && admin_count == 1 {
             plan.problems.push(format!(
                 "user {:?} is no longer an admin in InfluxDB, but is the last admin here: create another admin and run again",
                 user.name
             ));
             continue;
         }
-        admins -= usize::from(user.admin);
+        admin_count -= usize::from(user.admin);
         plan.changes.push(change);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use chrono::{DateTime, SecondsFormat, Utc};
 use query::expression::value::Value;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count, text};
+use query::output::table::{TableBuilder, count_cell, text_cell};
 
 /// Facts that do not change after startup.
 #[derive(Debug, Clone)]
@@ -32,31 +32,31 @@ impl Diagnostics {
                 "build",
                 &["Branch", "Build Time", "Commit", "Version"],
                 vec![
-                    text(""),
-                    text(""),
-                    text(""),
-                    text(env!("CARGO_PKG_VERSION")),
+                    text_cell(""),
+                    text_cell(""),
+                    text_cell(""),
+                    text_cell(env!("CARGO_PKG_VERSION")),
                 ],
             ),
-            table("network", &["hostname"], vec![text(hostname())]),
+            table("network", &["hostname"], vec![text_cell(hostname())]),
             table(
                 "runtime",
                 &["GOARCH", "GOMAXPROCS", "GOOS", "version"],
                 vec![
-                    text(std::env::consts::ARCH),
-                    count(std::thread::available_parallelism().map_or(1, |n| n.get() as u64)),
-                    text(std::env::consts::OS),
-                    text("rust"),
+                    text_cell(std::env::consts::ARCH),
+                    count_cell(std::thread::available_parallelism().map_or(1, |n| n.get() as u64)),
+                    text_cell(std::env::consts::OS),
+                    text_cell("rust"),
                 ],
             ),
             table(
                 "system",
                 &["PID", "currentTime", "started", "uptime"],
                 vec![
-                    count(u64::from(std::process::id())),
-                    text(rfc3339(Utc::now())),
-                    text(rfc3339(self.started)),
-                    text(format!("{}s", self.uptime_seconds())),
+                    count_cell(u64::from(std::process::id())),
+                    text_cell(rfc3339(Utc::now())),
+                    text_cell(rfc3339(self.started)),
+                    text_cell(format!("{}s", self.uptime_seconds())),
                 ],
             ),
         ];

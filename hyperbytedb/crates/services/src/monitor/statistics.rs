@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count};
+use query::output::table::{TableBuilder, count_cell};
 use storage::{Engine, EngineStatus};
 
 /// A counter, or a gauge of the current state.
@@ -58,7 +58,7 @@ pub struct Statistics {
     pub queries_executed: Counter,
     pub queries_finished: Counter,
     /// Nanoseconds.
-    pub query_duration: Counter,
+    pub query_duration_ns: Counter,
     pub continuous_succeeded: Counter,
     pub continuous_failed: Counter,
     pub continuous_running: Counter,
@@ -155,7 +155,12 @@ impl StatisticsGroup {
         for (key, value) in &self.tags {
             rows = rows.with_tag(key, value);
         }
-        rows.push(self.values.iter().map(|(_, value)| count(*value)).collect());
+        rows.push(
+            self.values
+                .iter()
+                .map(|(_, value)| count_cell(*value))
+                .collect(),
+        );
         rows.finish()
     }
 }
@@ -174,7 +179,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
                 ("queriesActive", executed.saturating_sub(finished)),
                 ("queriesExecuted", executed),
                 ("queriesFinished", finished),
-                ("queryDurationNs", stats.query_duration.get()),
+                ("queryDurationNs", stats.query_duration_ns.get()),
                 ("recoveredPanics", 0),
             ],
         ),
@@ -221,7 +226,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
 
 /// The groups of the engine's background work.
 fn background_groups(status: &EngineStatus) -> [StatisticsGroup; 3] {
-    let (work, contents) = (status.work, status.contents.unwrap_or_default());
+    let (work, contents) = (status.background, status.content_stats.unwrap_or_default());
     [
         StatisticsGroup::new(
             "compaction",

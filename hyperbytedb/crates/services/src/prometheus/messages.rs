@@ -78,7 +78,7 @@ pub enum MatchType {
 impl MatchType {
     /// `None` for an undefined number.
     #[must_use]
-    pub fn of(kind: i64) -> Option<MatchType> {
+    pub fn from_number(kind: i64) -> Option<MatchType> {
         Some(match kind {
             0 => MatchType::Equal,
             1 => MatchType::NotEqual,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_series_survives_the_wire() {
+    fn series_round_trips() {
         let series = TimeSeries {
             labels: vec![Label {
                 name: "job".to_string(),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_are_named() {
+    fn decode_errors_name_cause() {
         for (bytes, reason) in [
             (&b"\x0a\x05x"[..], "buffer underflow"),
             (b"\x0a\x01\xff", "not UTF-8"),

@@ -17,7 +17,7 @@ use super::{NAME_LABEL, PrometheusError, VALUE_FIELD};
 use crate::statements::QueryService;
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
-const SAMPLES_MAX: usize = 50_000_000;
+const MAX_SAMPLES: usize = 50_000_000;
 
 /// Executes all queries of a remote read.
 ///
@@ -31,19 +31,22 @@ pub fn execute_read(
     service: &QueryService,
 ) -> Result<ReadResponse, PrometheusError> {
     let mut results = Vec::new();
-    let mut samples = 0;
+    let mut sample_count = 0;
     for query in &request.queries {
         let select = build_select(query, database, policy)?;
         let mut timeseries: Vec<TimeSeries> = Vec::new();
-        let mut last: Option<SeriesChunk> = None;
+        let mut last_chunk: Option<SeriesChunk> = None;
         service.select(&select, identity, database, &mut |chunk| {
-            samples += chunk.rows();
-            if samples > SAMPLES_MAX {
+            sample_count += chunk.rows();
+            if sample_count > MAX_SAMPLES {
                 return Err(QueryError::Invalid(format!(
-                    "the response has more than {SAMPLES_MAX} samples; narrow the query"
+                    "the response has more than {MAX_SAMPLES} samples; narrow the query"
                 )));
             }
-            if !last.as_ref().is_some_and(|last| chunk.continues(last)) {
+            if !last_chunk
+                .as_ref()
+                .is_some_and(|last| chunk.continues(last))
+            {
                 timeseries.push(TimeSeries {
                     labels: chunk_labels(&chunk),
                     samples: Vec::new(),
@@ -52,7 +55,7 @@ pub fn execute_read(
             if let Some(series) = timeseries.last_mut() {
                 add_samples(&chunk, &mut series.samples);
             }
-            last = Some(chunk);
+            last_chunk = Some(chunk);
             Ok(())
         })?;
         timeseries.retain(|series| !series.samples.is_empty());
@@ -103,7 +106,8 @@ fn build_select(
         time_condition(BinaryOp::LtEq, query.end_timestamp_ms),
     ];
     for matcher in &query.matchers {
-        let kind = MatchType::of(matcher.kind).ok_or(PrometheusError::Matcher(matcher.kind))?;
+        let kind = MatchType::from_number(matcher.kind)
+            .ok_or(PrometheusError::UnknownMatchType(matcher.kind))?;
         match (matcher.name.as_str(), kind) {
             (NAME_LABEL, MatchType::Equal) => name = MeasurementName::Name(matcher.value.clone()),
             (NAME_LABEL, MatchType::Regex) => {
@@ -208,7 +212,7 @@ mod tests {
         };
         assert!(matches!(
             build_select(&unknown, "db", None),
-            Err(PrometheusError::Matcher(9))
+            Err(PrometheusError::UnknownMatchType(9))
         ));
     }
 }

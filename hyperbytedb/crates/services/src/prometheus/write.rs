@@ -25,7 +25,7 @@ pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
     let tables = tables.into_iter().map(|(measurement, rows)| Table {
         measurement,
         series: rows.series,
-        series_indexes: rows.series_of_row,
+        series_indexes: rows.series_indexes,
         times: rows.times,
         fields: vec![FieldColumn {
             name: VALUE_FIELD.to_string(),
@@ -41,7 +41,7 @@ pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
 #[derive(Default)]
 struct MeasurementRows {
     series: Vec<TagSet>,
-    series_of_row: Vec<u32>,
+    series_indexes: Vec<u32>,
     times: Vec<i64>,
     values: Vec<f64>,
 }
@@ -63,7 +63,7 @@ impl MeasurementRows {
                 continue;
             };
             if sample.value.is_finite() {
-                self.series_of_row.push(series_index);
+                self.series_indexes.push(series_index);
                 self.times.push(time);
                 self.values.push(sample.value);
             }

@@ -9,13 +9,13 @@ use parking_lot::Mutex;
 use super::digest::StatementDigest;
 
 /// The maximum length of a statement's text in bytes.
-const TEXT_BYTES_MAX: usize = 2048;
+const MAX_TEXT_BYTES: usize = 2048;
 /// The maximum length of an error or a database name in bytes.
-const SHORT_BYTES_MAX: usize = 512;
+const MAX_SHORT_TEXT_BYTES: usize = 512;
 /// The number of shards, each with its own lock, so that statements do not wait for each other.
-const SHARDS_MAX: usize = 16;
+const MAX_SHARDS: usize = 16;
 /// The minimum number of entries in a shard.
-const SHARD_ENTRIES_MIN: usize = 64;
+const MIN_SHARD_ENTRIES: usize = 64;
 
 /// The statistics of a normalised statement in one database.
 #[derive(Debug, Clone, PartialEq)]
@@ -60,12 +60,12 @@ pub struct SummaryEntries {
 }
 
 impl SummaryEntries {
-    /// Creates a summary of at most `entries_max` entries.
+    /// Creates a summary of at most `max_entries` entries.
     #[must_use]
-    pub fn new(entries_max: usize) -> Self {
-        let shard_count = (entries_max / SHARD_ENTRIES_MIN).clamp(1, SHARDS_MAX);
+    pub fn new(max_entries: usize) -> Self {
+        let shard_count = (max_entries / MIN_SHARD_ENTRIES).clamp(1, MAX_SHARDS);
         let shard_capacity =
-            NonZeroUsize::new(entries_max / shard_count).unwrap_or(NonZeroUsize::MIN);
+            NonZeroUsize::new(max_entries / shard_count).unwrap_or(NonZeroUsize::MIN);
         Self {
             shards: (0..shard_count)
                 .map(|_| Mutex::new(LruCache::new(shard_capacity)))
@@ -88,9 +88,9 @@ impl SummaryEntries {
             let (text, sample, stmt_type) = describe();
             SummaryEntry {
                 digest,
-                normalized_query: truncate_text(text, TEXT_BYTES_MAX),
-                sample_query: truncate_text(sample, TEXT_BYTES_MAX),
-                db: truncate_text(database.to_string(), SHORT_BYTES_MAX),
+                normalized_query: truncate_text(text, MAX_TEXT_BYTES),
+                sample_query: truncate_text(sample, MAX_TEXT_BYTES),
+                db: truncate_text(database.to_string(), MAX_SHORT_TEXT_BYTES),
                 stmt_type,
                 exec_count: 0,
                 error_count: 0,
@@ -162,7 +162,8 @@ impl SummaryEntry {
         self.last_seen = now;
         if let Some(error) = outcome.error {
             self.error_count += 1;
-            self.last_error = truncate_text(influxql::redact_passwords(error), SHORT_BYTES_MAX);
+            self.last_error =
+                truncate_text(influxql::redact_passwords(error), MAX_SHORT_TEXT_BYTES);
         }
     }
 
@@ -173,10 +174,10 @@ impl SummaryEntry {
     }
 }
 
-/// Truncates a text to at most `bytes_max` bytes at a character boundary, and frees spare capacity.
-fn truncate_text(mut text: String, bytes_max: usize) -> String {
-    if text.len() > bytes_max {
-        text.truncate(text.floor_char_boundary(bytes_max - '…'.len_utf8()));
+/// Truncates a text to at most `max_bytes` bytes at a character boundary, and frees spare capacity.
+fn truncate_text(mut text: String, max_bytes: usize) -> String {
+    if text.len() > max_bytes {
+        text.truncate(text.floor_char_boundary(max_bytes - '…'.len_utf8()));
         text.push('…');
     }
     text.shrink_to_fit();
@@ -271,9 +272,12 @@ mod tests {
         };
         record(&entries, &long, &long, outcome);
         let entry = &entries.collect(|_| true)[0];
-        assert!(entry.normalized_query.len() <= TEXT_BYTES_MAX);
+        assert!(entry.normalized_query.len() <= MAX_TEXT_BYTES);
         assert!(entry.normalized_query.ends_with("é…"));
-        assert!(entry.db.len() <= SHORT_BYTES_MAX && entry.last_error.len() <= SHORT_BYTES_MAX);
+        assert!(
+            entry.db.len() <= MAX_SHORT_TEXT_BYTES
+                && entry.last_error.len() <= MAX_SHORT_TEXT_BYTES
+        );
     }
 
     /// Recording a parsed statement takes well under 2 µs. The limit here leaves room for a busy machine.

@@ -130,7 +130,7 @@ mod tests {
     use super::super::{ExecutionOutcome, StatementDigest};
     use super::*;
 
-    fn list_queries(listing: &SummaryRequest<'_>) -> Vec<String> {
+    fn list_queries(request: &SummaryRequest<'_>) -> Vec<String> {
         let entries = SummaryEntries::new(10);
         for (text, database, micros) in [("a", "x", 5), ("b", "x", 9), ("c", "y", 7), ("a", "x", 5)]
         {
@@ -147,7 +147,7 @@ mod tests {
                 describe,
             );
         }
-        let document = listing.to_json(Some(&entries));
+        let document = request.to_json(Some(&entries));
         let list = document["statements"].as_array().unwrap();
         let text = |entry: &Value| entry["normalized_query"].as_str().unwrap().to_string();
         list.iter().map(text).collect()

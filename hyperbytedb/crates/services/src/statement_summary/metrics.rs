@@ -39,6 +39,6 @@ impl StatementMetrics {
 }
 
 /// Counts a failed statement, or text that does not parse as one.
-pub(super) fn statement_failed(kind: &'static str) {
+pub(super) fn record_failure(kind: &'static str) {
     counter!(QUERY_ERRORS, "statement" => kind).increment(1);
 }

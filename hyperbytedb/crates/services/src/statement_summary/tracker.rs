@@ -14,7 +14,7 @@ use super::entries::{ExecutionOutcome, SummaryEntries};
 use super::metrics::{self, StatementMetrics};
 
 /// The maximum length of a statement's text in the log, in bytes.
-const LOGGED_BYTES_MAX: usize = 1024;
+const MAX_LOGGED_BYTES: usize = 1024;
 
 /// Observes the statements of the process.
 #[derive(Debug, Default)]
@@ -39,11 +39,11 @@ pub struct StatementTracker<'a> {
 }
 
 impl StatementRecorder {
-    /// `entries_max` limits the summary; `None` turns it off.
+    /// `max_entries` limits the summary; `None` turns it off.
     #[must_use]
-    pub fn new(entries_max: Option<usize>, slow_threshold: Option<Duration>) -> Self {
+    pub fn new(max_entries: Option<usize>, slow_threshold: Option<Duration>) -> Self {
         Self {
-            entries: entries_max.map(SummaryEntries::new),
+            entries: max_entries.map(SummaryEntries::new),
             metrics_by_kind: LabelledMetrics::default(),
             slow_threshold,
         }
@@ -77,7 +77,7 @@ impl StatementRecorder {
     /// Counts a parse failure by its kind of error. The text itself is not stored, since any part of it may be a
     /// password.
     pub fn record_parse_error(&self, error: &ParseError) {
-        metrics::statement_failed("invalid");
+        metrics::record_failure("invalid");
         let Some(entries) = &self.entries else {
             return;
         };
@@ -147,7 +147,7 @@ impl<'a> StatementTracker<'a> {
             kind_metrics.add(&outcome)
         });
         if error.is_some() {
-            metrics::statement_failed(kind);
+            metrics::record_failure(kind);
         }
         if self
             .recorder
@@ -167,7 +167,7 @@ impl<'a> StatementTracker<'a> {
     }
 
     fn log_slow(&self, outcome: &ExecutionOutcome<'_>) {
-        let end = self.text.floor_char_boundary(LOGGED_BYTES_MAX);
+        let end = self.text.floor_char_boundary(MAX_LOGGED_BYTES);
         tracing::warn!(
             id = self.request.map(|id| &*id.0),
             digest = %self.digest,
@@ -199,20 +199,20 @@ fn now() -> i64 {
 mod tests {
     use super::*;
 
-    fn record_query(statements: &StatementRecorder, text: &str) {
+    fn record_query(recorder: &StatementRecorder, text: &str) {
         match influxql::parse_query(text) {
             Ok(query) => {
                 for statement in &query.statements {
-                    statements.begin(statement, "db").end(1, 2, None);
+                    recorder.begin(statement, "db").end(1, 2, None);
                 }
             }
-            Err(error) => statements.record_parse_error(&error),
+            Err(error) => recorder.record_parse_error(&error),
         }
     }
 
     #[test]
     fn summary_never_contains_passwords() {
-        let statements = StatementRecorder::new(Some(100), None);
+        let recorder = StatementRecorder::new(Some(100), None);
         for text in [
             "CREATE USER u WITH PASSWORD 'hunter2'",
             "CREATE USER u WITH PASSWORD 'hunter2' WITH ALL PRIVILEGES",
@@ -226,9 +226,9 @@ mod tests {
             "SET PASSWORD u = 'hunter2'",
             "CREATE SUBSCRIPTION s ON d.rp DESTINATIONS ALL 'http://u:hunter2@h:1'",
         ] {
-            record_query(&statements, text);
+            record_query(&recorder, text);
         }
-        let entries = statements.entries().unwrap().collect(|_| true);
+        let entries = recorder.entries().unwrap().collect(|_| true);
         assert!(!format!("{entries:?}").contains("hunter2"), "{entries:?}");
         assert!(entries.iter().any(|entry| entry.stmt_type == "create_user"));
         let failed = entries.iter().filter(|entry| entry.error_count > 0);
@@ -237,9 +237,9 @@ mod tests {
 
     #[test]
     fn sample_keeps_literals_and_normalized_query_does_not() {
-        let statements = StatementRecorder::new(Some(100), None);
-        record_query(&statements, "SELECT v FROM m WHERE a = 'b'");
-        let entry = statements.entries().unwrap().collect(|_| true).remove(0);
+        let recorder = StatementRecorder::new(Some(100), None);
+        record_query(&recorder, "SELECT v FROM m WHERE a = 'b'");
+        let entry = recorder.entries().unwrap().collect(|_| true).remove(0);
         assert_eq!(entry.normalized_query, "SELECT v FROM m WHERE a = ?");
         assert_eq!(entry.sample_query, "SELECT v FROM m WHERE a = 'b'");
         assert_eq!((entry.rows_returned, entry.bytes_read), (1, 2));

@@ -11,7 +11,7 @@ use crate::monitor::metrics::QueryLoad;
 
 /// Admits the requests of this process. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct Admission {
+pub struct AdmissionControl {
     permits: Arc<Semaphore>,
     limit: usize,
     /// The longest time that a request waits for a permit.
@@ -22,7 +22,7 @@ pub struct Admission {
 /// A permit to execute. It is released while the request waits for its client.
 #[derive(Debug)]
 pub struct QueryPermit {
-    admission: Admission,
+    admission: AdmissionControl,
     permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -52,7 +52,7 @@ impl Drop for WaitingGuard<'_> {
     }
 }
 
-impl Admission {
+impl AdmissionControl {
     /// Allows `limit` concurrent requests, at least one.
     #[must_use]
     pub fn new(limit: usize, timeout: Option<Duration>) -> Self {
@@ -109,7 +109,7 @@ mod tests {
 
     #[tokio::test]
     async fn waiting_request_is_counted_until_timeout() {
-        let admission = Admission::new(1, Some(Duration::from_millis(1)));
+        let admission = AdmissionControl::new(1, Some(Duration::from_millis(1)));
         let load = |running, waiting| QueryLoad {
             running,
             running_max: 1,

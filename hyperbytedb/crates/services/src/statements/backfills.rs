@@ -9,7 +9,7 @@ use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count, text};
+use query::output::table::{TableBuilder, count_cell, text_cell};
 use replication::SchemaChanger;
 use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Engine, Schema, SchemaChange};
 
@@ -25,14 +25,14 @@ pub fn start(
     condition: Option<&Expr>,
     identity: &Identity,
     now: i64,
-    changes: &SchemaChanger,
+    schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    let create = authorized_query((database, name), identity, changes)?;
+    let create = authorized_query((database, name), identity, schema_changer)?;
     let step = BackfillStep::Start {
         range: time_range(&create, condition, now)?,
         if_never_run: false,
     };
-    apply_step(database, name, step, changes)
+    apply_step(database, name, step, schema_changer)
 }
 
 /// Cancels the backfill of a continuous query.
@@ -42,10 +42,10 @@ pub fn start(
 pub fn kill(
     (database, name): (&str, &str),
     identity: &Identity,
-    changes: &SchemaChanger,
+    schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    authorized_query((database, name), identity, changes)?;
-    apply_step(database, name, BackfillStep::Cancel, changes)
+    authorized_query((database, name), identity, schema_changer)?;
+    apply_step(database, name, BackfillStep::Cancel, schema_changer)
 }
 
 /// A stored query that the user could execute as a `SELECT … INTO`. A backfill runs with the privileges of the query's
@@ -56,13 +56,13 @@ pub fn kill(
 pub fn authorized_query(
     (database, name): (&str, &str),
     identity: &Identity,
-    changes: &SchemaChanger,
+    schema_changer: &SchemaChanger,
 ) -> Result<CreateContinuousQuery, QueryError> {
     if !identity.is_admin() {
         // Another node may have replaced the query.
-        changes.catch_up()?;
+        schema_changer.catch_up()?;
     }
-    let stored = changes.resolve(|schema| {
+    let stored = schema_changer.resolve(|schema| {
         let mut queries = schema.database(database)?.continuous_queries.iter();
         let query = queries.find(|query| query.name == name);
         query
@@ -113,25 +113,25 @@ pub fn time_range(
             create.name
         )));
     }
-    let (other_condition, times) = split_condition(condition, now, create.select.zone())
+    let (other_condition, range) = split_condition(condition, now, create.select.zone())
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     if let Some(other_condition) = other_condition {
         return Err(QueryError::Invalid(format!(
             "BACKFILL accepts only conditions on time, such as time >= now() - 30d, not {other_condition}"
         )));
     }
-    let to_ns = if times.has_max {
-        times.max.saturating_add(1).min(now)
+    let to_ns = if range.has_max {
+        range.max.saturating_add(1).min(now)
     } else {
         now
     };
-    if times.has_min && times.min >= to_ns {
+    if range.has_min && range.min >= to_ns {
         return Err(QueryError::Invalid(
             "the time range of BACKFILL is empty or entirely in the future".to_string(),
         ));
     }
     Ok(BackfillRange {
-        from_ns: times.has_min.then_some(times.min),
+        from_ns: range.has_min.then_some(range.min),
         to_ns,
     })
 }
@@ -144,9 +144,9 @@ pub fn apply_step(
     database: &str,
     query: &str,
     step: BackfillStep,
-    changes: &SchemaChanger,
+    schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    Ok(changes.apply(&SchemaChange::Backfill {
+    Ok(schema_changer.apply(&SchemaChange::Backfill {
         database: database.to_string(),
         query: query.to_string(),
         step,
@@ -177,16 +177,17 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
         for backfill in backfills.filter(|backfill| visible_names.contains(backfill.query.as_str()))
         {
             let progress = &backfill.progress;
-            let time = |time: Option<i64>| time.map_or(Value::Null, |time| text(rfc3339(time)));
+            let time =
+                |time: Option<i64>| time.map_or(Value::Null, |time| text_cell(rfc3339(time)));
             rows.push(vec![
-                text(&backfill.query),
-                text(state(backfill)),
+                text_cell(&backfill.query),
+                text_cell(state(backfill)),
                 time(progress.times.map(|(from, _)| from)),
                 time(progress.times.map(|(_, to)| to)),
                 time(progress.times.map(|_| progress.done_ns)),
-                count(percent(backfill)),
-                count(progress.points),
-                error(backfill).map_or(Value::Null, text),
+                count_cell(percent(backfill)),
+                count_cell(progress.points),
+                error(backfill).map_or(Value::Null, text_cell),
             ]);
         }
         (!rows.is_empty()).then(|| rows.finish())
@@ -250,12 +251,12 @@ mod tests {
 
     #[test]
     fn conditions_translate_to_past_time_ranges() {
-        let times = |from_ns, to_ns| Ok(BackfillRange { from_ns, to_ns });
-        assert_eq!(parse_range("", "mean(v)"), times(None, NOW));
+        let range = |from_ns, to_ns| Ok(BackfillRange { from_ns, to_ns });
+        assert_eq!(parse_range("", "mean(v)"), range(None, NOW));
         let bounded = parse_range("WHERE time >= 5 AND time < 9", "mean(v)");
-        assert_eq!(bounded, times(Some(5), 9));
+        assert_eq!(bounded, range(Some(5), 9));
         let future = parse_range("WHERE time > now() - 100u AND time < now() + 1d", "mean(v)");
-        assert_eq!(future, times(Some(NOW - 99_999), NOW));
+        assert_eq!(future, range(Some(NOW - 99_999), NOW));
         for (condition, select, expected) in [
             ("WHERE host = 'a'", "mean(v)", "only conditions on time"),
             ("WHERE time > now()", "mean(v)", "entirely in the future"),

@@ -5,7 +5,7 @@ use influxql::ast::{CreateContinuousQuery, Statement};
 use influxql::parse_query;
 use query::error::QueryError;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, text};
+use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
 use storage::{BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, Version};
 
@@ -14,7 +14,7 @@ use super::names::{check_policies, check_target, qualify_names};
 
 /// The maximum number of continuous queries across all databases. It equals the number of last runs that the nodes of a
 /// cluster can exchange.
-const QUERIES_MAX: usize = proto::limits::MAX_LAST_RUNS;
+const MAX_QUERIES: usize = proto::limits::MAX_LAST_RUNS;
 
 /// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
 /// privileges of its owner.
@@ -26,7 +26,7 @@ pub fn create(
     create: &CreateContinuousQuery,
     identity: &Identity,
     now: i64,
-    changes: &SchemaChanger,
+    schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
     let backfill = match &create.backfill {
         Some(clause) => Some(backfills::time_range(
@@ -37,7 +37,7 @@ pub fn create(
         None => None,
     };
     let database = create.database.clone();
-    let create = changes.resolve(|schema| {
+    let create = schema_changer.resolve(|schema| {
         check_count(schema, &database, &create.name)?;
         check_owner_exists(schema, &database, &create.name, identity)?;
         let mut create = create.clone();
@@ -58,7 +58,7 @@ pub fn create(
         owner,
         created,
     };
-    changes.apply(&SchemaChange::CreateContinuousQuery {
+    schema_changer.apply(&SchemaChange::CreateContinuousQuery {
         database: database.clone(),
         query,
     })?;
@@ -66,13 +66,13 @@ pub fn create(
         return Ok(());
     };
     // The query may have existed already, with names that differ in case and therefore refer to other databases.
-    backfills::authorized_query((&database, &name), identity, changes)?;
+    backfills::authorized_query((&database, &name), identity, schema_changer)?;
     // Repeating the same statement has no effect.
     let step = BackfillStep::Start {
         range,
         if_never_run: true,
     };
-    backfills::apply_step(&database, &name, step, changes)
+    backfills::apply_step(&database, &name, step, schema_changer)
 }
 
 /// Recreating an identical query is a no-op, so a query whose owner was dropped would keep failing.
@@ -103,11 +103,11 @@ fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryE
         .databases
         .values()
         .map(|database| database.continuous_queries.len());
-    if counts.sum::<usize>() < QUERIES_MAX || schema.has_continuous_query(database, name) {
+    if counts.sum::<usize>() < MAX_QUERIES || schema.has_continuous_query(database, name) {
         return Ok(());
     }
     Err(QueryError::Invalid(format!(
-        "the limit of {QUERIES_MAX} continuous queries is reached: drop some, or combine them with a regular \
+        "the limit of {MAX_QUERIES} continuous queries is reached: drop some, or combine them with a regular \
          expression and INTO :MEASUREMENT"
     )))
 }
@@ -126,7 +126,7 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
     let tables = databases.iter().map(|database| {
         let mut rows = TableBuilder::new(&database.name, &["name", "query"]);
         for query in visible_queries(database, identity) {
-            rows.push(vec![text(&query.name), text(&query.text)]);
+            rows.push(vec![text_cell(&query.name), text_cell(&query.text)]);
         }
         rows.finish()
     });
@@ -165,9 +165,9 @@ mod tests {
             database.continuous_queries = (0..count).map(query).collect();
             check_count(&schema, "d", name)
         };
-        assert!(check(QUERIES_MAX - 1, "new").is_ok());
-        assert!(check(QUERIES_MAX, "q7").is_ok());
-        let error = check(QUERIES_MAX, "new").unwrap_err().to_string();
+        assert!(check(MAX_QUERIES - 1, "new").is_ok());
+        assert!(check(MAX_QUERIES, "q7").is_ok());
+        let error = check(MAX_QUERIES, "new").unwrap_err().to_string();
         assert!(
             error.contains("limit of 10000 continuous queries"),
             "{error}"

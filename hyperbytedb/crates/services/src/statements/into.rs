@@ -70,7 +70,7 @@ impl<'a> IntoWriter<'a> {
         }
     }
 
-    /// Executes a statement and adds the number of its rows to `rows`. Points may stay pending until
+    /// Executes a statement and adds the number of its rows to `row_counter`. Points may stay pending until
     /// [`IntoWriter::finish`].
     ///
     /// # Errors
@@ -79,7 +79,7 @@ impl<'a> IntoWriter<'a> {
         &mut self,
         select: &SelectStatement,
         context: &QueryContext,
-        rows: &Arc<AtomicU64>,
+        row_counter: &Arc<AtomicU64>,
     ) -> Result<(), QueryError> {
         let service = self.service;
         let Some(target) = &select.target else {
@@ -97,15 +97,15 @@ impl<'a> IntoWriter<'a> {
         let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
         execute_into(select, schema, reader, context, &mut |part| {
             if let Some(destination) = &mut self.destination {
-                destination.options.widens_integers |= part.widens_integers;
+                destination.options.widen_integers |= part.widens_integers;
             }
-            let selected = part.output.with_row_counter(rows.clone());
-            for chunk in selected.chunks {
+            let output = part.output.with_row_counter(row_counter.clone());
+            for chunk in output.chunks {
                 context.check()?;
                 if let Some(permit) = self.permit {
                     permit.verify(&service.engine)?;
                 }
-                let table = chunk_to_table(target, &chunk?, &selected.written_tags);
+                let table = chunk_to_table(target, &chunk?, &output.written_tags);
                 if !table.fields.is_empty() {
                     self.push(table)?;
                 }
@@ -130,11 +130,11 @@ impl<'a> IntoWriter<'a> {
             return Ok(());
         };
         // The permit was already checked against the pinned database.
-        let result = self
+        let write = self
             .service
             .write
             .store(Identity::Server, destination, batch);
-        match self.runtime.block_on(result).map_err(query_error) {
+        match self.runtime.block_on(write).map_err(query_error) {
             Err(rejection @ QueryError::WriteRejected(_)) => {
                 self.rejection.get_or_insert(rejection);
             }
@@ -189,8 +189,8 @@ fn chunk_to_table(target: &Measurement, chunk: &SeriesChunk, written_tags: &[Str
         // The parser does not accept a regular expression here.
         MeasurementName::Regex(_) | MeasurementName::BackReference => chunk.key.name.clone(),
     };
-    let fields = chunk.values.len().saturating_sub(written_tags.len());
-    let (values, tags) = chunk.values.split_at(fields);
+    let field_count = chunk.values.len().saturating_sub(written_tags.len());
+    let (values, tags) = chunk.values.split_at(field_count);
     let values: Vec<Column> = values.iter().map(Column::without_fill_numbers).collect();
     let row_indices: Vec<usize> = (0..chunk.rows())
         .filter(|row| values.iter().any(|column| is_storable(column, *row)))
@@ -224,7 +224,7 @@ fn build_series(
     let columns: Vec<Column> = columns.iter().map(Column::without_fill_numbers).collect();
     let mut series = Vec::new();
     let mut series_ids: HashMap<Vec<(String, String)>, u32> = HashMap::new();
-    let series_of_row = row_indices.iter().map(|row| {
+    let series_indexes = row_indices.iter().map(|row| {
         let row_tags = names.iter().zip(&columns).filter_map(|(name, column)| {
             let value = column.text(*row)?;
             Some((name.clone(), value.to_owned()))
@@ -237,8 +237,8 @@ fn build_series(
             (series.len() - 1) as u32
         })
     });
-    let series_of_row = series_of_row.collect();
-    (series, series_of_row)
+    let series_indexes = series_indexes.collect();
+    (series, series_indexes)
 }
 
 /// Returns true if a row has a value that a field can hold. Like InfluxDB, this leaves out infinity and NaN.

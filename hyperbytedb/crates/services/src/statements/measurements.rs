@@ -9,7 +9,7 @@ use proto::limits::MAX_FIELDS;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count};
+use query::output::table::{TableBuilder, count_cell};
 use replication::SchemaChanger;
 use storage::{
     CastReport, DeclaredType, Engine, FieldChange, LossyValue, Schema, SchemaChange, TimeSpan,
@@ -39,7 +39,7 @@ pub fn alter(
             let mut table = TableBuilder::new("result", &["cast", "rounded", "changed", "hidden"]);
             table.push(
                 [report.cast, report.rounded, report.changed, report.hidden]
-                    .map(count)
+                    .map(count_cell)
                     .into(),
             );
             return Ok(vec![table.finish()]);
@@ -101,10 +101,10 @@ fn alter_field(
         }
     }
     for table in &tables {
-        engine.with_schema(|schema| schema.check_name(&table.name(), started))?;
+        engine.with_schema(|schema| schema.check_not_renamed(&table.name(), started))?;
     }
     if !field.force && !report.examples.is_empty() {
-        let examples: Vec<String> = report.examples.iter().map(describe).collect();
+        let examples: Vec<String> = report.examples.iter().map(format_lossy_value).collect();
         return Err(QueryError::Invalid(format!(
             "the type {field_type} would change {} and hide {} of the values of field {name:?}, such as {}; add FORCE \
              to accept this (the stored values are not modified)",
@@ -123,7 +123,7 @@ fn alter_field(
 }
 
 /// Formats a value with its time and tags, so that the user can query it.
-fn describe(lossy: &LossyValue) -> String {
+fn format_lossy_value(lossy: &LossyValue) -> String {
     let time = rfc3339(lossy.time);
     let tags = lossy
         .tags

@@ -13,8 +13,8 @@ use storage::Schema;
 /// # Errors
 /// When the name is not allowed (`invalid name`).
 pub fn check_name(name: &str) -> Result<(), QueryError> {
-    let forbidden = |c: char| c.is_control() || matches!(c, '/' | '\\');
-    if name.is_empty() || name == "." || name == ".." || name.contains(forbidden) {
+    let is_forbidden = |c: char| c.is_control() || matches!(c, '/' | '\\');
+    if name.is_empty() || name == "." || name == ".." || name.contains(is_forbidden) {
         return Err(QueryError::Invalid("invalid name".to_string()));
     }
     Ok(())
@@ -74,8 +74,8 @@ pub fn check_not_old_measurement(
         tables.iter().any(|table| table.series_count() > 0)
     };
     match names.forwarded(name, now_ns) {
-        Some(new) if !has_points() => Err(QueryError::Invalid(format!(
-            "measurement {name:?} was renamed to {new:?}: use the new name"
+        Some(new_name) if !has_points() => Err(QueryError::Invalid(format!(
+            "measurement {name:?} was renamed to {new_name:?}: use the new name"
         ))),
         _ => Ok(()),
     }
@@ -140,17 +140,17 @@ pub fn check_target(
     let names = &schema
         .database(&target.database.unwrap_or_default())?
         .measurement_names;
-    for old in names.renames_from(0).map(|rename| &rename.from) {
-        if let Some(new) = names.forwarded(old, now_ns)
+    for old_name in names.renames_from(0).map(|rename| &rename.from) {
+        if let Some(new_name) = names.forwarded(old_name, now_ns)
             && match &target.name {
-                MeasurementName::Name(name) => name == old,
-                _ => reads_measurement(select, old, schema),
+                MeasurementName::Name(name) => name == old_name,
+                _ => reads_measurement(select, old_name, schema),
             }
         {
             return Err(QueryError::Invalid(format!(
-                "measurement {old:?} was renamed to {new:?}: write to the new name, or free the old name with \
+                "measurement {old_name:?} was renamed to {new_name:?}: write to the new name, or free the old name with \
                  DROP MEASUREMENT {}",
-                quote_ident(old)
+                quote_ident(old_name)
             )));
         }
     }
@@ -230,21 +230,21 @@ mod tests {
 
     #[test]
     fn unwritable_measurement_names_are_rejected() {
-        for good in ["m", "a b,c=d", "a#", "\"", "a\\b", "°C"] {
-            assert!(check_measurement_name(good).is_ok(), "{good}");
+        for valid in ["m", "a b,c=d", "a#", "\"", "a\\b", "°C"] {
+            assert!(check_measurement_name(valid).is_ok(), "{valid}");
         }
-        for bad in ["", "#a", "a\\", "a\nb", &"x".repeat(65_535)] {
-            assert!(check_measurement_name(bad).is_err(), "{bad:?}");
+        for invalid in ["", "#a", "a\\", "a\nb", &"x".repeat(65_535)] {
+            assert!(check_measurement_name(invalid).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
     fn path_like_names_are_rejected() {
-        for good in ["db", "a b", "ä", "...", "a.b"] {
-            assert!(check_name(good).is_ok(), "{good}");
+        for valid in ["db", "a b", "ä", "...", "a.b"] {
+            assert!(check_name(valid).is_ok(), "{valid}");
         }
-        for bad in ["", ".", "..", "a/b", "a\\b", "a\nb"] {
-            assert!(check_name(bad).is_err(), "{bad:?}");
+        for invalid in ["", ".", "..", "a/b", "a\\b", "a\nb"] {
+            assert!(check_name(invalid).is_err(), "{invalid:?}");
         }
     }
 }

@@ -41,8 +41,8 @@ mod tests {
     async fn query_runs_at_lower_priority_and_reports_panic() {
         let priority = || rustix::process::getpriority_process(None).unwrap();
         let before = priority();
-        let threads = move || (priority(), std::thread::spawn(priority).join().unwrap());
-        let (query_priority, child_priority) = spawn(threads).await.unwrap();
+        let read_priorities = move || (priority(), std::thread::spawn(priority).join().unwrap());
+        let (query_priority, child_priority) = spawn(read_priorities).await.unwrap();
         assert!(
             query_priority > before && query_priority == child_priority,
             "{before} {query_priority} {child_priority}"

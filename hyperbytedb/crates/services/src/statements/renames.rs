@@ -59,8 +59,8 @@ pub fn rename_measurement(
     changes.catch_up()?;
     let rename = changes.resolve(|schema| {
         let renames = &schema.database(database)?.measurement_names;
-        check_measurement(schema, database, from)?;
-        if check_measurement(schema, database, to).is_ok() {
+        check_measurement_exists(schema, database, from)?;
+        if check_measurement_exists(schema, database, to).is_ok() {
             return Err(QueryError::Invalid(format!(
                 "measurement {to:?} already exists: drop or rename it first, or merge both with SELECT INTO"
             )));
@@ -86,7 +86,7 @@ Ok(())
 }
 
 /// Checks that a measurement has a series in at least one policy.
-fn check_measurement(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+fn check_measurement_exists(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
     let tables = schema.measurement_tables(database, name);
     if tables.iter().any(|table| table.series_count() > 0) {
         Ok(())

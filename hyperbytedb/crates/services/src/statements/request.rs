@@ -35,21 +35,21 @@ use super::users;
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
     /// The maximum number of rows to read. Aggregates may read more.
-    rows_max: u64,
+    max_rows: u64,
     /// The maximum size of the response in bytes.
-    bytes_max: usize,
+    max_bytes: usize,
 }
 
 impl InlineBudget {
     /// One or two milliseconds, an acceptable delay for the thread's other tasks.
     pub const NON_BLOCKING: InlineBudget = InlineBudget {
-        rows_max: 6_000,
-        bytes_max: 256 << 10,
+        max_rows: 6_000,
+        max_bytes: 256 << 10,
     };
     /// About twenty milliseconds.
     pub const BLOCKING: InlineBudget = InlineBudget {
-        rows_max: 50_000,
-        bytes_max: 1 << 20,
+        max_rows: 50_000,
+        max_bytes: 1 << 20,
     };
 }
 
@@ -62,20 +62,16 @@ pub struct RunningQuery {
     pub request: QueryRequest,
     /// Set to stop the request.
     pub cancelled: Arc<AtomicBool>,
-    _registered: RunningGuard,
+    _guard: RunningGuard,
 }
 
 impl RunningQuery {
     /// The request stays listed until the returned value is dropped.
-    pub fn new(
-        request: QueryRequest,
-        cancelled: Arc<AtomicBool>,
-        registered: RunningGuard,
-    ) -> Self {
+    pub fn new(request: QueryRequest, cancelled: Arc<AtomicBool>, guard: RunningGuard) -> Self {
         Self {
             request,
             cancelled,
-            _registered: registered,
+            _guard: guard,
         }
     }
 }
@@ -90,7 +86,7 @@ struct RequestExecution<'a> {
     stream: ResultStream,
     outcome: StatementOutcome,
     /// The row limit while the request is tried inline; `None` for no limit.
-    rows_max: Option<u64>,
+    max_rows: Option<u64>,
 }
 
 /// The outcome of a statement.
@@ -143,9 +139,9 @@ pub fn run_inline(
 ) -> Option<Option<Bytes>> {
     // Statements that are abandoned get their own span in a trace.
     let _inline = tracing::debug_span!("short").entered();
-    let stream = ResultStream::buffered(budget.bytes_max, running.cancelled.clone());
+    let stream = ResultStream::buffered(budget.max_bytes, running.cancelled.clone());
     let mut execution =
-        RequestExecution::new(service, &running.request, stream, Some(budget.rows_max));
+        RequestExecution::new(service, &running.request, stream, Some(budget.max_rows));
     let result = catch_unwind(AssertUnwindSafe(|| execution.run_statements().is_ok()));
     match result {
         Ok(true) => Some(Some(Bytes::from(std::mem::take(
@@ -161,16 +157,16 @@ impl<'a> RequestExecution<'a> {
         service: &'a QueryService,
         request: &'a QueryRequest,
         stream: ResultStream,
-        rows_max: Option<u64>,
+        max_rows: Option<u64>,
     ) -> Self {
         Self {
             service,
             request,
             permit: Permit::unpinned(request.identity.clone()),
-            encoder: (request.encoder)(),
+            encoder: (request.new_encoder)(),
             stream,
             outcome: StatementOutcome::default(),
-            rows_max,
+            max_rows,
         }
     }
 
@@ -178,20 +174,20 @@ impl<'a> RequestExecution<'a> {
         let statistics = &self.service.statistics;
         let started = Instant::now();
         let request = self.request;
-        if let Some(cost) = &request.cost {
+        if let Some(cost) = &request.scan_stats {
             cost.clear();
         }
         let mut failed = false;
         for (id, statement) in request.query.statements.iter().enumerate() {
             if failed {
-                self.begin(id, None, &[]);
-                self.end(Some("not executed"));
+                self.begin_statement(id, None, &[]);
+                self.end_statement(Some("not executed"));
                 continue;
             }
             failed = !self.run_statement(id, statement)?;
         }
         let nanos = u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        statistics.query_duration.add(nanos);
+        statistics.query_duration_ns.add(nanos);
         statistics.queries_finished.add(1);
         self.encoder.finish(&mut self.stream.buffer);
         Ok(())
@@ -203,7 +199,7 @@ impl<'a> RequestExecution<'a> {
         QueryContext {
             access: Arc::new(self.permit.identity.clone()),
             scan_budget: Arc::new(
-                ScanBudget::new(self.rows_max).with_stats(self.request.cost.clone()),
+                ScanBudget::new(self.max_rows).with_stats(self.request.scan_stats.clone()),
             ),
             ..self.service.context(database, policy, cancelled)
         }
@@ -211,22 +207,15 @@ impl<'a> RequestExecution<'a> {
 
     /// Executes one statement. Returns false if it failed before its first row, in which case InfluxDB skips the
     /// remaining statements.
-    fn run_statement(
-        &mut self,
-        id: usize,
-        run_statement: &Statement,
-    ) -> Result<bool, BudgetExceeded> {
-        let authorized = self.authorize(id, run_statement);
+    fn run_statement(&mut self, id: usize, statement: &Statement) -> Result<bool, BudgetExceeded> {
+        let authorized = self.authorize(id, statement);
         let context = self.context();
-        let tracker = self
-            .service
-            .statements
-            .begin(run_statement, &context.database);
+        let tracker = self.service.statements.begin(statement, &context.database);
         let tracker = tracker.with_request(self.request.id.as_ref());
         let result = authorized.and_then(|()| {
             let result = tracker
                 .span()
-                .in_scope(|| self.execute(id, run_statement, &context));
+                .in_scope(|| self.execute(id, statement, &context));
             // An error may describe another database that has taken the name.
             result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
         });
@@ -239,8 +228,8 @@ impl<'a> RequestExecution<'a> {
                 self.stream.report_unavailable(reason);
             }
             let error = error.to_string();
-            self.begin(id, None, &[]);
-            self.end(Some(&error));
+            self.begin_statement(id, None, &[]);
+            self.end_statement(Some(&error));
             outcome.error = Some(error);
         }
         tracker.end(
@@ -317,7 +306,7 @@ impl<'a> RequestExecution<'a> {
         single_chunk: bool,
         budget: &ScanBudget,
     ) {
-        self.begin(id, output.timezone(), messages);
+        self.begin_statement(id, output.timezone(), messages);
         if single_chunk {
             self.encoder.disable_chunking();
         }
@@ -339,35 +328,40 @@ impl<'a> RequestExecution<'a> {
                 }
             }
         }
-        self.end(error.as_deref());
+        self.end_statement(error.as_deref());
         self.outcome.error = error;
     }
 
     /// Encodes rows and sends them once there are enough.
     fn encode(&mut self, chunk: &SeriesChunk) {
-        let (rows_max, bytes_min) = if self.request.chunked {
+        let (max_rows, min_bytes) = if self.request.chunked {
             (usize::MAX, 0)
         } else {
             (SLICE_ROWS, CHUNK_BYTES)
         };
         let mut encode_slice = |slice: &SeriesChunk| {
             self.encoder.write_chunk(slice, &mut self.stream.buffer);
-            self.stream.send_if(self.stream.buffer.len() > bytes_min);
+            self.stream.send_if(self.stream.buffer.len() > min_bytes);
         };
-        if chunk.rows() <= rows_max {
+        if chunk.rows() <= max_rows {
             return encode_slice(chunk);
         }
-        for from in (0..chunk.rows()).step_by(rows_max) {
-            encode_slice(&chunk.slice(from, rows_max.min(chunk.rows() - from)));
+        for offset in (0..chunk.rows()).step_by(max_rows) {
+            encode_slice(&chunk.slice(offset, max_rows.min(chunk.rows() - offset)));
         }
     }
 
-    fn begin(&mut self, id: usize, timezone: Option<chrono_tz::Tz>, messages: &[ResultMessage]) {
+    fn begin_statement(
+        &mut self,
+        id: usize,
+        timezone: Option<chrono_tz::Tz>,
+        messages: &[ResultMessage],
+    ) {
         self.encoder
             .begin_statement(id, timezone, messages, &mut self.stream.buffer);
     }
 
-    fn end(&mut self, error: Option<&str>) {
+    fn end_statement(&mut self, error: Option<&str>) {
         self.encoder.end_statement(error, &mut self.stream.buffer);
         self.stream.send_if(self.request.chunked);
     }

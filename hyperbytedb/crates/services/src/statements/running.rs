@@ -10,14 +10,14 @@ use influxql::ast::Query;
 use parking_lot::Mutex;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count, text};
+use query::output::table::{TableBuilder, count_cell, text_cell};
 
 /// All running requests of a process.
 #[derive(Debug, Default)]
-pub struct RunningQueries(Mutex<Registry>);
+pub struct RunningQueries(Mutex<QueryRegistry>);
 
 #[derive(Debug, Default)]
-struct Registry {
+struct QueryRegistry {
     last_id: u64,
     running: BTreeMap<u64, RunningEntry>,
 }
@@ -57,7 +57,7 @@ impl RunningQueries {
         let mut registry = self.0.lock();
         registry.last_id += 1;
         let id = registry.last_id;
-        let running = RunningEntry {
+        let entry = RunningEntry {
             query,
             database: database.to_string(),
             user: user.unwrap_or_default().to_string(),
@@ -65,7 +65,7 @@ impl RunningQueries {
             cancelled,
             killed: false,
         };
-        registry.running.insert(id, running);
+        registry.running.insert(id, entry);
         RunningGuard {
             queries: self.clone(),
             id,
@@ -75,35 +75,35 @@ impl RunningQueries {
     /// Cancels a request; returns false if the id is unknown.
     pub fn kill(&self, id: u64) -> bool {
         let mut registry = self.0.lock();
-        let Some(running) = registry.running.get_mut(&id) else {
+        let Some(entry) = registry.running.get_mut(&id) else {
             return false;
         };
-        running.killed = true;
-        running.cancelled.store(true, Ordering::Relaxed);
+        entry.killed = true;
+        entry.cancelled.store(true, Ordering::Relaxed);
         true
     }
 
     /// `SHOW QUERIES`: the requests that refer only to databases which `identity` may read.
     pub fn show(&self, identity: &Identity) -> Vec<SeriesChunk> {
         const COLUMNS: [&str; 6] = ["qid", "query", "database", "duration", "status", "user"];
-        let mut rows = TableBuilder::new("", &COLUMNS);
-        for (id, running) in &self.0.lock().running {
-            let database = &running.database;
-            if !identity.can_read(database) || !may_see_query(identity, &running.query, database) {
+        let mut table = TableBuilder::new("", &COLUMNS);
+        for (id, entry) in &self.0.lock().running {
+            let database = &entry.database;
+            if !identity.can_read(database) || !may_see_query(identity, &entry.query, database) {
                 continue;
             }
-            let statements = running.query.statements.iter();
+            let statements = entry.query.statements.iter();
             let statements: Vec<String> = statements.map(ToString::to_string).collect();
-            rows.push(vec![
-                count(*id),
-                text(statements.join(";\n")),
-                Value::String(running.database.clone()),
-                text(format_elapsed(running.started.elapsed())),
-                text(if running.killed { "killed" } else { "running" }),
-                text(&running.user),
+            table.push(vec![
+                count_cell(*id),
+                text_cell(statements.join(";\n")),
+                Value::String(entry.database.clone()),
+                text_cell(format_elapsed(entry.started.elapsed())),
+                text_cell(if entry.killed { "killed" } else { "running" }),
+                text_cell(&entry.user),
             ]);
         }
-        vec![rows.finish()]
+        vec![table.finish()]
     }
 }
 
@@ -131,16 +131,16 @@ mod tests {
     use auth::AuthenticatedUser;
     use storage::Privilege;
 
-    fn register(queries: &Arc<RunningQueries>, flag: &Arc<AtomicBool>) -> RunningGuard {
+    fn register(queries: &Arc<RunningQueries>, cancelled: &Arc<AtomicBool>) -> RunningGuard {
         let query = influxql::parse_query("SHOW QUERIES; SELECT v FROM m").unwrap();
-        queries.register(Arc::new(query), "db", Some("ann"), flag.clone())
+        queries.register(Arc::new(query), "db", Some("ann"), cancelled.clone())
     }
 
     #[test]
     fn request_is_listed_and_killable_while_running() {
         let queries = Arc::new(RunningQueries::default());
-        let flag = Arc::new(AtomicBool::new(false));
-        let first = register(&queries, &flag);
+        let cancelled = Arc::new(AtomicBool::new(false));
+        let first = register(&queries, &cancelled);
         let second = register(&queries, &Arc::default());
         assert_eq!(queries.show(&Identity::Server)[0].rows(), 2);
         let listed = queries.show(&Identity::Server)[0].values[1]
@@ -152,7 +152,7 @@ mod tests {
             .map(str::to_string);
         assert_eq!(user.as_deref(), Some("ann"));
         assert!(queries.kill(first.id));
-        assert!(flag.load(Ordering::Relaxed));
+        assert!(cancelled.load(Ordering::Relaxed));
         assert_eq!(
             queries.show(&Identity::Server)[0].values[4].text(0),
             Some("killed")
@@ -182,7 +182,7 @@ mod tests {
             register("SELECT v INTO secret..n FROM m"),
             register("DROP USER u"),
         ];
-        let person = |admin| {
+        let user = |admin| {
             Identity::User(Arc::new(AuthenticatedUser {
                 created: storage::Version::ZERO,
                 name: "p".into(),
@@ -190,8 +190,8 @@ mod tests {
                 privileges: [("db".to_string(), Privilege::All)].into(),
             }))
         };
-        assert_eq!(queries.show(&person(false))[0].rows(), 1);
-        assert_eq!(queries.show(&person(true))[0].rows(), 5);
+        assert_eq!(queries.show(&user(false))[0].rows(), 1);
+        assert_eq!(queries.show(&user(true))[0].rows(), 5);
     }
 
     #[test]

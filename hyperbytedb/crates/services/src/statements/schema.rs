@@ -39,11 +39,11 @@ pub struct SchemaContext<'a> {
 /// When the statement fails, with InfluxDB's message where it has one.
 pub fn apply(
     statement: &Statement,
-    catalog: SchemaContext<'_>,
+    schema_context: SchemaContext<'_>,
     context: &QueryContext,
     identity: &Identity,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
-    let (engine, changes) = (catalog.engine, catalog.changes);
+    let (engine, changes) = (schema_context.engine, schema_context.changes);
     if let Statement::DropRetentionPolicy { database, .. }
     | Statement::DropContinuousQuery { database, .. }
     | Statement::DropSubscription { database, .. } = statement
@@ -52,8 +52,13 @@ pub fn apply(
     }
     match statement {
         Statement::AlterMeasurement(alter) => {
-            check_writable_type(alter, catalog.accepts_unsigned)?;
-            return measurements::alter(alter, catalog.forward_ns, (engine, changes), context);
+            check_writable_type(alter, schema_context.accepts_unsigned)?;
+            return measurements::alter(
+                alter,
+                schema_context.forward_ns,
+                (engine, changes),
+                context,
+            );
         }
         Statement::CreateContinuousQuery(create) => {
             continuous_queries::create(create, identity, engine.now_ns(), changes)?
@@ -97,8 +102,8 @@ pub fn apply(
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
         Statement::Revoke(revoke) => users::revoke(revoke, changes)?,
-        Statement::DropShard { id } => catalog.shards.drop_shard(*id, engine, changes)?,
-        other => apply_schema(other, catalog, context)?,
+        Statement::DropShard { id } => schema_context.shards.drop_shard(*id, engine, changes)?,
+        other => apply_schema_change(other, schema_context, context)?,
     }
     Ok(Vec::new())
 }
@@ -126,12 +131,12 @@ pub fn show(
 }
 
 /// Executes changes to databases, policies, measurements and series.
-fn apply_schema(
+fn apply_schema_change(
     statement: &Statement,
-    catalog: SchemaContext<'_>,
+    schema_context: SchemaContext<'_>,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
-    let changes = catalog.changes;
+    let changes = schema_context.changes;
     match statement {
         Statement::CreateDatabase(create) => create_database(create, changes)?,
         Statement::DropDatabase { name } => {
@@ -166,10 +171,10 @@ fn apply_schema(
             })?;
         }
         Statement::RenameDatabase { from, to } => {
-            renames::rename_database((from, to), catalog.forward_ns, changes)?
+            renames::rename_database((from, to), schema_context.forward_ns, changes)?
         }
-        Statement::Delete(delete) => delete_series(delete, catalog, context, false)?,
-        Statement::DropSeries(drop) => delete_series(drop, catalog, context, true)?,
+        Statement::Delete(delete) => delete_series(delete, schema_context, context, false)?,
+        Statement::DropSeries(drop) => delete_series(drop, schema_context, context, true)?,
         other => return Err(QueryError::wrong_executor(other)),
     }
     Ok(())
@@ -210,7 +215,7 @@ fn current_database(changes: &SchemaChanger, context: &QueryContext) -> Result<S
 
 fn delete_series(
     delete: &DeleteSeries,
-    catalog: SchemaContext<'_>,
+    schema_context: SchemaContext<'_>,
     context: &QueryContext,
     drop_series: bool,
 ) -> Result<(), QueryError> {
@@ -219,11 +224,11 @@ fn delete_series(
         changes,
         shards,
         ..
-    } = catalog;
+    } = schema_context;
     let database = current_database(changes, context)?;
-    let (condition, time) = split_condition(delete.condition.as_ref(), context.now_ns, None)
+    let (condition, time_range) = split_condition(delete.condition.as_ref(), context.now_ns, None)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
-    if drop_series && (time.has_min || time.has_max) {
+    if drop_series && (time_range.has_min || time_range.has_max) {
         return Err(QueryError::Invalid(
             "DROP SERIES doesn't support time in WHERE clause".to_string(),
         ));
@@ -249,8 +254,8 @@ fn delete_series(
             policy,
             measurements,
             series: series.clone(),
-            min_time: time.min,
-            max_time: time.max,
+            min_time: time_range.min,
+            max_time: time_range.max,
         })?;
     }
     Ok(())
@@ -289,15 +294,15 @@ fn series_predicate(
     shards: &ShardIds,
     database: &str,
 ) -> Result<Option<SeriesPredicate>, QueryError> {
-    let mut selected = None;
+    let mut predicate = None;
     for table in tables_in_scopes(scopes, engine, database)? {
-        let (fields, empty) = (table.fields(), table.series_count() == 0);
+        let (fields, is_empty) = (table.fields(), table.series_count() == 0);
         let is_field = |reference: &str| fields.iter().any(|(field, _)| field == reference);
         match to_predicate(condition, &is_field) {
-            Ok(series) => selected = Some(series),
-            Err(_) if empty => {}
+            Ok(series) => predicate = Some(series),
+            Err(_) if is_empty => {}
             Err(PredicateError::Field) => {
-                let shard = shards.first(engine, &table.name().database, table.policy());
+                let shard = shards.first_id(engine, &table.name().database, table.policy());
                 let message = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
                 return Err(QueryError::Invalid(message));
             }
@@ -305,7 +310,7 @@ fn series_predicate(
         }
     }
     // Without a table there are no fields. An invalid condition then selects nothing.
-    Ok(selected.or_else(|| to_predicate(condition, &|_| false).ok()))
+    Ok(predicate.or_else(|| to_predicate(condition, &|_| false).ok()))
 }
 
 /// The existing tables that match `scopes`.
@@ -350,7 +355,7 @@ enum PredicateError {
 }
 
 /// The maximum nesting depth of `AND` and `OR` in a condition.
-const LEVELS_MAX: usize = 500;
+const MAX_CONDITION_DEPTH: usize = 500;
 
 const FIELDS_UNSUPPORTED: &str = "fields not supported in WHERE clause during deletion";
 
@@ -359,13 +364,13 @@ fn to_predicate(
     condition: &Expr,
     is_field: &dyn Fn(&str) -> bool,
 ) -> Result<SeriesPredicate, PredicateError> {
-    to_predicate_with_depth(condition, is_field, LEVELS_MAX)
+    to_predicate_with_depth(condition, is_field, MAX_CONDITION_DEPTH)
 }
 
 fn to_predicate_with_depth(
     condition: &Expr,
     is_field: &dyn Fn(&str) -> bool,
-    levels: usize,
+    depth_left: usize,
 ) -> Result<SeriesPredicate, PredicateError> {
     let invalid = || {
         PredicateError::Other(QueryError::Invalid(format!(
@@ -373,16 +378,16 @@ fn to_predicate_with_depth(
         )))
     };
     match condition {
-        Expr::Paren(inner) => ensure_stack(|| to_predicate_with_depth(inner, is_field, levels)),
+        Expr::Paren(inner) => ensure_stack(|| to_predicate_with_depth(inner, is_field, depth_left)),
         Expr::Boolean(true) => Ok(SeriesPredicate::All),
         Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
-            let Some(levels) = levels.checked_sub(1) else {
+            let Some(depth_left) = depth_left.checked_sub(1) else {
                 return Err(PredicateError::Other(QueryError::Invalid(format!(
-                    "the condition has more than {LEVELS_MAX} levels of nested AND and OR"
+                    "the condition has more than {MAX_CONDITION_DEPTH} levels of nested AND and OR"
                 ))));
             };
-            let side = |side: &Expr| to_predicate_with_depth(side, is_field, levels);
-            let operands = vec![side(lhs)?, side(rhs)?];
+            let convert = |operand: &Expr| to_predicate_with_depth(operand, is_field, depth_left);
+            let operands = vec![convert(lhs)?, convert(rhs)?];
             Ok(match op {
                 BinaryOp::And => SeriesPredicate::And(operands),
                 _ => SeriesPredicate::Or(operands),

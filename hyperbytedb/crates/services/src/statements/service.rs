@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use tower::Service;
 use tracing::Span;
 
-use super::admission::Admission;
+use super::admission::AdmissionControl;
 use super::error::StatementError;
 use super::into;
 use super::query_thread;
@@ -37,7 +37,7 @@ use super::request::{
 use super::running::RunningQueries;
 use super::schema;
 use super::shards::ShardIds;
-use super::stream::{CHUNKS_AHEAD, ResponseChunk, ResultStream};
+use super::stream::{MAX_PENDING_CHUNKS, ResponseChunk, ResultStream};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
 use crate::statement_summary::StatementRecorder;
@@ -54,7 +54,7 @@ pub struct QueryLimits {
     pub memory_bytes_max: usize,
     pub buckets_max: usize,
     /// The maximum number of requests that execute concurrently; others wait.
-    pub concurrent_max: usize,
+    pub max_concurrent: usize,
     /// How long writes to the old name are forwarded after a rename.
     pub rename_forwarding: Duration,
 }
@@ -71,13 +71,13 @@ pub struct QueryRequest {
     pub database: String,
     pub policy: Option<String>,
     /// Creates the encoder of the results.
-    pub encoder: EncoderFactory,
+    pub new_encoder: EncoderFactory,
     /// Send every document at once instead of buffering (`chunked=true`).
     pub chunked: bool,
     /// The request was a GET, so statements that change data get a warning, as in InfluxDB.
     pub read_only: bool,
     /// Collects scan statistics, if the client requested them.
-    pub cost: Option<Arc<ScanStats>>,
+    pub scan_stats: Option<Arc<ScanStats>>,
 }
 
 impl Authorizable for QueryRequest {
@@ -111,7 +111,7 @@ pub struct QueryService {
     pub(super) reader: Arc<dyn ScanReader>,
     pub(super) write: WriteService,
     pub(super) limits: QueryLimits,
-    admission: Admission,
+    admission: AdmissionControl,
     running: Arc<RunningQueries>,
     pub(super) shards: Arc<ShardIds>,
     pub(super) statistics: Arc<Statistics>,
@@ -129,7 +129,7 @@ impl QueryService {
             reader: parts.reader,
             write: parts.write,
             limits,
-            admission: Admission::new(limits.concurrent_max, limits.timeout),
+            admission: AdmissionControl::new(limits.max_concurrent, limits.timeout),
             running: Arc::default(),
             shards: Arc::default(),
             statistics: parts.statistics,
@@ -167,7 +167,7 @@ impl QueryService {
     ///
     /// # Errors
     /// When other nodes are still copying points to it.
-    pub fn check_complete(&self) -> Result<(), QueryError> {
+    pub fn check_synced(&self) -> Result<(), QueryError> {
         Ok(self.changes.check_synced()?)
     }
 
@@ -187,8 +187,8 @@ impl QueryService {
         let permit = self.permit(identity, &statement, database)?;
         self.run_tracked(select, &context, |rows| {
             let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
-            let selected = execute_select(select, schema, reader, &context)?;
-            for chunk in selected.with_row_counter(rows.clone()).chunks {
+            let output = execute_select(select, schema, reader, &context)?;
+            for chunk in output.with_row_counter(rows.clone()).chunks {
                 permit.verify(&self.engine)?;
                 visit(chunk?)?;
             }
@@ -302,7 +302,7 @@ impl QueryService {
             statements: vec![Statement::Select(Box::new(select.clone()))],
         });
         let cancelled = context.cancelled.clone();
-        let running = self
+        let guard = self
             .running
             .register(query.clone(), &context.database, None, cancelled);
         let tracker = self
@@ -313,7 +313,7 @@ impl QueryService {
         let error = result.as_ref().err().map(ToString::to_string);
         let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
         tracker.end(rows, bytes, error.as_deref());
-        drop(running);
+        drop(guard);
         result
     }
 
@@ -324,14 +324,14 @@ impl QueryService {
         permit: &Permit,
         context: &QueryContext,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
-        let catalog = schema::SchemaContext {
+        let schema_context = schema::SchemaContext {
             engine: &self.engine,
             changes: &self.changes.pinned(&permit.pins),
             shards: &self.shards,
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
             accepts_unsigned: self.write.accepts_unsigned(),
         };
-        schema::apply(statement, catalog, context, &permit.identity)
+        schema::apply(statement, schema_context, context, &permit.identity)
     }
 
     /// The execution context of an internal statement.
@@ -347,8 +347,8 @@ impl QueryService {
             policy,
             now_ns: self.engine.now_ns(),
             deadline: self.limits.timeout.map(|timeout| Instant::now() + timeout),
-            memory_bytes_max: self.limits.memory_bytes_max,
-            buckets_max: self.limits.buckets_max,
+            max_memory_bytes: self.limits.memory_bytes_max,
+            max_buckets: self.limits.buckets_max,
             cancelled,
             scan_budget: Arc::default(),
         }
@@ -407,21 +407,21 @@ impl Service<QueryRequest> for QueryService {
     fn call(&mut self, request: QueryRequest) -> Self::Future {
         let service = self.clone();
         let cancelled = Arc::new(AtomicBool::new(false));
-        let registered = service.running.register(
+        let guard = service.running.register(
             request.query.clone(),
             &request.database,
             request.identity.name(),
             cancelled.clone(),
         );
-        let running = RunningQuery::new(request, cancelled, registered);
+        let running = RunningQuery::new(request, cancelled, guard);
         Box::pin(async move {
             let mut statements = running.request.query.statements.iter();
             if statements.any(|statement| statement_kind(statement).reads_points) {
-                service.check_complete()?;
+                service.check_synced()?;
             }
             let permit = service.admission.admit().await?;
             service.statistics.queries_executed.add(1);
-            let (chunks, receiver) = mpsc::channel(CHUNKS_AHEAD);
+            let (sender, receiver) = mpsc::channel(MAX_PENDING_CHUNKS);
             if may_run_inline(&running.request.query) && threads_may_block() {
                 // Waking another thread, for the query or for the other tasks of this thread, can take as long as the
                 // query itself.
@@ -436,14 +436,14 @@ impl Service<QueryRequest> for QueryService {
                 if let Some(response) = response {
                     // A new channel cannot be full. If no chunk is sent, the client gets an error.
                     let _sent =
-                        response.map(|response| chunks.try_send(ResponseChunk::Last(response)));
+                        response.map(|response| sender.try_send(ResponseChunk::Last(response)));
                     return Ok(receiver);
                 }
             }
             let span = Span::current();
             query_thread::spawn(move || {
                 let stream = ResultStream::new(
-                    chunks,
+                    sender,
                     running.cancelled.clone(),
                     CLIENT_READ_TIMEOUT,
                     Some(permit),

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, count, text};
+use query::output::table::{TableBuilder, count_cell, text_cell};
 use replication::SchemaChanger;
 use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate};
 
@@ -71,7 +71,7 @@ impl ShardIds {
     }
 
     /// The id of the first shard of a database's policy, for error messages.
-    pub fn first(&self, engine: &Engine, database: &str, policy: &str) -> u64 {
+    pub fn first_id(&self, engine: &Engine, database: &str, policy: &str) -> u64 {
         let shards = self.list(engine);
         let mut policy_shards = shards
             .iter()
@@ -127,14 +127,14 @@ impl ShardIds {
                     String::new()
                 };
                 rows.push(vec![
-                    count(shard.id),
-                    text(database),
-                    text(&shard.policy),
-                    count(shard.id),
-                    text(rfc3339(shard.start)),
-                    text(rfc3339(shard.end)),
-                    text(expiry),
-                    text(""),
+                    count_cell(shard.id),
+                    text_cell(database),
+                    text_cell(&shard.policy),
+                    count_cell(shard.id),
+                    text_cell(rfc3339(shard.start)),
+                    text_cell(rfc3339(shard.end)),
+                    text_cell(expiry),
+                    text_cell(""),
                 ]);
             }
             rows.finish()
@@ -155,12 +155,12 @@ impl ShardIds {
         let mut rows = TableBuilder::new("shard groups", &COLUMNS);
         for shard in self.list(engine) {
             rows.push(vec![
-                count(shard.id),
-                text(&shard.database),
-                text(&shard.policy),
-                text(rfc3339(shard.start)),
-                text(rfc3339(shard.end)),
-                text(rfc3339(shard.expiry)),
+                count_cell(shard.id),
+                text_cell(&shard.database),
+                text_cell(&shard.policy),
+                text_cell(rfc3339(shard.start)),
+                text_cell(rfc3339(shard.end)),
+                text_cell(rfc3339(shard.expiry)),
             ]);
         }
         vec![rows.finish()]

@@ -13,7 +13,7 @@ use super::admission::QueryPermit;
 /// The number of bytes that are buffered before they are sent.
 pub const CHUNK_BYTES: usize = 64 << 10;
 /// The number of chunks that may wait for a slow client.
-pub const CHUNKS_AHEAD: usize = 4;
+pub const MAX_PENDING_CHUNKS: usize = 4;
 /// The interval at which a query that waits for its client checks for cancellation.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,9 +31,9 @@ pub struct ResultStream {
     pub buffer: Vec<u8>,
     pub cancelled: Arc<AtomicBool>,
     /// `None` if the whole response is buffered.
-    chunks: Option<mpsc::Sender<ResponseChunk>>,
+    sender: Option<mpsc::Sender<ResponseChunk>>,
     /// The limit of a buffered response in bytes.
-    bytes_max: usize,
+    max_bytes: usize,
     /// A client that reads nothing for this long is treated as disconnected.
     client_timeout: Duration,
     /// The time spent waiting for the client.
@@ -46,7 +46,7 @@ pub struct ResultStream {
 impl ResultStream {
     #[must_use]
     pub fn new(
-        chunks: mpsc::Sender<ResponseChunk>,
+        sender: mpsc::Sender<ResponseChunk>,
         cancelled: Arc<AtomicBool>,
         client_timeout: Duration,
         permit: Option<QueryPermit>,
@@ -54,8 +54,8 @@ impl ResultStream {
         Self {
             buffer: Vec::with_capacity(4096),
             cancelled,
-            chunks: Some(chunks),
-            bytes_max: usize::MAX,
+            sender: Some(sender),
+            max_bytes: usize::MAX,
             client_timeout,
             wait_time: Duration::ZERO,
             permit,
@@ -64,20 +64,20 @@ impl ResultStream {
 
     /// Reports that the request cannot be answered now. Later writes are ignored.
     pub fn report_unavailable(&self, reason: &str) {
-        if let Some(chunks) = &self.chunks {
+        if let Some(sender) = &self.sender {
             // No chunk was sent before, so either the channel has room or the receiver is gone.
-            let _sent = chunks.try_send(ResponseChunk::Unavailable(reason.to_string()));
+            let _sent = sender.try_send(ResponseChunk::Unavailable(reason.to_string()));
         }
     }
 
-    /// Buffers about `bytes_max` bytes and sends nothing.
+    /// Buffers about `max_bytes` bytes and sends nothing.
     #[must_use]
-    pub fn buffered(bytes_max: usize, cancelled: Arc<AtomicBool>) -> Self {
+    pub fn buffered(max_bytes: usize, cancelled: Arc<AtomicBool>) -> Self {
         Self {
             buffer: Vec::with_capacity(4096),
             cancelled,
-            chunks: None,
-            bytes_max,
+            sender: None,
+            max_bytes,
             client_timeout: Duration::MAX,
             wait_time: Duration::ZERO,
             permit: None,
@@ -87,12 +87,12 @@ impl ResultStream {
     /// Returns true if the buffer exceeds its limit.
     #[must_use]
     pub fn is_full(&self) -> bool {
-        self.buffer.len() > self.bytes_max
+        self.buffer.len() > self.max_bytes
     }
 
     /// Sends the buffer if the condition holds.
-    pub fn send_if(&mut self, full: bool) {
-        if full && self.chunks.is_some() && !self.buffer.is_empty() {
+    pub fn send_if(&mut self, condition: bool) {
+        if condition && self.sender.is_some() && !self.buffer.is_empty() {
             let chunk = Bytes::from(std::mem::take(&mut self.buffer));
             self.buffer = Vec::with_capacity(CHUNK_BYTES + 4096);
             self.send(ResponseChunk::Part(chunk));
@@ -111,37 +111,37 @@ impl ResultStream {
     }
 
     fn send(&mut self, chunk: ResponseChunk) {
-        let Some(chunks) = self.chunks.clone() else {
+        let Some(sender) = self.sender.clone() else {
             return;
         };
-        let Err(mpsc::error::TrySendError::Full(chunk)) = chunks.try_send(chunk) else {
-            if chunks.is_closed() {
-                self.stop();
+        let Err(mpsc::error::TrySendError::Full(chunk)) = sender.try_send(chunk) else {
+            if sender.is_closed() {
+                self.cancel();
             }
             return;
         };
         let started = Instant::now();
-        self.wait_for_capacity(&chunks, chunk, started);
+        self.wait_for_capacity(&sender, chunk, started);
         self.wait_time += started.elapsed();
     }
 
     fn wait_for_capacity(
         &mut self,
-        chunks: &mpsc::Sender<ResponseChunk>,
+        sender: &mpsc::Sender<ResponseChunk>,
         chunk: ResponseChunk,
         started: Instant,
     ) {
         let runtime = Handle::current();
         while !self.cancelled.load(Ordering::Relaxed) {
             let reservation =
-                async { tokio::time::timeout(CANCEL_POLL_INTERVAL, chunks.reserve()).await };
+                async { tokio::time::timeout(CANCEL_POLL_INTERVAL, sender.reserve()).await };
             match runtime.block_on(reservation) {
                 Ok(Ok(slot)) => {
                     slot.send(chunk);
                     return self.resume(&runtime);
                 }
-                Ok(Err(_closed)) => self.stop(),
-                Err(_elapsed) if started.elapsed() > self.client_timeout => self.stop(),
+                Ok(Err(_closed)) => self.cancel(),
+                Err(_elapsed) if started.elapsed() > self.client_timeout => self.cancel(),
                 Err(_elapsed) => self.permit.iter_mut().for_each(QueryPermit::pause),
             }
         }
@@ -162,7 +162,7 @@ impl ResultStream {
     }
 
     /// Cancels the query, because nobody reads its result.
-    fn stop(&self) {
+    fn cancel(&self) {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 }
@@ -170,25 +170,25 @@ impl ResultStream {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::statements::admission::Admission;
+    use crate::statements::admission::AdmissionControl;
 
     fn new_stream(client_timeout: Duration) -> (ResultStream, mpsc::Receiver<ResponseChunk>) {
-        let (chunks, receiver) = mpsc::channel(1);
+        let (sender, receiver) = mpsc::channel(1);
         (
-            ResultStream::new(chunks, Arc::default(), client_timeout, None),
+            ResultStream::new(sender, Arc::default(), client_timeout, None),
             receiver,
         )
     }
 
     async fn send_twice(mut stream: ResultStream) -> bool {
-        let sent = tokio::task::spawn_blocking(move || {
+        let send_task = tokio::task::spawn_blocking(move || {
             for _ in 0..2 {
                 stream.buffer.push(1);
                 stream.send_if(true);
             }
             stream.cancelled.load(Ordering::Relaxed)
         });
-        sent.await.unwrap()
+        send_task.await.unwrap()
     }
 
     #[test]
@@ -205,28 +205,28 @@ mod tests {
     #[tokio::test]
     async fn reading_client_receives_all_chunks() {
         let (stream, mut receiver) = new_stream(Duration::MAX);
-        let sent = tokio::spawn(send_twice(stream));
-        let mut chunks = 0;
+        let send_task = tokio::spawn(send_twice(stream));
+        let mut chunk_count = 0;
         while receiver.recv().await.is_some() {
-            chunks += 1;
+            chunk_count += 1;
         }
-        assert_eq!((chunks, sent.await.unwrap()), (2, false));
+        assert_eq!((chunk_count, send_task.await.unwrap()), (2, false));
     }
 
     #[tokio::test]
     async fn permit_is_released_while_waiting_for_client() {
-        let admission = Admission::new(1, None);
+        let admission = AdmissionControl::new(1, None);
         let permit = admission.admit().await.unwrap();
-        let (chunks, mut receiver) = mpsc::channel(1);
-        let stream = ResultStream::new(chunks, Arc::default(), Duration::MAX, Some(permit));
-        let sent = tokio::spawn(send_twice(stream));
+        let (sender, mut receiver) = mpsc::channel(1);
+        let stream = ResultStream::new(sender, Arc::default(), Duration::MAX, Some(permit));
+        let send_task = tokio::spawn(send_twice(stream));
         // The second chunk blocks on the full channel, so another request can get the permit.
         let other = admission.admit().await.unwrap();
         assert!(receiver.recv().await.is_some());
         assert!(receiver.recv().await.is_some());
-        assert!(!sent.is_finished());
+        assert!(!send_task.is_finished());
         drop(other);
-        assert!(!sent.await.unwrap());
+        assert!(!send_task.await.unwrap());
         assert_eq!(admission.load().running, 0);
     }
 
@@ -234,9 +234,9 @@ mod tests {
     async fn killed_query_does_not_wait_for_client() {
         let (stream, _unread) = new_stream(Duration::MAX);
         let cancelled = stream.cancelled.clone();
-        let sent = tokio::spawn(send_twice(stream));
+        let send_task = tokio::spawn(send_twice(stream));
         cancelled.store(true, Ordering::Relaxed);
-        assert!(sent.await.unwrap());
+        assert!(send_task.await.unwrap());
     }
 
     #[tokio::test]

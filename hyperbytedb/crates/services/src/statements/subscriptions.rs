@@ -5,13 +5,13 @@ use observability::secrets::redact_url;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, text};
+use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
 use storage::{Database, Engine, SchemaChange, Subscription};
 use url::Url;
 
 /// The maximum number of subscriptions per database. Each new one rewrites the database's record.
-const SUBSCRIPTIONS_MAX: usize = 2_000;
+const MAX_SUBSCRIPTIONS: usize = 2_000;
 
 /// Stores a subscription.
 ///
@@ -37,9 +37,9 @@ pub fn create(create: &CreateSubscription, changes: &SchemaChanger) -> Result<()
 
 fn check_count(database: Option<&Database>) -> Result<(), QueryError> {
     match database {
-        Some(database) if database.subscriptions.len() >= SUBSCRIPTIONS_MAX => {
+        Some(database) if database.subscriptions.len() >= MAX_SUBSCRIPTIONS => {
             Err(QueryError::Invalid(format!(
-                "database {:?} has reached the limit of {SUBSCRIPTIONS_MAX} subscriptions: drop some, or use one \
+                "database {:?} has reached the limit of {MAX_SUBSCRIPTIONS} subscriptions: drop some, or use one \
                  subscription with several destinations",
                 database.name
             )))
@@ -77,9 +77,9 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
             let mut rows = TableBuilder::new(&database.name, &COLUMNS);
             for subscription in &database.subscriptions {
                 rows.push(vec![
-                    text(&subscription.policy),
-                    text(&subscription.name),
-                    text(&subscription.mode),
+                    text_cell(&subscription.policy),
+                    text_cell(&subscription.name),
+                    text_cell(&subscription.mode),
                     Value::StringList(subscription.destinations.clone()),
                 ]);
             }
@@ -107,9 +107,9 @@ mod tests {
                 ..Database::default()
             }))
         };
-        assert!(check(SUBSCRIPTIONS_MAX - 1).is_ok());
+        assert!(check(MAX_SUBSCRIPTIONS - 1).is_ok());
         assert!(
-            check(SUBSCRIPTIONS_MAX)
+            check(MAX_SUBSCRIPTIONS)
                 .unwrap_err()
                 .to_string()
                 .contains("limit of 2000")
@@ -124,12 +124,12 @@ mod tests {
 
     #[test]
     fn destination_requires_known_scheme_and_port() {
-        for good in ["http://x:80", "https://[::1]:443/w", "udp://127.0.0.1:9"] {
-            assert!(check_destination(good).is_ok(), "{good}");
+        for valid in ["http://x:80", "https://[::1]:443/w", "udp://127.0.0.1:9"] {
+            assert!(check_destination(valid).is_ok(), "{valid}");
         }
-        for bad in ["nourl", "http://x", "ftp://x:1", "udp://x:99999", "http://"] {
-            let error = check_destination(bad).unwrap_err().to_string();
-            assert_eq!(error, format!("invalid subscription URL: {bad}"));
+        for invalid in ["nourl", "http://x", "ftp://x:1", "udp://x:99999", "http://"] {
+            let error = check_destination(invalid).unwrap_err().to_string();
+            assert_eq!(error, format!("invalid subscription URL: {invalid}"));
         }
     }
 }

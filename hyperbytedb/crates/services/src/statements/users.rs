@@ -5,7 +5,7 @@ use influxql::quote_ident;
 use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
-use query::output::table::{TableBuilder, text};
+use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
 use storage::{Engine, Privilege, SchemaChange, StorageError};
 
@@ -21,7 +21,7 @@ pub fn create(
     if create.name.is_empty() {
         return Err(QueryError::Invalid("username required".to_string()));
     }
-    if create.is_hash && !auth::is_hash(&create.password) {
+    if create.is_hash && !auth::is_supported_hash(&create.password) {
         let message = "a password hash must be bcrypt ($2a$10$…) or Argon2id ($argon2id$…)";
         return Err(QueryError::Invalid(message.to_string()));
     }
@@ -30,10 +30,10 @@ pub fn create(
         let same_password = if create.is_hash {
             create.password == user.hash
         } else {
-            auth::verify(&create.password, &user.hash)
+            auth::verify_password(&create.password, &user.hash)
         };
-        let same = user.admin == create.admin && same_password;
-        return if same {
+        let is_identical = user.admin == create.admin && same_password;
+        return if is_identical {
             Ok(())
         } else {
             Err(StorageError::UserExists.into())
@@ -123,7 +123,7 @@ pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
     let mut rows = TableBuilder::new("", &["user", "admin"]);
     engine.with_schema(|schema| {
         for user in &schema.users {
-            rows.push(vec![text(&user.name), Value::Boolean(user.admin)]);
+            rows.push(vec![text_cell(&user.name), Value::Boolean(user.admin)]);
         }
     });
     vec![rows.finish()]
@@ -143,7 +143,7 @@ pub fn show_grants(user: &str, engine: &Engine) -> Result<Vec<SeriesChunk>, Quer
                 Privilege::Write => "WRITE",
                 Privilege::All => "ALL PRIVILEGES",
             };
-            rows.push(vec![text(database), text(name)]);
+            rows.push(vec![text_cell(database), text_cell(name)]);
         }
         Ok::<(), StorageError>(())
     })?;
@@ -159,6 +159,6 @@ fn to_storage_privilege(privilege: AstPrivilege) -> Privilege {
 }
 
 fn hash(password: &str) -> Result<String, QueryError> {
-    auth::hash(password)
+    auth::hash_password(password)
         .map_err(|error| QueryError::Internal(format!("cannot hash the password: {error}")))
 }

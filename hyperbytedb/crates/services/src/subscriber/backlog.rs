@@ -5,7 +5,7 @@
 //! when the backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
 //!
 //! Each request carries the unsent part of one page. Sealed pages are shared without copying. The last page is still
-//! growing, so a cursor copies from it up to [`COPY_BYTES_MAX`]; for more than that, it seals the page.
+//! growing, so a cursor copies from it up to [`MAX_COPY_BYTES`]; for more than that, it seals the page.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -16,14 +16,14 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 /// The maximum size of a page, and thus of a request, unless a single write is larger.
-const PAGE_BYTES_MAX: usize = 1 << 20;
+const MAX_PAGE_BYTES: usize = 1 << 20;
 /// A full backlog has at least this many pages, so that it does not drop too much at once.
-const PAGES_MIN: usize = 8;
+const MIN_PAGES: usize = 8;
 /// A page accepts writes for this long. It is the precision of the age limit.
 const PAGE_SPAN: Duration = Duration::from_secs(1);
 /// The memory of a page besides its lines, which counts towards the limit.
 const PAGE_OVERHEAD_BYTES: usize = 256;
-const COPY_BYTES_MAX: usize = 32 << 10;
+const MAX_COPY_BYTES: usize = 32 << 10;
 
 /// A position in the backlog, as the number of bytes and points appended before it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ enum PageLines {
     Sealed(Bytes),
 }
 
-/// Consecutive writes with the same [`super::PASSED_HEADER`] header.
+/// Consecutive writes with the same [`super::DELIVERED_BY_HEADER`] header.
 #[derive(Debug)]
 struct BacklogPage {
     start: BacklogPosition,
@@ -62,7 +62,7 @@ impl BacklogPage {
     fn lines_from(&mut self, position: BacklogPosition) -> Bytes {
         let offset = (position.bytes - self.start.bytes) as usize;
         match &self.lines {
-            PageLines::Open(lines) if lines.len() - offset <= COPY_BYTES_MAX => {
+            PageLines::Open(lines) if lines.len() - offset <= MAX_COPY_BYTES => {
                 Bytes::copy_from_slice(&lines[offset..])
             }
             _ => self.seal().slice(offset..),
@@ -98,16 +98,16 @@ impl BacklogState {
 /// The points of a retention policy that some destination has not received yet, bounded by size.
 #[derive(Debug)]
 pub struct Backlog {
-    bytes_max: usize,
+    max_bytes: usize,
     state: Mutex<BacklogState>,
     appended: Notify,
 }
 
 impl Backlog {
     #[must_use]
-    pub fn new(bytes_max: usize) -> Self {
+    pub fn new(max_bytes: usize) -> Self {
         Self {
-            bytes_max,
+            max_bytes,
             state: Mutex::default(),
             appended: Notify::new(),
         }
@@ -115,7 +115,7 @@ impl Backlog {
 
     /// Appends the line protocol of a write, and drops the oldest pages if the backlog is full.
     pub fn append(&self, lines: Vec<u8>, points: u64, delivered_by: &str, now: Instant) {
-        let page_bytes_max = PAGE_BYTES_MAX.min(self.bytes_max / PAGES_MIN);
+        let max_page_bytes = MAX_PAGE_BYTES.min(self.max_bytes / MIN_PAGES);
         let mut state = self.state.lock();
         let start = state.end;
         let end = BacklogPosition {
@@ -124,12 +124,12 @@ impl Backlog {
         };
         state.end = end;
         if let Some(page) = state.pages.back_mut()
-            && let PageLines::Open(open) = &mut page.lines
-            && open.len() + lines.len() <= page_bytes_max
+            && let PageLines::Open(page_lines) = &mut page.lines
+            && page_lines.len() + lines.len() <= max_page_bytes
             && *page.delivered_by == *delivered_by
             && now.saturating_duration_since(page.first_write) < PAGE_SPAN
         {
-            open.extend_from_slice(&lines);
+            page_lines.extend_from_slice(&lines);
             (page.end, page.last_write) = (end, now);
         } else {
             if let Some(page) = state.pages.back_mut() {
@@ -144,7 +144,7 @@ impl Backlog {
                 last_write: now,
             });
         }
-        while state.memory_bytes() > self.bytes_max {
+        while state.memory_bytes() > self.max_bytes {
             state.pages.pop_front();
         }
         drop(state);
@@ -173,7 +173,7 @@ pub struct BacklogChunk {
     /// Line protocol with times in nanoseconds.
     pub lines: Bytes,
     pub points: u64,
-    /// The [`super::PASSED_HEADER`] header.
+    /// The [`super::DELIVERED_BY_HEADER`] header.
     pub delivered_by: Arc<str>,
     end: BacklogPosition,
 }
@@ -222,12 +222,12 @@ impl BacklogCursor {
         self.move_to(chunk.end, &mut backlog.state.lock());
     }
 
-    /// Skips the pages that were dropped or have waited for longer than `age_max`.
-    pub fn expire(&mut self, age_max: Duration, now: Instant) {
+    /// Skips the pages that were dropped or have waited for longer than `max_age`.
+    pub fn expire(&mut self, max_age: Duration, now: Instant) {
         let backlog = self.backlog.clone();
         let mut state = backlog.state.lock();
         let is_expired =
-            |page: &BacklogPage| now.saturating_duration_since(page.last_write) > age_max;
+            |page: &BacklogPage| now.saturating_duration_since(page.last_write) > max_age;
         let first_retained = state.pages.get(state.pages.partition_point(is_expired));
         let start = first_retained.map_or(state.end, |page| page.start);
         self.skip_to(start, &mut state);
@@ -267,7 +267,7 @@ mod tests {
 
     use super::*;
 
-    const AGE_MAX: Duration = Duration::from_secs(5);
+    const MAX_AGE: Duration = Duration::from_secs(5);
 
     /// Delivers one chunk, and returns the numbers of its lines.
     fn deliver(cursor: &mut BacklogCursor) -> Option<Vec<u64>> {
@@ -305,7 +305,7 @@ mod tests {
                         written += 1;
                     }
                     4 | 5 => delivered.extend(deliver(cursor).unwrap_or_default()),
-                    6 if expires => cursor.expire(AGE_MAX, now),
+                    6 if expires => cursor.expire(MAX_AGE, now),
                     _ => now += Duration::from_millis(700),
                 }
                 prop_assert!(backlog.state.lock().memory_bytes() <= bytes_max);
@@ -326,8 +326,8 @@ mod tests {
         let (backlog, start) = (Arc::new(Backlog::new(1 << 20)), Instant::now());
         let (mut dead, mut slow) = (backlog.cursor(), backlog.cursor());
         backlog.append(b"0 a\n".to_vec(), 1, "a", start);
-        backlog.append(b"1 a\n".to_vec(), 1, "a", start + AGE_MAX);
-        dead.expire(AGE_MAX, start + AGE_MAX + PAGE_SPAN);
+        backlog.append(b"1 a\n".to_vec(), 1, "a", start + MAX_AGE);
+        dead.expire(MAX_AGE, start + MAX_AGE + PAGE_SPAN);
         assert_eq!(dead.take_lost_points(), 1);
         assert_eq!(deliver(&mut dead), Some(vec![1]));
         assert_eq!(deliver(&mut slow), Some(vec![0]));
@@ -337,7 +337,7 @@ mod tests {
     fn cursors_share_memory_of_large_chunks() {
         let backlog = Arc::new(Backlog::new(64 << 20));
         let mut cursors = [backlog.cursor(), backlog.cursor()];
-        backlog.append(vec![b'x'; COPY_BYTES_MAX + 1], 1, "a", Instant::now());
+        backlog.append(vec![b'x'; MAX_COPY_BYTES + 1], 1, "a", Instant::now());
         let [first, second] = cursors.each_mut().map(|cursor| cursor.peek().unwrap());
         assert_eq!(first.lines.as_ptr(), second.lines.as_ptr());
     }

@@ -16,10 +16,10 @@ use rustls::ClientConfig;
 use tokio::net::UdpSocket;
 use url::Url;
 
-use super::{PASSED_HEADER, SubscriptionTarget};
+use super::{DELIVERED_BY_HEADER, SubscriptionTarget};
 
 /// The largest datagram in bytes, chosen to fit into an Ethernet frame.
-const DATAGRAM_BYTES_MAX: usize = 1_400;
+const MAX_DATAGRAM_BYTES: usize = 1_400;
 
 /// The reason why points were not delivered.
 #[derive(Debug)]
@@ -130,7 +130,7 @@ impl SubscriptionDestination {
             .uri(format!("{path}/write?{}", query.finish()))
             .header(HOST, format!("{host}:{port}"))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
-            .header(PASSED_HEADER, delivered_by);
+            .header(DELIVERED_BY_HEADER, delivered_by);
         if !self.url.username().is_empty() {
             let percent_decode =
                 |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
@@ -171,12 +171,12 @@ fn is_temporary(status: StatusCode) -> bool {
     )
 }
 
-/// Splits lines into datagrams of at most [`DATAGRAM_BYTES_MAX`]. A longer line gets a datagram of its own.
+/// Splits lines into datagrams of at most [`MAX_DATAGRAM_BYTES`]. A longer line gets a datagram of its own.
 fn split_datagrams(lines: &[u8]) -> Vec<&[u8]> {
     let mut datagrams = Vec::new();
     let (mut start, mut end) = (0, 0);
     for line in lines.split_inclusive(|byte| *byte == b'\n') {
-        if end > start && end + line.len() - start > DATAGRAM_BYTES_MAX {
+        if end > start && end + line.len() - start > MAX_DATAGRAM_BYTES {
             datagrams.push(&lines[start..end]);
             start = end;
         }

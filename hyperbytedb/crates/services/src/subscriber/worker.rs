@@ -16,20 +16,20 @@ use super::destination::{DeliveryError, SubscriptionDestination};
 use super::{Subscriber, SubscriberState, SubscriptionTarget};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-const BACKOFF_MIN: Duration = Duration::from_millis(100);
-const BACKOFF_MAX: Duration = Duration::from_secs(5);
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
 
 /// The limits of deliveries.
 #[derive(Debug, Clone)]
 pub struct DeliverySettings {
     /// The maximum size of a backlog in bytes.
-    pub buffer_bytes_max: usize,
+    pub max_buffer_bytes: usize,
     /// The maximum time that points wait for an unreachable destination.
-    pub buffer_age_max: Duration,
+    pub max_buffer_age: Duration,
     /// The time limit for a response.
     pub timeout: Duration,
     /// A file with CA certificates for `https`. Defaults to those of the system.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
 }
 
 /// A subscription and the stored name of its database.
@@ -59,7 +59,7 @@ impl DeliveryWorker {
     /// When the file with CA certificates cannot be used.
     pub fn new(subscriber: Subscriber, settings: DeliverySettings) -> Result<Self, TlsError> {
         let files = ClientTlsFiles {
-            authorities: settings.authorities.clone(),
+            authorities: settings.ca_file.clone(),
         };
         let paths = files.paths();
         let tls = if paths.is_empty() {
@@ -86,7 +86,7 @@ impl Drop for DeliveryWorker {
 impl DeliveryTasks {
     fn start(
         &self,
-        shared: &Arc<SubscriberState>,
+        state: &Arc<SubscriberState>,
         (database, subscription): &SubscriptionKey,
         backlog: &Arc<Backlog>,
     ) -> Vec<DeliveryTask> {
@@ -106,10 +106,10 @@ impl DeliveryTasks {
         let target = (database.clone(), subscription.policy.clone());
         let start = |destinations| {
             DeliveryTask(tokio::spawn(deliver(
-                shared.clone(),
+                state.clone(),
                 (target.clone(), backlog.cursor()),
                 destinations,
-                self.settings.buffer_age_max,
+                self.settings.max_buffer_age,
             )))
         };
         let groups = groups.into_iter().filter(|group| !group.is_empty());
@@ -117,8 +117,8 @@ impl DeliveryTasks {
     }
 
     /// Starts and stops tasks so that they match the schema.
-    pub(super) fn update(&mut self, shared: &Arc<SubscriberState>) {
-        let desired: HashSet<SubscriptionKey> = shared.engine.with_schema(|schema| {
+    pub(super) fn update(&mut self, state: &Arc<SubscriberState>) {
+        let desired: HashSet<SubscriptionKey> = state.engine.with_schema(|schema| {
             let databases = schema.databases.values();
             let keys = databases.flat_map(|database| {
                 let subscriptions = database.subscriptions.iter().cloned();
@@ -127,22 +127,23 @@ impl DeliveryTasks {
             keys.collect()
         });
         self.running.retain(|key, _| desired.contains(key));
-        let previous = shared.backlogs.read().clone();
+        let previous = state.backlogs.read().clone();
         let mut backlogs: HashMap<SubscriptionTarget, (Arc<Backlog>, usize)> = HashMap::new();
         for key in desired {
             let target = (key.0.clone(), key.1.policy.clone());
-            let (backlog, subscriptions) = backlogs.entry(target).or_insert_with_key(|target| {
-                let new_backlog = || Arc::new(Backlog::new(self.settings.buffer_bytes_max));
-                let backlog = previous.get(target).map(|(backlog, _)| backlog.clone());
-                (backlog.unwrap_or_else(new_backlog), 0)
-            });
-            *subscriptions += 1;
+            let (backlog, subscription_count) =
+                backlogs.entry(target).or_insert_with_key(|target| {
+                    let new_backlog = || Arc::new(Backlog::new(self.settings.max_buffer_bytes));
+                    let backlog = previous.get(target).map(|(backlog, _)| backlog.clone());
+                    (backlog.unwrap_or_else(new_backlog), 0)
+                });
+            *subscription_count += 1;
             if !self.running.contains_key(&key) {
-                let started = self.start(shared, &key, backlog);
-                self.running.insert(key, started);
+                let tasks = self.start(state, &key, backlog);
+                self.running.insert(key, tasks);
             }
         }
-        *shared.backlogs.write() = backlogs;
+        *state.backlogs.write() = backlogs;
     }
 }
 
@@ -160,12 +161,12 @@ impl Worker for DeliveryWorker {
 
 /// Delivers the points after a cursor in order. After a failure, the next destination takes over if there are several.
 async fn deliver(
-    shared: Arc<SubscriberState>,
+    state: Arc<SubscriberState>,
     (target, mut cursor): (SubscriptionTarget, BacklogCursor),
     mut destinations: Vec<SubscriptionDestination>,
-    age_max: Duration,
+    max_age: Duration,
 ) {
-    let counters = &shared.statistics.subscriptions;
+    let counters = &state.statistics.subscriptions;
     let count_lost =
         |cursor: &mut BacklogCursor, destination: &SubscriptionDestination, reason: &str| {
             let lost = cursor.take_lost_points();
@@ -174,7 +175,7 @@ async fn deliver(
                 tracing::warn!(destination = destination.name(), lost, "{reason}");
             }
         };
-    let (mut current_index, mut backoff) = (0, BACKOFF_MIN);
+    let (mut current_index, mut backoff) = (0, MIN_BACKOFF);
     loop {
         cursor.wait().await;
         let chunk = cursor.peek();
@@ -183,7 +184,7 @@ async fn deliver(
             "points dropped: the backlog of a subscriber exceeds subscriptions.buffer_max_mb";
         count_lost(&mut cursor, destination, overflow);
         let Some(chunk) = chunk else { continue };
-        let database = shared.engine.with_schema(|schema| {
+        let database = state.engine.with_schema(|schema| {
             let database = schema.stored_database(&target.0);
             database.map_or(&target.0, |record| &record.name).clone()
         });
@@ -195,7 +196,7 @@ async fn deliver(
             Ok(()) => {
                 cursor.advance(&chunk);
                 counters.points_written.add(chunk.points);
-                backoff = BACKOFF_MIN;
+                backoff = MIN_BACKOFF;
             }
             Err(DeliveryError::Rejected(reason)) => {
                 cursor.advance(&chunk);
@@ -215,12 +216,12 @@ async fn deliver(
                     destination = destination.name(),
                     "delivery to subscriber failed, will retry: {reason}"
                 );
-                cursor.expire(age_max, Instant::now());
+                cursor.expire(max_age, Instant::now());
                 let expired =
                     format!("subscriber unreachable for too long, points dropped: {reason}");
                 count_lost(&mut cursor, destination, &expired);
                 tokio::time::sleep(backoff).await;
-                backoff = (backoff * 2).min(BACKOFF_MAX);
+                backoff = (backoff * 2).min(MAX_BACKOFF);
                 current_index = (current_index + 1) % destinations.len();
             }
         }

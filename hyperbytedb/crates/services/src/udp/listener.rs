@@ -19,9 +19,9 @@ use crate::monitor::Statistics;
 use crate::write::{WriteDestination, WriteError, WriteService};
 
 /// The largest possible UDP datagram.
-const DATAGRAM_BYTES_MAX: usize = 64 << 10;
+const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 /// A batch is written once its datagrams reach this many bytes, even if it has few points.
-const BATCH_BYTES_MAX: usize = 4 << 20;
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// The settings of a UDP listener.
 #[derive(Debug, Clone)]
@@ -36,13 +36,13 @@ pub struct UdpSettings {
     /// The number of points in a batch.
     pub batch_points: usize,
     /// The number of batches that may wait for the storage engine. Further points are dropped.
-    pub batches_pending: usize,
+    pub max_pending_batches: usize,
     /// The longest time that a point waits for its batch to fill.
     pub batch_timeout: Duration,
     /// The size of the socket's receive buffer in bytes; 0 = the system's default.
     pub read_buffer_bytes: usize,
     /// Accept unsigned integers such as `42u`.
-    pub unsigned: bool,
+    pub accepts_unsigned: bool,
 }
 
 /// A bound socket.
@@ -83,7 +83,7 @@ impl UdpListener {
         write: WriteService,
         mut stop: oneshot::Receiver<()>,
     ) {
-        let (batches, pending) = mpsc::channel(self.settings.batches_pending.max(1));
+        let (batches, pending) = mpsc::channel(self.settings.max_pending_batches.max(1));
         let writer = BatchWriter {
             database: self.settings.database.clone(),
             policy: self.settings.policy.clone(),
@@ -101,7 +101,7 @@ impl UdpListener {
             batch_bytes: 0,
             batches,
         };
-        let mut datagram = vec![0; DATAGRAM_BYTES_MAX];
+        let mut datagram = vec![0; MAX_DATAGRAM_BYTES];
         let mut deadline = None;
         loop {
             tokio::select! {
@@ -159,7 +159,7 @@ impl DatagramReceiver {
                 precision: settings.precision,
                 default_time_ns: self.engine.now_ns(),
                 max_points: usize::MAX,
-                allow_unsigned: settings.unsigned,
+                allow_unsigned: settings.accepts_unsigned,
             },
         );
         counters.points_received.add(decoded.points as u64);
@@ -170,8 +170,8 @@ impl DatagramReceiver {
         }
         self.builder.add(decoded.batch);
         self.batch_bytes += datagram.len();
-        let full = self.builder.points() >= self.listener.settings.batch_points;
-        if full || self.batch_bytes >= BATCH_BYTES_MAX {
+        let is_full = self.builder.points() >= self.listener.settings.batch_points;
+        if is_full || self.batch_bytes >= MAX_BATCH_BYTES {
             self.flush();
         }
     }
@@ -281,8 +281,8 @@ impl BatchWriter {
             let (changes, name) = (self.changes.clone(), self.database.clone());
             if self.engine.write_target(&name).is_err() {
                 let create = SchemaChange::CreateDatabase { name, policy: None };
-                let created = tokio::task::spawn_blocking(move || changes.apply(&create));
-                created.await.map_err(|_| WriteError::Interrupted)??;
+                let task = tokio::task::spawn_blocking(move || changes.apply(&create));
+                task.await.map_err(|_| WriteError::Interrupted)??;
             }
             self.database_exists = true;
         }

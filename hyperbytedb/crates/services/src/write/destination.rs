@@ -51,21 +51,27 @@ impl WriteDestination {
             return Ok(());
         }
         let target = schema.write_target(&self.database, now_ns);
-        let current = target.map_or(self.database.as_str(), |database| &database.name);
-        if !identity.can_write(current) {
+        let current_name = target.map_or(self.database.as_str(), |database| &database.name);
+        if !identity.can_write(current_name) {
             // The error must not reveal the new name.
             may_write(&identity, &self.database)?;
-            may_write(&identity, current)?;
+            may_write(&identity, current_name)?;
         }
         if rejects_old_names {
-            check_current_name(&self.database, current)?;
+            check_current_name(&self.database, current_name)?;
         }
-        self.options.pin.get_or_insert_with(|| schema.pin(current));
+        self.options
+            .pin
+            .get_or_insert_with(|| schema.pin(current_name));
         Ok(())
     }
 
     /// The measurement renames to apply to this write; `None` if there are none.
-    pub(super) fn forwarding(&self, schema: &Schema, now_ns: i64) -> Option<MeasurementNames> {
+    pub(super) fn measurement_renames(
+        &self,
+        schema: &Schema,
+        now_ns: i64,
+    ) -> Option<MeasurementNames> {
         let database = schema.write_target(&self.database, now_ns).ok()?;
         let names = &database.measurement_names;
         (self.options.old_names == OldNamePolicy::Forward && !names.is_empty())

@@ -20,7 +20,7 @@ pub enum WriteError {
     )]
     OldName { old: String, new: String },
     #[error("invalid consistency level")]
-    Consistency,
+    InvalidConsistency,
     /// No line could be parsed.
     #[error("{reason}")]
     Parse { reason: String, rejected: usize },

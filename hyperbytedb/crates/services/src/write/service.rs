@@ -31,7 +31,7 @@ pub struct WriteRequest {
     pub identity: Identity,
     /// The origin of the points. Those that an authenticated peer has already accepted are not replicated further.
     pub origin: WriteOrigin,
-    /// The [`PASSED_HEADER`](crate::subscriber::PASSED_HEADER) header: the servers that have already
+    /// The [`DELIVERED_BY_HEADER`](crate::subscriber::DELIVERED_BY_HEADER) header: the servers that have already
     /// delivered this write to subscribers.
     pub delivered_by: String,
     pub database: String,
@@ -41,7 +41,7 @@ pub struct WriteRequest {
     pub migrated: Option<MigratedWrite>,
     pub precision: Precision,
     /// The number of nodes that must store the write.
-    pub level: ConsistencyLevel,
+    pub consistency: ConsistencyLevel,
     pub format: BodyFormat,
     pub body: Bytes,
 }
@@ -79,7 +79,7 @@ impl Consistency {
             "any" | "one" => Ok(ConsistencyLevel::One),
             "quorum" => Ok(ConsistencyLevel::Quorum),
             "all" => Ok(ConsistencyLevel::All),
-            _ => Err(WriteError::Consistency),
+            _ => Err(WriteError::InvalidConsistency),
         }
     }
 }
@@ -92,8 +92,8 @@ struct WriteState {
     engine: Arc<Engine>,
     /// `None` for a standalone node.
     cluster: Option<Arc<Cluster>>,
-    points_max: usize,
-    unsigned: bool,
+    max_points: usize,
+    accepts_unsigned: bool,
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
     /// Looked up by the first write, when a recorder is installed.
@@ -101,24 +101,24 @@ struct WriteState {
 }
 
 impl WriteService {
-    /// `points_max` limits the points of one request (0 = no limit). `unsigned` accepts integers such as `42u`.
+    /// `max_points` limits the points of one request (0 = no limit). `accepts_unsigned` accepts integers such as `42u`.
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
         cluster: Option<Arc<Cluster>>,
-        points_max: usize,
-        unsigned: bool,
+        max_points: usize,
+        accepts_unsigned: bool,
         (subscriber, statistics): (Subscriber, Arc<Statistics>),
     ) -> Self {
         Self(Arc::new(WriteState {
             engine,
             cluster,
-            points_max: if points_max == 0 {
+            max_points: if max_points == 0 {
                 usize::MAX
             } else {
-                points_max
+                max_points
             },
-            unsigned,
+            accepts_unsigned,
             subscriber,
             statistics,
             write_metrics: OnceLock::new(),
@@ -128,7 +128,7 @@ impl WriteService {
     /// Returns true if clients may write unsigned integers.
     #[must_use]
     pub fn accepts_unsigned(&self) -> bool {
-        self.0.unsigned
+        self.0.accepts_unsigned
     }
 
     /// Stores points that did not arrive as line protocol.
@@ -141,16 +141,16 @@ impl WriteService {
         mut destination: WriteDestination,
         batch: Batch,
     ) -> Result<(), WriteError> {
-        let shared = self.0.clone();
+        let state = self.0.clone();
         // A separate task, so that a panic does not take down a caller that stores many batches.
         let task = tokio::spawn(async move {
-            shared
+            state
                 .resolve(&identity, &mut destination, WriteOrigin::Local)
                 .await?;
-            let report = shared
-                .engine_write(destination, batch, WriteOrigin::Local, "")
+            let report = state
+                .write_to_engine(destination, batch, WriteOrigin::Local, "")
                 .await?;
-            if let Some(cluster) = &shared.cluster {
+            if let Some(cluster) = &state.cluster {
                 cluster
                     .wait_for_nodes(report.position, ConsistencyLevel::Configured)
                     .await?;
@@ -193,7 +193,7 @@ impl WriteState {
         destination: &mut WriteDestination,
         origin: WriteOrigin,
     ) -> Result<Option<MeasurementNames>, WriteError> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(origin)) {
+        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new_to_cluster(origin)) {
             cluster.check_member()?;
         }
         self.ensure_schema_known(&destination.database, destination.policy.as_deref())
@@ -202,14 +202,14 @@ impl WriteState {
         self.engine.with_schema(|schema| {
             destination.authorize(identity, schema, now_ns)?;
             // Imports and migrations use their names literally, without forwarding.
-            let forwarding = destination.forwarding(schema, now_ns);
-            Ok(forwarding.filter(|_| {
+            let renames = destination.measurement_renames(schema, now_ns);
+            Ok(renames.filter(|_| {
                 origin != WriteOrigin::Imported && destination.options.migrated.is_none()
             }))
         })
     }
 
-    async fn engine_write(
+    async fn write_to_engine(
         &self,
         destination: WriteDestination,
         batch: Batch,
@@ -236,7 +236,7 @@ impl WriteState {
                 policy,
                 batch,
                 origin,
-                returns_stored: subscribed.is_some(),
+                return_stored: subscribed.is_some(),
                 options,
             })
             .await;
@@ -248,7 +248,7 @@ impl WriteState {
                 self.statistics.points_written.add(report.rows as u64);
                 self.statistics
                     .points_dropped
-                    .add(report.dropped.total() as u64);
+                    .add(report.rejected.total() as u64);
                 Ok(report)
             }
             Err(error) => {
@@ -261,29 +261,29 @@ impl WriteState {
     fn decode(
         &self,
         request: &WriteRequest,
-        forwarding: Option<&MeasurementNames>,
+        renames: Option<&MeasurementNames>,
     ) -> Result<DecodeResult, WriteError> {
         let now_ns = self.engine.now_ns();
-        let aliases = |name: &str| forwarding?.forwarded(name, now_ns).map(str::to_string);
+        let aliases = |name: &str| renames?.forwarded(name, now_ns).map(str::to_string);
         let default_time_ns = request.precision.truncate(now_ns);
-        let columnar = ColumnarOptions {
+        let columnar_options = ColumnarOptions {
             precision: request.precision,
             default_time_ns,
-            max_points: self.points_max,
-            allow_unsigned: self.unsigned || request.origin == WriteOrigin::Imported,
+            max_points: self.max_points,
+            allow_unsigned: self.accepts_unsigned || request.origin == WriteOrigin::Imported,
         };
         let batch = match request.format {
             BodyFormat::LineProtocol => {
                 let options = DecodeOptions {
                     precision: request.precision,
                     default_time_ns,
-                    max_points: self.points_max,
-                    allow_unsigned: self.unsigned || request.migrated.is_some(),
+                    max_points: self.max_points,
+                    allow_unsigned: self.accepts_unsigned || request.migrated.is_some(),
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
-            BodyFormat::Columns => columnar::decode(&request.body, &columnar),
-            BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar, &aliases),
+            BodyFormat::Columns => columnar::decode(&request.body, &columnar_options),
+            BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar_options, &aliases),
         };
         let batch = batch.map_err(|error| match error {
             ColumnarError::TooManyPoints(limit) => WriteError::TooManyPoints(limit),
@@ -305,13 +305,13 @@ impl WriteState {
         let mut destination =
             WriteDestination::new(database, request.policy.take(), request.old_names);
         destination.options.migrated = request.migrated;
-        let forwarding = self
+        let renames = self
             .resolve(&request.identity, &mut destination, request.origin)
             .await?;
-        let decode = || self.decode(&request, forwarding.as_ref());
+        let decode = || self.decode(&request, renames.as_ref());
         let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
         if decoded.too_many_points {
-            return Err(WriteError::TooManyPoints(self.points_max));
+            return Err(WriteError::TooManyPoints(self.max_points));
         }
         if decoded.points == 0 {
             return match decoded.failed_lines {
@@ -323,20 +323,24 @@ impl WriteState {
             };
         }
         let batch = std::mem::take(&mut decoded.batch);
-        let stored = self
-            .engine_write(destination, batch, request.origin, &request.delivered_by)
+        let report = self
+            .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new(request.origin)) {
+        if let Some(cluster) = self
+            .cluster
+            .as_ref()
+            .filter(|_| is_new_to_cluster(request.origin))
+        {
             cluster
-                .wait_for_nodes(stored.position, request.level)
+                .wait_for_nodes(report.position, request.consistency)
                 .await?;
         }
-        write_result(&decoded, Some(&stored))
+        write_result(&decoded, Some(&report))
     }
 }
 
 /// Returns true if no node of the cluster has the points yet.
-fn is_new(origin: WriteOrigin) -> bool {
+fn is_new_to_cluster(origin: WriteOrigin) -> bool {
     matches!(origin, WriteOrigin::Local | WriteOrigin::Imported)
 }
 
@@ -344,9 +348,9 @@ fn is_new(origin: WriteOrigin) -> bool {
 /// lines that could not be parsed.
 fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<(), WriteError> {
     let undecoded = decoded.failed_lines + decoded.dropped.points;
-    let rejected = undecoded + stored.map_or(0, |report| report.dropped.total());
+    let rejected = undecoded + stored.map_or(0, |report| report.rejected.total());
     if decoded.dropped.points > 0 {
-        let dropped_by_engine = stored.map_or(0, |report| report.dropped.points);
+        let dropped_by_engine = stored.map_or(0, |report| report.rejected.points);
         return Err(WriteError::Partial {
             reason: decoded.dropped.reason.clone().unwrap_or_default(),
             dropped: decoded.dropped.points + dropped_by_engine,
@@ -368,12 +372,12 @@ fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<
 
 /// The result for points that the engine dropped. `undecoded` counts the lines that never reached the engine.
 fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteError> {
-    match report.dropped.client_report() {
+    match report.rejected.client_report() {
         None => Ok(()),
         Some((reason, dropped)) => Err(WriteError::Partial {
             reason: reason.to_string(),
             dropped,
-            rejected: undecoded + report.dropped.total(),
+            rejected: undecoded + report.rejected.total(),
         }),
     }
 }
@@ -389,19 +393,19 @@ impl Service<WriteRequest> for WriteService {
     }
 
     fn call(&mut self, request: WriteRequest) -> Self::Future {
-        let shared = self.0.clone();
+        let state = self.0.clone();
         let (bytes, started) = (request.body.len(), Instant::now());
         let span = tracing::debug_span!("write", bytes = bytes as i64);
         DetachOnDrop::new(async move {
             let result = if bytes >= LARGE_BODY_BYTES {
-                let (runtime, shared) = (Handle::current(), shared.clone());
-                let write = async move { shared.write(request).await }.instrument(span);
+                let (runtime, state) = (Handle::current(), state.clone());
+                let write = async move { state.write(request).await }.instrument(span);
                 let task = tokio::task::spawn_blocking(move || runtime.block_on(write));
                 task.await.unwrap_or(Err(WriteError::Interrupted))
             } else {
-                shared.write(request).instrument(span).await
+                state.write(request).instrument(span).await
             };
-            let write_metrics = shared
+            let write_metrics = state
                 .write_metrics
                 .get_or_init(metrics::WriteMetrics::register);
             write_metrics.record(bytes, started.elapsed());

@@ -111,7 +111,7 @@ fn span_digests(
         .map(|file| snapshot.load_digests(file))
         .transpose()?;
     // Stored digests do not reveal later corruption on disk; S3 verifies its own data.
-    let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data.is_evicted(file);
+    let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data_files.is_evicted(file);
     if stored.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_evicted) {
         snapshot.verify(&files)?;
     }
@@ -171,9 +171,9 @@ fn compute_digests(
     hours: (i64, i64),
 ) -> Result<BTreeMap<i64, Digest>> {
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
-    let mut walk = snapshot.walk(files, hours_to_time_range(hours), None)?;
+    let mut merger = snapshot.merge_rows(files, hours_to_time_range(hours), None)?;
     let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
-    while let Some(chunk) = walk.next_batch()? {
+    while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
         visit_hourly_digests(&chunk.rows, &series, &fields, &mut |_, hour, digest| {
             digests.entry(hour).or_default().add(digest);
@@ -188,16 +188,16 @@ pub(crate) fn series_digests(
     hours: (i64, i64),
 ) -> Result<BTreeMap<u64, Digest>> {
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
-    let time = hours_to_time_range(hours);
-    let files = snapshot.files_within(time);
+    let time_range = hours_to_time_range(hours);
+    let files = snapshot.files_within(time_range);
     snapshot.verify(&files)?;
-    let mut walk = snapshot.walk(&files, time, None)?;
+    let mut merger = snapshot.merge_rows(&files, time_range, None)?;
     let mut digests: BTreeMap<u64, Digest> = BTreeMap::new();
-    while let Some(chunk) = walk.next_batch()? {
+    while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
         visit_hourly_digests(&chunk.rows, &series, &fields, &mut |id, _, digest| {
-            let sum = digests.entry(series[id as usize]).or_default();
-            sum.add(digest);
+            let total = digests.entry(series[id as usize]).or_default();
+            total.add(digest);
         });
     }
     Ok(digests)
@@ -212,16 +212,16 @@ pub(crate) fn busy_hours(table: &Table) -> Option<Vec<i64>> {
     };
     let mut hours = BTreeSet::new();
     for run in runs {
-        let mut last = None;
+        let mut last_hour = None;
         for time in &run.rows.times {
             let hour = time.div_euclid(HOUR_NS);
-            if last != Some(hour) {
+            if last_hour != Some(hour) {
                 hours.insert(hour);
                 if hours.len() > MAX_BUSY_HOURS {
                     return None;
                 }
             }
-            last = Some(hour);
+            last_hour = Some(hour);
         }
     }
     Some(hours.into_iter().collect())

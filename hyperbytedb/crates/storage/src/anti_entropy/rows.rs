@@ -35,13 +35,13 @@ pub(crate) fn visit_rows(
     let Some(created) = created.filter(|_| !snapshot.table.is_dropped()) else {
         return Ok(());
     };
-    let time = hours_to_time_range(hours);
-    let files = snapshot.files_within(time);
+    let time_range = hours_to_time_range(hours);
+    let files = snapshot.files_within(time_range);
     snapshot.verify(&files)?;
     let is_selected = |key: &[u8]| series.contains(&series_hash(key));
     let key_filter = (!series.is_empty()).then_some(&is_selected as &dyn Fn(&[u8]) -> bool);
-    let mut walk = snapshot.walk(&files, time, key_filter)?;
-    while let Some(chunk) = walk.next_batch()? {
+    let mut merger = snapshot.merge_rows(&files, time_range, key_filter)?;
+    while let Some(chunk) = merger.next_batch()? {
         let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
         let entry = encode_rows((&name.database, &name.policy), created, &batch, &versions);
         if !visit(entry.into()) {
@@ -56,15 +56,15 @@ pub(crate) fn visit_rows(
 pub(crate) fn visit_points(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,
-    time: TimeSpan,
+    time_range: TimeSpan,
     visit: &mut dyn FnMut(PointTable) -> bool,
 ) -> Result<()> {
-    let files = snapshot.files_within(time);
-    let mut walk = snapshot.walk(&files, time, None)?;
-    while let Some(mut chunk) = walk.next_batch()? {
-        chunk.rows = snapshot.retyped.cast(chunk.rows);
+    let files = snapshot.files_within(time_range);
+    let mut merger = snapshot.merge_rows(&files, time_range, None)?;
+    while let Some(mut chunk) = merger.next_batch()? {
+        chunk.rows = snapshot.multi_type_fields.cast(chunk.rows);
         let (mut batch, _) = chunk_to_batch(name, chunk, &snapshot.columns);
-        if !snapshot.retyped.is_empty() {
+        if !snapshot.multi_type_fields.is_empty() {
             // A cast may hide the only value of a point.
             batch.tables.iter_mut().for_each(remove_empty_rows);
         }

@@ -36,15 +36,15 @@ impl TableSnapshot<'_> {
             tombstone: self.newest_tombstone(file),
             hours: hours.to_vec(),
         };
-        let mut changes = CatalogTransaction::default();
-        changes.digests(&self.table.stored_name, file.id, &digests);
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_digests(&self.table.stored_name, file.id, &digests);
         // Files and their digests are removed from the catalog under this lock.
         let _positions = self.state.positions.lock();
         let is_same_file = |other: &Arc<FileHandle>| other.id == file.id;
         if self.table.is_dropped() || !self.table.read().files.iter().any(is_same_file) {
             return Ok(());
         }
-        self.state.catalog.prepare(changes)
+        self.state.catalog.prepare(transaction)
     }
 
     /// The sequence number of the newest tombstone that may hide points of a file; 0 if there is none.

@@ -164,10 +164,9 @@ fn read_file_entry(data: &DataFiles, path: &str) -> std::result::Result<FileEntr
         series.advance().ok_or("its series list is corrupt")?;
     }
     let local_path = data.local_path(&file);
-    let mut content = std::fs::File::open(local_path).map_err(|error| error.to_string())?;
+    let mut reader = std::fs::File::open(local_path).map_err(|error| error.to_string())?;
     let mut checksummer = ChecksumWriter::new(std::io::sink());
-    file.bytes =
-        std::io::copy(&mut content, &mut checksummer).map_err(|error| error.to_string())?;
+    file.bytes = std::io::copy(&mut reader, &mut checksummer).map_err(|error| error.to_string())?;
     file.crc32c = checksummer.finish().1;
     Ok(file)
 }
@@ -193,16 +192,16 @@ fn read_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<()
         });
     }
     let versions = footer.metadata_value(VERSIONS_KEY).unwrap_or("[0,0]");
-    let (low, high): (u64, u64) =
+    let (min_version, max_version): (u64, u64) =
         serde_json::from_str(versions).map_err(|error| error.to_string())?;
     let schema = footer.metadata.metadata().file_metadata().schema_descr();
     let mut columns = schema.columns().iter();
     file.has_versions = columns.any(|column| column.name() == VERSION_COLUMN);
-    file.max_version = Version(high);
+    file.max_version = Version(max_version);
     file.min_version = if file.has_versions {
-        Version(low)
+        Version(min_version)
     } else {
-        Version(high)
+        Version(max_version)
     };
     Ok(())
 }

@@ -130,24 +130,24 @@ struct SalvagedCatalog {
 }
 
 impl CatalogVisitor for SalvagedCatalog {
-    fn table(&mut self, _: TableName, _: TableRecord) -> Result<()> {
+    fn visit_table(&mut self, _: TableName, _: TableRecord) -> Result<()> {
         Ok(())
     }
 
-    fn series(&mut self, _: TableName, _: &[u8]) -> Result<()> {
+    fn visit_series(&mut self, _: TableName, _: &[u8]) -> Result<()> {
         Ok(())
     }
 
-    fn file(&mut self, _: TableName, _: FileEntry) -> Result<()> {
+    fn visit_file(&mut self, _: TableName, _: FileEntry) -> Result<()> {
         Ok(())
     }
 
-    fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
+    fn visit_tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
         self.tombstones.push((database.to_string(), tombstone));
         Ok(())
     }
 
-    fn garbage(&mut self, file: FileEntry) -> Result<()> {
+    fn visit_garbage(&mut self, file: FileEntry) -> Result<()> {
         self.garbage.insert(file.path);
         Ok(())
     }

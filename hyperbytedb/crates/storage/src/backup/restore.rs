@@ -24,7 +24,7 @@ const CONCURRENT_FOOTER_READS: usize = 16;
 
 /// An id at least as high as that of any known file, and of any file written after the manifest, which may be in other
 /// backups or in S3. File ids must never be reused.
-fn last_id(manifest: &Manifest) -> u64 {
+fn last_file_id(manifest: &Manifest) -> u64 {
     let files = manifest.files();
     let ids = files.flat_map(|file| [file.id, parse_file_id(&file.path).unwrap_or(0)]);
     let now = u64::try_from(SystemClock.now_ns() / 1_000_000).unwrap_or(0);
@@ -71,16 +71,16 @@ pub fn restore_from(
         store.write_eviction_markers(&files)?;
     }
     let data = DataFiles::new(store, 0, 0).with_remote(remote)?;
-    let mut changes = CatalogTransaction::default();
+    let mut transaction = CatalogTransaction::default();
     for table in &manifest.tables {
-        changes.table(
+        transaction.put_table(
             &table.name,
             &TableRecord {
                 columns: table.columns.clone(),
             },
         );
-        changes.replace_files(&table.name, std::iter::empty(), table.files.iter());
-        write_if_full(&catalog, &mut changes)?;
+        transaction.replace_files(&table.name, std::iter::empty(), table.files.iter());
+        write_if_full(&catalog, &mut transaction)?;
     }
     let tables = manifest.tables.iter();
     let files = tables.flat_map(|table| table.files.iter().map(|file| (&table.name, file)));
@@ -90,8 +90,8 @@ pub fn restore_from(
             let footer = footer?;
             let mut series = data.series_reader(file, &footer)?;
             while let Some((key, _)) = series.current() {
-                changes.series(table, key);
-                write_if_full(&catalog, &mut changes)?;
+                transaction.put_series(table, key);
+                write_if_full(&catalog, &mut transaction)?;
                 let advanced = series.advance();
                 advanced.ok_or_else(|| data.corrupt_series_error(file))?;
             }
@@ -103,30 +103,30 @@ pub fn restore_from(
             wal_position: 0,
             ..tombstone.clone()
         };
-        changes.tombstone(database, &tombstone);
+        transaction.put_tombstone(database, &tombstone);
     }
-    changes.migration(manifest.migration.as_ref());
+    transaction.put_migration(manifest.migration.as_ref());
     for user in &manifest.users {
-        changes.user(user);
+        transaction.put_user(user);
     }
     for run in &manifest.last_runs {
-        changes.last_run(run);
+        transaction.put_last_run(run);
     }
-    changes.position(&FlushPosition {
+    transaction.put_flush_position(&FlushPosition {
         flushed: 0,
         version: manifest.version,
-        file_id: last_id(manifest),
+        file_id: last_file_id(manifest),
     });
     // Databases are written last, so that a failed attempt can be retried.
     for database in &manifest.databases {
-        changes.database(database);
+        transaction.put_database(database);
     }
-    catalog.commit(changes)
+    catalog.commit(transaction)
 }
 
-fn write_if_full(catalog: &Catalog, changes: &mut CatalogTransaction) -> Result<()> {
-    if changes.bytes() >= BATCH_BYTES {
-        catalog.prepare(std::mem::take(changes))
+fn write_if_full(catalog: &Catalog, transaction: &mut CatalogTransaction) -> Result<()> {
+    if transaction.bytes() >= BATCH_BYTES {
+        catalog.prepare(std::mem::take(transaction))
     } else {
         Ok(())
     }

@@ -87,7 +87,7 @@ impl Default for AppliedState {
 
 impl AppliedState {
     #[must_use]
-    pub fn record(&self) -> LastApplied {
+    pub fn last_applied(&self) -> LastApplied {
         self.inner.lock().applied.clone()
     }
 

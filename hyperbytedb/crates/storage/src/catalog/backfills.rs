@@ -14,7 +14,7 @@ use super::{BACKFILL, Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 
 impl CatalogTransaction {
-    pub fn backfill(&mut self, database: &str, backfill: &Backfill) {
+    pub fn put_backfill(&mut self, database: &str, backfill: &Backfill) {
         let key = query_key(BACKFILL, database, &backfill.query);
         self.batch.put(key, encode(backfill));
     }

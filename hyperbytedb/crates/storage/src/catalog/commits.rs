@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{COMMITS, CatalogIdentity, IDENTITY, decode};
 use crate::error::{Result, StorageError};
-use crate::kv::Kv;
+use crate::kv::KvStore;
 use crate::wal::{CatalogCheckpoint, Wal};
 
 /// The transaction count of a catalog.
@@ -24,7 +24,7 @@ impl CommitCounter {
     ///
     /// # Errors
     /// When a record cannot be read.
-    pub fn load(kv: &Kv) -> Result<Self> {
+    pub fn load(kv: &KvStore) -> Result<Self> {
         let identity = kv.get(&[IDENTITY])?;
         let identity: Option<CatalogIdentity> = identity
             .map(|value| decode("the identity", &value))
@@ -51,13 +51,13 @@ impl CommitCounter {
         let Some(recorded) = recorded.filter(|recorded| self.db_id == Some(recorded.db_id)) else {
             return Ok(false);
         };
-        match recorded.commits.checked_sub(self.count) {
+        match recorded.commit_count.checked_sub(self.count) {
             None | Some(0) => Ok(true),
             Some(missing) => Err(StorageError::CorruptCatalog {
                 path: path.into(),
                 message: format!(
                     "its last {missing} of {} transactions are missing",
-                    recorded.commits
+                    recorded.commit_count
                 ),
             }),
         }
@@ -86,11 +86,11 @@ impl CommitCounter {
         let (Some(wal), Some(db_id)) = (&self.wal, self.db_id) else {
             return;
         };
-        let record = CatalogCheckpoint {
+        let checkpoint = CatalogCheckpoint {
             db_id,
-            commits: self.count,
+            commit_count: self.count,
         };
-        if let Err(error) = wal.set_catalog_checkpoint(record) {
+        if let Err(error) = wal.set_catalog_checkpoint(checkpoint) {
             // The transaction itself has succeeded; the next one records both.
             tracing::warn!(%error, "cannot record a catalog transaction in the WAL");
         }

@@ -145,12 +145,13 @@ impl Policy {
     pub fn new(name: &str, change: &PolicyChange, created: Version) -> Result<Self> {
         let duration_ns = change.duration_ns.unwrap_or(0);
         check_duration(duration_ns)?;
-        let shard = normalised_shard_duration(change.shard_duration_ns.unwrap_or(0), duration_ns);
-        check_shard(duration_ns, shard)?;
+        let shard_duration_ns =
+            normalised_shard_duration(change.shard_duration_ns.unwrap_or(0), duration_ns);
+        check_shard_duration(duration_ns, shard_duration_ns)?;
         Ok(Self {
             name: name.to_string(),
             duration_ns,
-            shard_duration_ns: shard,
+            shard_duration_ns,
             future_limit_ns: change.future_limit_ns.unwrap_or(0),
             past_limit_ns: change.past_limit_ns.unwrap_or(0),
             replication: change.replication.unwrap_or(1),
@@ -161,7 +162,7 @@ impl Policy {
 
     /// Returns true if creating `other` under the same name changes nothing.
     #[must_use]
-    pub fn same_as(&self, other: &Policy) -> bool {
+    pub fn has_same_options(&self, other: &Policy) -> bool {
         self.duration_ns == other.duration_ns
             && self.shard_duration_ns == other.shard_duration_ns
             && self.future_limit_ns == other.future_limit_ns
@@ -175,10 +176,11 @@ impl Policy {
         let option_matches = |requested: Option<i64>, current: i64| {
             requested.is_none_or(|requested| requested == current)
         };
-        let shard = change.shard_duration_ns;
+        let shard_duration_ns = change.shard_duration_ns;
         option_matches(change.duration_ns, self.duration_ns)
             && option_matches(
-                shard.map(|requested| normalised_shard_duration(requested, self.duration_ns)),
+                shard_duration_ns
+                    .map(|requested| normalised_shard_duration(requested, self.duration_ns)),
                 self.shard_duration_ns,
             )
             && option_matches(change.future_limit_ns, self.future_limit_ns)
@@ -251,7 +253,7 @@ fn check_duration(duration_ns: i64) -> Result<()> {
     Ok(())
 }
 
-fn check_shard(duration_ns: i64, shard_ns: i64) -> Result<()> {
+fn check_shard_duration(duration_ns: i64, shard_ns: i64) -> Result<()> {
     if duration_ns != 0 && duration_ns < shard_ns {
         return Err(StorageError::InvalidPolicy(
             "retention policy duration must be greater than the shard duration".to_string(),
@@ -353,8 +355,9 @@ impl Database {
         if let Some(replication) = change.replication {
             policy.replication = replication;
         }
-        if let Some(shard) = change.shard_duration_ns {
-            policy.shard_duration_ns = normalised_shard_duration(shard, policy.duration_ns);
+        if let Some(shard_duration_ns) = change.shard_duration_ns {
+            policy.shard_duration_ns =
+                normalised_shard_duration(shard_duration_ns, policy.duration_ns);
         }
         if let Some(limit) = change.future_limit_ns {
             policy.future_limit_ns = limit;
@@ -362,7 +365,7 @@ impl Database {
         if let Some(limit) = change.past_limit_ns {
             policy.past_limit_ns = limit;
         }
-        check_shard(policy.duration_ns, policy.shard_duration_ns)?;
+        check_shard_duration(policy.duration_ns, policy.shard_duration_ns)?;
         self.policies[index] = policy;
         if change.default {
             self.default_policy = name.to_string();

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, CatalogTransaction, SUMS, decode, encode, table_key, with_number};
+use super::{Catalog, CatalogTransaction, DIGESTS, decode, encode, table_key, with_number};
 use crate::catalog::record::TableName;
 use crate::error::Result;
 
@@ -39,9 +39,9 @@ pub struct FileDigests {
 }
 
 impl CatalogTransaction {
-    pub fn digests(&mut self, table: &TableName, file_id: u64, digests: &FileDigests) {
-        let key = with_number(table_key(SUMS, table), file_id);
-        self.batch.put(key, encode(digests));
+    pub fn put_digests(&mut self, table: &TableName, file_id: u64, sums: &FileDigests) {
+        let key = with_number(table_key(DIGESTS, table), file_id);
+        self.batch.put(key, encode(sums));
     }
 }
 
@@ -51,7 +51,9 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn file_digests(&self, table: &TableName, file_id: u64) -> Result<Option<FileDigests>> {
-        let record = self.kv.get(&with_number(table_key(SUMS, table), file_id))?;
+        let record = self
+            .kv
+            .get(&with_number(table_key(DIGESTS, table), file_id))?;
         let decoded = record.map(|value| decode("the digests of a file", &value));
         decoded.transpose()
     }

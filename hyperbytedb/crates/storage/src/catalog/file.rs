@@ -60,8 +60,8 @@ pub const TAG_PREFIX: &str = "__tag__";
 
 /// The column with the versions of a field's values that are older than their rows.
 #[must_use]
-pub fn value_version_column(physical: &str) -> String {
-    format!("{VERSION_COLUMN}:{physical}")
+pub fn value_version_column(physical_name: &str) -> String {
+    format!("{VERSION_COLUMN}:{physical_name}")
 }
 
 impl FileEntry {
@@ -80,7 +80,7 @@ impl FileEntry {
 
     /// The time ranges in which the file may have rows, both ends included.
     #[must_use]
-    pub fn times(&self) -> Vec<TimeSpan> {
+    pub fn time_ranges(&self) -> Vec<TimeSpan> {
         let bounds = self.time_span();
         match self.row_spans.as_slice() {
             [] => vec![bounds],
@@ -90,25 +90,25 @@ impl FileEntry {
 
     /// Returns true if the file may have rows in a time range (both ends included).
     #[must_use]
-    pub fn has_rows(&self, time: TimeSpan) -> bool {
-        let overlaps = |span: &TimeSpan| span.overlaps(time);
-        self.time_span().overlaps(time)
+    pub fn has_rows(&self, time_range: TimeSpan) -> bool {
+        let overlaps = |span: &TimeSpan| span.overlaps(time_range);
+        self.time_span().overlaps(time_range)
             && (self.row_spans.is_empty() || self.row_spans.iter().any(overlaps))
     }
 
     /// Returns true if a column may have a value in a time range (both ends included).
     #[must_use]
-    pub fn has_values(&self, physical: &str, time: TimeSpan) -> bool {
-        self.has_rows(time)
-            && self.column_lookup(1)(physical)
-            && self.column_spans_overlap(physical, time)
+    pub fn has_values(&self, physical_name: &str, time_range: TimeSpan) -> bool {
+        self.has_rows(time_range)
+            && self.column_lookup(1)(physical_name)
+            && self.column_spans_overlap(physical_name, time_range)
     }
 
     /// Like [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
     #[must_use]
-    pub fn column_spans_overlap(&self, physical: &str, time: TimeSpan) -> bool {
-        let overlaps = |span: &TimeSpan| span.overlaps(time);
-        let spans = self.column_spans.get(physical);
+    pub fn column_spans_overlap(&self, physical_name: &str, time_range: TimeSpan) -> bool {
+        let overlaps = |span: &TimeSpan| span.overlaps(time_range);
+        let spans = self.column_spans.get(physical_name);
         spans.is_none_or(|spans| spans.iter().any(overlaps))
     }
 
@@ -118,9 +118,9 @@ impl FileEntry {
         const MIN_CALLS_FOR_SET: usize = 32;
         let names = || self.columns.iter().map(|column| column.physical.as_str());
         let set: Option<HashSet<&str>> = (calls >= MIN_CALLS_FOR_SET).then(|| names().collect());
-        move |physical| match &set {
-            Some(set) => set.contains(physical),
-            None => names().any(|name| name == physical),
+        move |physical_name| match &set {
+            Some(set) => set.contains(physical_name),
+            None => names().any(|name| name == physical_name),
         }
     }
 

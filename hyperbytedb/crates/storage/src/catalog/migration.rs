@@ -248,7 +248,7 @@ fn verified_key((database, policy): (&str, &str), created: Version, start: i64) 
 }
 
 impl CatalogTransaction {
-    pub fn migration(&mut self, migration: Option<&Migration>) {
+    pub fn put_migration(&mut self, migration: Option<&Migration>) {
         let Some(migration) = migration else {
             return self.batch.delete([MIGRATION]);
         };
@@ -257,7 +257,12 @@ impl CatalogTransaction {
     }
 
     /// `created` is the version of the policy, which distinguishes it from a dropped predecessor.
-    pub fn verified_range(&mut self, names: (&str, &str), created: Version, range: &VerifiedRange) {
+    pub fn put_verified_range(
+        &mut self,
+        names: (&str, &str),
+        created: Version,
+        range: &VerifiedRange,
+    ) {
         self.batch.put(
             verified_key(names, created, range.time.first),
             encode(range),

@@ -40,7 +40,7 @@ struct NameMapping {
     /// The inverse of `stored`.
     current: RedBlackTreeMapSync<String, String>,
     /// By old name: the stored name of the measurement that had it, and the index of its rename.
-    old: RedBlackTreeMapSync<String, (String, usize)>,
+    old_names: RedBlackTreeMapSync<String, (String, usize)>,
     /// Maps a measurement to the one that took over its name in a rename. Both are stored names.
     successors: RedBlackTreeMapSync<String, String>,
 }
@@ -88,15 +88,15 @@ impl MeasurementNames {
 
     /// Returns true if `name` is the former name of a measurement, and no rename has reused it.
     #[must_use]
-    pub fn is_old(&self, name: &str) -> bool {
-        self.0.old.contains_key(name)
+    pub fn is_old_name(&self, name: &str) -> bool {
+        self.0.old_names.contains_key(name)
     }
 
     /// The measurement that receives writes to an old name. If the renamed measurement was dropped and another has
     /// taken its name, that one receives them.
     #[must_use]
     pub fn forwarded(&self, name: &str, now_ns: i64) -> Option<&str> {
-        let (renamed, index) = self.0.old.get(name)?;
+        let (renamed, index) = self.0.old_names.get(name)?;
         if now_ns >= self.0.renames[*index].forward_until_ns {
             return None;
         }
@@ -116,7 +116,7 @@ impl MeasurementNames {
 
     /// Ends the forwarding of an old name. Returns the index of the rename that this has changed.
     pub(crate) fn stop_forwarding(&mut self, name: &str) -> Option<usize> {
-        let (_, index) = *self.0.old.get(name)?;
+        let (_, index) = *self.0.old_names.get(name)?;
         let rename = Arc::make_mut(&mut self.0).renames.get_mut(index)?;
         rename.forward_until_ns = 0;
         Some(index)
@@ -135,9 +135,9 @@ impl MeasurementNames {
         // In this order, the renamed measurement ends every chain that leads to it, so there is no cycle.
         mapping.successors.insert_mut(displaced, renamed.clone());
         mapping.successors.remove_mut(&renamed);
-        mapping.old.remove_mut(to);
+        mapping.old_names.remove_mut(to);
         let index = mapping.renames.len();
-        mapping.old.insert_mut(from.clone(), (renamed, index));
+        mapping.old_names.insert_mut(from.clone(), (renamed, index));
         mapping.renames.push_back_mut(rename);
     }
 
@@ -210,7 +210,7 @@ mod tests {
             let renames: Vec<_> = renames.into_iter().filter(|(from, to)| from != to).collect();
             let names = names_after(&renames);
             for target in ["a", "b", "c", "d"].iter().filter_map(|old| names.forwarded(old, 9)) {
-                prop_assert!(!target.contains('~') && !names.is_old(target), "{}", target);
+                prop_assert!(!target.contains('~') && !names.is_old_name(target), "{}", target);
             }
         }
 

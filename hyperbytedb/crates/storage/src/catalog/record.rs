@@ -184,7 +184,7 @@ impl Tombstone {
 
     /// Returns true if it deletes whole tables: every series at every time.
     #[must_use]
-    pub fn is_unlimited(&self) -> bool {
+    pub fn deletes_entire_tables(&self) -> bool {
         self.series == SeriesPredicate::All && self.hides_all_older()
     }
 

@@ -11,9 +11,9 @@ use super::file::FileEntry;
 use super::names::MeasurementNames;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, CLOCK, CatalogIdentity, DATABASE, FILE, FORMAT_ALTERED, FORMAT_RENAME_RECORDS,
-    FORMAT_WITH_FIELDS, FlushPosition, GARBAGE, GarbageRecord, IDENTITY, LAST_RUN, NEW, POSITION,
-    RENAME, RESULT, SERIES, SUMS, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
+    APPLIED, CLOCK, CatalogIdentity, DATABASE, DIGESTS, FILE, FORMAT_ALTERED, FORMAT_FIELD_DELETES,
+    FORMAT_RENAME_RECORDS, FlushPosition, GARBAGE, GarbageRecord, IDENTITY, LAST_RUN, NEW,
+    POSITION, RENAME, RESULT, SERIES, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
 use crate::clock::trust::ClockRecord;
 use crate::wal::Watermarks;
@@ -70,57 +70,57 @@ impl CatalogTransaction {
         self.batch.size_in_bytes()
     }
 
-    pub fn position(&mut self, position: &FlushPosition) {
+    pub fn put_flush_position(&mut self, position: &FlushPosition) {
         self.batch.put([POSITION], encode(position));
     }
 
-    pub fn identity(&mut self, identity: &CatalogIdentity) {
+    pub fn put_identity(&mut self, identity: &CatalogIdentity) {
         self.batch.put([IDENTITY], encode(identity));
         self.identity = Some(*identity);
     }
 
-    pub fn watermarks(&mut self, watermarks: &Watermarks) {
+    pub fn put_watermarks(&mut self, watermarks: &Watermarks) {
         self.batch.put([WATERMARKS], encode(&watermarks.list()));
     }
 
     /// Records whether anything was ever created here.
     pub fn set_new(&mut self, is_new: bool) {
         if is_new {
-            self.batch.put([NEW], [])
+            self.batch.put([NEW], []);
         } else {
-            self.batch.delete([NEW])
+            self.batch.delete([NEW]);
         }
     }
 
     /// Records whether this node has yet to finish its initial sync.
-    pub fn syncing(&mut self, is_syncing: bool) {
+    pub fn set_syncing(&mut self, is_syncing: bool) {
         if is_syncing {
-            self.batch.put([SYNCING], [])
+            self.batch.put([SYNCING], []);
         } else {
-            self.batch.delete([SYNCING])
+            self.batch.delete([SYNCING]);
         }
     }
 
-    pub fn applied(&mut self, applied: &LastApplied) {
+    pub fn put_last_applied(&mut self, applied: &LastApplied) {
         self.batch.put([APPLIED], encode(applied));
     }
 
     /// Adds a result, which replaces the oldest one.
-    pub fn applied_result(&mut self, result: &AppliedResult) {
+    pub fn put_applied_result(&mut self, result: &AppliedResult) {
         let key = with_number(vec![RESULT], result.index % MAX_RETAINED_RESULTS);
         self.batch.put(key, encode(result));
     }
 
-    pub fn clock(&mut self, record: &ClockRecord) {
+    pub fn put_clock(&mut self, record: &ClockRecord) {
         self.batch.put([CLOCK], encode(record));
     }
 
     /// Writes a database with all renames of its measurements.
-    pub fn database(&mut self, database: &Database) {
+    pub fn put_database(&mut self, database: &Database) {
         self.update_database(database);
         self.remove_prefix(&database_key(RENAME, database.stored_name()));
         for index in 0..database.measurement_names.len() {
-            self.rename(database, index);
+            self.put_rename(database, index);
         }
     }
 
@@ -138,7 +138,7 @@ impl CatalogTransaction {
     }
 
     /// Writes the rename of a measurement, by its index among those of the database.
-    pub fn rename(&mut self, database: &Database, index: usize) {
+    pub fn put_rename(&mut self, database: &Database, index: usize) {
         if let Some(rename) = database.measurement_names.renames_from(index).next() {
             let key = with_number(database_key(RENAME, database.stored_name()), index as u64);
             self.batch.put(key, encode(rename));
@@ -146,7 +146,7 @@ impl CatalogTransaction {
         }
     }
 
-    pub fn user(&mut self, user: &User) {
+    pub fn put_user(&mut self, user: &User) {
         self.batch.put(database_key(USER, &user.name), encode(user));
     }
 
@@ -157,7 +157,7 @@ impl CatalogTransaction {
     /// Removes a database with all its records. Its files become garbage.
     pub fn remove_database(&mut self, database: &Database) {
         self.remove_database_name(&database.name);
-        for kind in [TABLE, SERIES, FILE, SUMS, TOMBSTONE, RENAME] {
+        for kind in [TABLE, SERIES, FILE, DIGESTS, TOMBSTONE, RENAME] {
             self.remove_prefix(&database_key(kind, database.stored_name()));
         }
     }
@@ -169,19 +169,19 @@ impl CatalogTransaction {
         self.remove_backfills(name);
     }
 
-    pub fn table(&mut self, table: &TableName, record: &TableRecord) {
+    pub fn put_table(&mut self, table: &TableName, record: &TableRecord) {
         self.batch.put(table_key(TABLE, table), encode(record));
     }
 
     /// Removes a table with its series and files. The files become garbage.
     pub fn remove_table(&mut self, table: &TableName) {
         self.batch.delete(table_key(TABLE, table));
-        for kind in [SERIES, FILE, SUMS] {
+        for kind in [SERIES, FILE, DIGESTS] {
             self.remove_prefix(&table_key(kind, table));
         }
     }
 
-    pub fn series(&mut self, table: &TableName, key: &[u8]) {
+    pub fn put_series(&mut self, table: &TableName, key: &[u8]) {
         let mut series_key = table_key(SERIES, table);
         series_key.extend_from_slice(key);
         self.batch.put(series_key, []);
@@ -202,7 +202,7 @@ impl CatalogTransaction {
     ) {
         for file in removed {
             self.remove_file_entry(table, file);
-            self.garbage(file);
+            self.mark_garbage(file);
         }
         for file in added {
             self.batch
@@ -212,14 +212,14 @@ impl CatalogTransaction {
 
     /// Removes a file from the catalog but leaves it on disk.
     pub fn remove_file_entry(&mut self, table: &TableName, file: &FileEntry) {
-        for kind in [FILE, SUMS] {
+        for kind in [FILE, DIGESTS] {
             self.batch
                 .delete(with_number(table_key(kind, table), file.id));
         }
     }
 
     /// Marks a file for removal from disk.
-    pub fn garbage(&mut self, file: &FileEntry) {
+    pub fn mark_garbage(&mut self, file: &FileEntry) {
         let garbage = GarbageRecord { id: file.id };
         self.batch
             .put(database_key(GARBAGE, &file.path), encode(&garbage));
@@ -230,7 +230,7 @@ impl CatalogTransaction {
         self.batch.delete(database_key(GARBAGE, &file.path));
     }
 
-    pub fn last_run(&mut self, run: &LastRun) {
+    pub fn put_last_run(&mut self, run: &LastRun) {
         self.batch.put(
             query_key(LAST_RUN, &run.database, &run.name),
             encode(&run.at_ns),
@@ -241,11 +241,11 @@ impl CatalogTransaction {
         self.batch.delete(query_key(LAST_RUN, database, query));
     }
 
-    pub fn tombstone(&mut self, database: &str, tombstone: &Tombstone) {
+    pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {
         let key = with_number(database_key(TOMBSTONE, database), tombstone.seq);
         self.batch.put(key, encode(tombstone));
         if tombstone.measurements.fields().is_some() {
-            self.format = self.format.max(FORMAT_WITH_FIELDS);
+            self.format = self.format.max(FORMAT_FIELD_DELETES);
         }
     }
 

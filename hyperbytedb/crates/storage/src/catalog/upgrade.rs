@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use super::transaction::encode;
 use super::{
-    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_LATEST, FORMAT_VERSION, TOMBSTONE,
+    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_BASE, FORMAT_LATEST, TOMBSTONE,
     decode, split_table_key, truncated_key_error,
 };
 use crate::clock::Version;
@@ -31,7 +31,7 @@ impl Catalog {
     pub fn upgrade(&self, wal_position: u64) -> Result<()> {
         match self.format()? {
             FORMAT_ALTERED => return self.extract_renames(),
-            FORMAT_VERSION..=FORMAT_LATEST => return Ok(()),
+            FORMAT_BASE..=FORMAT_LATEST => return Ok(()),
             1 => {}
             format => {
                 return Err(StorageError::NewerFormat {
@@ -41,12 +41,12 @@ impl Catalog {
             }
         }
         let mut tombstones = Vec::new();
-        let mut changes = CatalogTransaction::default();
+        let mut transaction = CatalogTransaction::default();
         self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
             let (table, _) = split_table_key(key).ok_or_else(|| truncated_key_error("a delete"))?;
             let old: TombstoneV1 = decode(&table.measurement, value)?;
             tombstones.push((table, old));
-            changes.batch.delete(key);
+            transaction.batch.delete(key);
             Ok(())
         })?;
         tombstones.sort_by_key(|(_, old)| old.version);
@@ -63,10 +63,10 @@ impl Catalog {
                 seq,
                 wal_position,
             };
-            changes.tombstone(&table.database, &tombstone);
+            transaction.put_tombstone(&table.database, &tombstone);
         }
-        changes.batch.put([FORMAT], encode(&FORMAT_VERSION));
-        self.commit(changes)
+        transaction.batch.put([FORMAT], encode(&FORMAT_BASE));
+        self.commit(transaction)
     }
 
     /// Moves the renames of measurements from the records of their databases into records of their own.
@@ -76,10 +76,10 @@ impl Catalog {
         if databases.is_empty() {
             return Ok(());
         }
-        let mut changes = CatalogTransaction::default();
+        let mut transaction = CatalogTransaction::default();
         for database in &databases {
-            changes.database(database);
+            transaction.put_database(database);
         }
-        self.commit(changes)
+        self.commit(transaction)
     }
 }

@@ -16,7 +16,7 @@ const RANGE_LENGTH: u64 = 1 << 40;
 /// Orders copies that arrive within one millisecond. The remaining bits last for two years.
 const TICK_BITS: u32 = 4;
 /// Versions reserved at the start of a range for snapshots taken before the migration was opened, one per run.
-const EARLY_RUNS: u64 = 1 << 20;
+const RESERVED_RUN_VERSIONS: u64 = 1 << 20;
 
 impl Version {
     /// Returns true for the version of data that some migration has copied.
@@ -79,9 +79,9 @@ impl MigrationVersions {
     }
 
     fn version_at(&self, millis: u64, tick: u64) -> Version {
-        let offset = EARLY_RUNS + ((millis - self.opened_ms) << TICK_BITS) + tick;
+        let offset = RESERVED_RUN_VERSIONS + ((millis - self.opened_ms) << TICK_BITS) + tick;
         // Leave versions at the end for runs, each of which needs a higher version than the last.
-        Version(self.first.0 + offset.min(RANGE_LENGTH - EARLY_RUNS))
+        Version(self.first.0 + offset.min(RANGE_LENGTH - RESERVED_RUN_VERSIONS))
     }
 }
 
@@ -91,20 +91,20 @@ mod tests {
 
     const OPENED_MS: u64 = 1_800_000_000_000;
 
-    fn clock(after_ms: u64, counter: u64) -> Version {
+    fn clock_version(after_ms: u64, counter: u64) -> Version {
         Version((((OPENED_MS + after_ms) << COUNTER_BITS) + counter) << NODE_BITS)
     }
 
     #[test]
     fn snapshot_is_ordered_among_copies_by_its_time() {
-        let versions = MigrationVersions::new(1, clock(0, 0));
+        let versions = MigrationVersions::new(1, clock_version(0, 0));
         let ascending = [
-            versions.for_snapshot(clock(0, 0).time_ns() - 1),
-            versions.for_copy(clock(0, 0)),
-            versions.for_copy(clock(5, 0)),
-            versions.for_copy(clock(5, 4000)),
-            versions.for_snapshot(clock(5, 0).time_ns()),
-            versions.for_copy(clock(6, 1)),
+            versions.for_snapshot(clock_version(0, 0).time_ns() - 1),
+            versions.for_copy(clock_version(0, 0)),
+            versions.for_copy(clock_version(5, 0)),
+            versions.for_copy(clock_version(5, 4000)),
+            versions.for_snapshot(clock_version(5, 0).time_ns()),
+            versions.for_copy(clock_version(6, 1)),
             versions.for_snapshot(i64::MAX),
         ];
         assert!(ascending.is_sorted_by(|a, b| a < b), "{ascending:?}");
@@ -114,12 +114,12 @@ mod tests {
     #[test]
     fn later_migration_has_lower_versions() {
         let [first, second, last] = [1, 2, MigrationVersions::MAX_MIGRATIONS]
-            .map(|number| MigrationVersions::new(number, clock(0, 0)));
+            .map(|number| MigrationVersions::new(number, clock_version(0, 0)));
         assert_eq!(
             (first.end, second.end),
             (Version::ABOVE_MIGRATED, first.first)
         );
         assert!(last.first.is_migrated() && !Version(last.first.0 - 1).is_migrated());
-        assert!(!clock(0, 0).is_migrated());
+        assert!(!clock_version(0, 0).is_migrated());
     }
 }

@@ -106,7 +106,7 @@ impl ClockReference {
 #[derive(Debug, Clone, Copy)]
 struct SuspectClock {
     reference: ClockReference,
-    steady: Duration,
+    steady_time: Duration,
 }
 
 /// Tracks whether the wall clock is trusted or suspect.
@@ -129,7 +129,7 @@ impl ClockTrust {
             trusted: (record.trusted_ns >= MIN_VALID_TIME_NS).then_some(trusted),
             suspect: record.suspect.map(|suspect| SuspectClock {
                 reference: ClockReference::before_start(suspect.wall_ns, start),
-                steady: Duration::from_secs(suspect.steady_secs),
+                steady_time: Duration::from_secs(suspect.steady_secs),
             }),
         }
     }
@@ -141,9 +141,12 @@ impl ClockTrust {
             return true;
         }
         match self.steady_time_if_suspect(now) {
-            Some(steady) if steady < PROBATION => {
+            Some(steady_time) if steady_time < PROBATION => {
                 let reference = ClockReference::measured(now);
-                self.suspect = Some(SuspectClock { reference, steady });
+                self.suspect = Some(SuspectClock {
+                    reference,
+                    steady_time,
+                });
                 false
             }
             _ => {
@@ -158,7 +161,7 @@ impl ClockTrust {
         match self.suspect {
             Some(suspect) if suspect.reference.has_jumped_ahead(now) => Some(Duration::ZERO),
             Some(suspect) if suspect.reference.lead_ns(now) >= -MAX_DRIFT_NS => {
-                Some(suspect.steady + suspect.reference.age(now.monotonic))
+                Some(suspect.steady_time + suspect.reference.age(now.monotonic))
             }
             _ => self
                 .trusted?
@@ -185,7 +188,7 @@ impl ClockTrust {
             trusted_ns: self.trusted?.expected_ns(now),
             suspect: self.suspect.map(|suspect| SuspectRecord {
                 wall_ns: suspect.reference.reading.wall_ns,
-                steady_secs: suspect.steady.as_secs(),
+                steady_secs: suspect.steady_time.as_secs(),
             }),
         })
     }
@@ -198,12 +201,12 @@ mod tests {
     const NOON: i64 = 20_000 * DAY_NS;
 
     /// A node whose clock was trusted at `NOON`.
-    struct Node {
+    struct TestNode {
         trust: ClockTrust,
         now: ClockReading,
     }
 
-    impl Node {
+    impl TestNode {
         fn new() -> Self {
             let now = ClockReading {
                 wall_ns: NOON,
@@ -233,7 +236,7 @@ mod tests {
 
     #[test]
     fn jumped_clock_is_trusted_after_one_steady_day() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(node.run(5));
         assert!(!node.jump(400 * DAY_NS));
         assert!(!node.run(23));
@@ -243,7 +246,7 @@ mod tests {
 
     #[test]
     fn corrected_or_confirmed_clock_is_trusted_at_once() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(!node.jump(400 * DAY_NS));
         assert!(node.jump(-400 * DAY_NS));
         assert!(!node.jump(400 * DAY_NS));
@@ -253,7 +256,7 @@ mod tests {
 
     #[test]
     fn short_jump_stays_suspect_after_restart() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(!node.jump(3 * DAY_NS));
         assert!(!node.restart(0));
         assert!(!node.restart(2 * DAY_NS));
@@ -262,14 +265,14 @@ mod tests {
 
     #[test]
     fn smaller_error_after_restart_stays_suspect() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(!node.jump(400 * DAY_NS));
         assert!(!node.restart(-395 * DAY_NS));
     }
 
     #[test]
     fn probation_counts_running_time_across_restarts() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(!node.restart(30 * DAY_NS));
         assert!(!node.run(12));
         assert!(!node.restart(3 * DAY_NS));
@@ -279,7 +282,7 @@ mod tests {
 
     #[test]
     fn second_jump_restarts_probation() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(!node.restart(30 * DAY_NS));
         assert!(!node.run(23));
         assert!(!node.jump(400 * DAY_NS));
@@ -288,7 +291,7 @@ mod tests {
 
     #[test]
     fn jump_forward_after_jump_back_is_suspect() {
-        let mut node = Node::new();
+        let mut node = TestNode::new();
         assert!(node.jump(-900 * DAY_NS));
         assert!(!node.jump(900 * DAY_NS));
     }
@@ -296,7 +299,7 @@ mod tests {
     #[test]
     fn clock_set_late_is_compared_with_time_before_restart() {
         for (days, is_trusted) in [(6, true), (8, false)] {
-            let mut node = Node::new();
+            let mut node = TestNode::new();
             assert!(node.restart(-NOON));
             assert_eq!(node.jump(NOON + days * DAY_NS), is_trusted);
         }

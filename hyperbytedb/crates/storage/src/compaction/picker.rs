@@ -43,7 +43,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::clock::Version;
 use crate::compaction::CompactionLimits;
-use crate::files::{FAN_OUT, FileHandle, Slot};
+use crate::files::{FAN_OUT, FileHandle, TimeSlot};
 use crate::metrics::COMPACTION_KINDS;
 use crate::time_span::TimeSpan;
 
@@ -99,12 +99,12 @@ impl FileInfo {
         (self.max_version, self.id)
     }
 
-    fn time(&self) -> TimeSpan {
+    fn time_range(&self) -> TimeSpan {
         TimeSpan::new(self.min_time, self.max_time)
     }
 
-    fn overlaps(&self, time: TimeSpan) -> bool {
-        self.time().overlaps(time)
+    fn overlaps(&self, time_range: TimeSpan) -> bool {
+        self.time_range().overlaps(time_range)
     }
 }
 
@@ -153,7 +153,7 @@ pub(crate) struct OutputLayout {
 
 impl OutputLayout {
     /// One file for a slot.
-    pub fn single_file(slot: Slot, partition_ns: i64) -> Self {
+    pub fn single_file(slot: TimeSlot, partition_ns: i64) -> Self {
         Self {
             start: slot.start(partition_ns),
             length: slot.length(partition_ns),
@@ -162,7 +162,7 @@ impl OutputLayout {
     }
 
     /// Splits a slot into the narrower ones that it consists of.
-    fn by_child_slots(slot: Slot, partition_ns: i64) -> Self {
+    fn by_child_slots(slot: TimeSlot, partition_ns: i64) -> Self {
         Self {
             length: slot.length(partition_ns) / FAN_OUT,
             file_count: FAN_OUT as u64,
@@ -203,7 +203,7 @@ pub(crate) fn plan(
     keep_versions: bool,
     limits: &CompactionLimits,
 ) -> Option<CompactionJob> {
-    let picker = Picker {
+    let picker = CompactionPicker {
         files,
         now_ms,
         keep_versions,
@@ -220,7 +220,7 @@ pub(crate) fn plan(
 
 /// The number of files in excess of those that each slot needs.
 pub(crate) fn excess_files(files: &[FileInfo], limits: &CompactionLimits) -> u64 {
-    let picker = Picker {
+    let picker = CompactionPicker {
         files,
         now_ms: 0,
         keep_versions: false,
@@ -231,7 +231,7 @@ pub(crate) fn excess_files(files: &[FileInfo], limits: &CompactionLimits) -> u64
     picker.slots().iter().map(excess).sum()
 }
 
-struct Picker<'a> {
+struct CompactionPicker<'a> {
     files: &'a [FileInfo],
     now_ms: u64,
     keep_versions: bool,
@@ -241,7 +241,7 @@ struct Picker<'a> {
 /// A slot with its files sorted by version. A corrupt file forms a group of its own, which separates the files
 /// before and after it.
 struct SlotFiles {
-    slot: Slot,
+    slot: TimeSlot,
     files: Vec<FileInfo>,
 }
 
@@ -272,28 +272,28 @@ impl SlotFiles {
     /// The files in time order, grouped by overlap.
     fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
         let mut by_time = self.files.clone();
-        by_time.sort_unstable_by_key(|file| (file.time(), file.id));
-        let mut clusters: Vec<Vec<FileInfo>> = Vec::new();
+        by_time.sort_unstable_by_key(|file| (file.time_range(), file.id));
+        let mut overlap_groups: Vec<Vec<FileInfo>> = Vec::new();
         let mut max_time = i64::MIN;
         for file in by_time {
-            match clusters.last_mut() {
+            match overlap_groups.last_mut() {
                 Some(last) if file.min_time <= max_time => last.push(file),
-                _ => clusters.push(vec![file]),
+                _ => overlap_groups.push(vec![file]),
             }
             max_time = max_time.max(file.max_time);
         }
-        clusters
+        overlap_groups
     }
 }
 
-impl Picker<'_> {
+impl CompactionPicker<'_> {
     fn slots(&self) -> Vec<SlotFiles> {
-        let mut by_slot: Vec<(Slot, FileInfo)> = self
+        let mut by_slot: Vec<(TimeSlot, FileInfo)> = self
             .files
             .iter()
             .map(|file| {
                 (
-                    Slot::containing(file.time(), self.limits.partition_ns),
+                    TimeSlot::containing(file.time_range(), self.limits.partition_ns),
                     *file,
                 )
             })
@@ -309,13 +309,13 @@ impl Picker<'_> {
     }
 
     /// Milliseconds since the latest row of some files arrived.
-    fn age(&self, files: &[FileInfo]) -> u64 {
+    fn age_ms(&self, files: &[FileInfo]) -> u64 {
         let latest = files.iter().map(|file| file.arrived_ms).max();
         self.now_ms.saturating_sub(latest.unwrap_or(0))
     }
 
     fn is_idle(&self, group: &SlotFiles) -> bool {
-        self.age(&group.files) >= self.limits.idle_ms
+        self.age_ms(&group.files) >= self.limits.idle_ms
     }
 
     fn target_bytes(&self) -> u64 {
@@ -331,7 +331,7 @@ impl Picker<'_> {
 
     /// Returns true if a file is much larger than the largest that compaction writes, and can be split.
     fn is_too_large(&self, file: &FileInfo) -> bool {
-        file.bytes > 2 * self.target_bytes() && self.can_split(file.time())
+        file.bytes > 2 * self.target_bytes() && self.can_split(file.time_range())
     }
 
     /// Returns true if a time range is longer than a hundred-thousandth of a partition, about a second of a day.
@@ -342,28 +342,28 @@ impl Picker<'_> {
 
     /// Returns true if the files of a slot do not overlap, and no two neighbours would fit into one.
     fn is_fully_compacted(&self, group: &SlotFiles) -> bool {
-        let clusters = group.overlap_groups();
+        let overlap_groups = group.overlap_groups();
         let fit_in_one_file = |pair: &[Vec<FileInfo>]| {
             total_bytes(&pair[0]) + total_bytes(&pair[1]) <= self.target_bytes()
         };
-        clusters.iter().all(|files| files.len() == 1)
-            && !clusters.windows(2).any(fit_in_one_file)
+        overlap_groups.iter().all(|files| files.len() == 1)
+            && !overlap_groups.windows(2).any(fit_in_one_file)
             && !group.files.iter().any(|file| self.is_too_large(file))
     }
 
     /// Finds a file whose rows would wrongly lose to older ones if only `inputs` were compacted: it overlaps them in
     /// both time and version, or was written together with one of them. `None` if rows keep their versions.
     fn find_interleaved(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
-        let low = inputs.iter().map(|file| file.min_version).min()?;
-        if self.keep_versions || low.is_migrated() || inputs.len() < 2 {
+        let min_version = inputs.iter().map(|file| file.min_version).min()?;
+        if self.keep_versions || min_version.is_migrated() || inputs.len() < 2 {
             return None;
         }
-        let high = inputs.iter().map(|file| file.max_version).max()?;
+        let max_version = inputs.iter().map(|file| file.max_version).max()?;
         let span = time_span(inputs);
         let is_interleaved = |file: &&FileInfo| {
             file.overlaps(span)
                 && inputs.iter().all(|input| input.id != file.id)
-                && (file.max_version > low && file.min_version <= high
+                && (file.max_version > min_version && file.min_version <= max_version
                     || inputs
                         .iter()
                         .any(|input| input.max_version == file.max_version))
@@ -376,23 +376,23 @@ impl Picker<'_> {
     fn build_job(
         &self,
         kind: CompactionKind,
-        slot: Slot,
+        slot: TimeSlot,
         files: &[FileInfo],
     ) -> Option<CompactionJob> {
         let mut files = files.to_vec();
         files.sort_unstable_by_key(FileInfo::sort_key);
-        let overlap = |count: &usize| {
-            let last = files[*count - 1].time();
+        let has_overlap = |count: &usize| {
+            let last = files[*count - 1].time_range();
             files[..*count - 1].iter().any(|file| file.overlaps(last))
         };
-        let min_count = (2..=files.len()).find(overlap).unwrap_or(2);
+        let min_count = (2..=files.len()).find(has_overlap).unwrap_or(2);
         let mut series = 0;
         let fits = |file: &&FileInfo| {
             series += file.series;
             series <= self.limits.max_series
         };
-        let fitting = files.iter().take(MAX_INPUT_FILES).take_while(fits).count();
-        let mut count = fitting.max(min_count).min(files.len());
+        let fitting_count = files.iter().take(MAX_INPUT_FILES).take_while(fits).count();
+        let mut count = fitting_count.max(min_count).min(files.len());
         // Files that were written together stay together. All files of a migration's run have one version.
         while count < files.len()
             && files[count].max_version == files[count - 1].max_version
@@ -449,24 +449,25 @@ impl Picker<'_> {
 
     /// Finds the smallest size class with enough consecutive files in a slot; smaller files among them are included.
     fn pick_tiered(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
-        let class = |file: &FileInfo| file.rows.max(1).ilog(4);
+        let size_class_for = |file: &FileInfo| file.rows.max(1).ilog(4);
         let min_files = self.limits.min_files.max(2);
-        let mut crowded: Vec<&SlotFiles> = slots
+        let mut candidates: Vec<&SlotFiles> = slots
             .iter()
             .filter(|group| group.files.len() >= min_files)
             .collect();
-        crowded.sort_by_key(|group| std::cmp::Reverse(group.files.len()));
-        for group in crowded {
+        candidates.sort_by_key(|group| std::cmp::Reverse(group.files.len()));
+        for group in candidates {
             if self.is_idle(group) && group.files.len() <= MAX_INPUT_FILES {
                 // `pick_final` compacts all of them at once.
                 continue;
             }
-            let mut classes: Vec<u32> = group.files.iter().map(class).collect();
+            let mut classes: Vec<u32> = group.files.iter().map(size_class_for).collect();
             classes.sort_unstable();
             classes.dedup();
             for size_class in classes {
-                let is_eligible =
-                    |file: &FileInfo| class(file) <= size_class && file.bytes < self.target_bytes();
+                let is_eligible = |file: &FileInfo| {
+                    size_class_for(file) <= size_class && file.bytes < self.target_bytes()
+                };
                 for run in group
                     .files
                     .chunk_by(|a, b| is_eligible(a) == is_eligible(b))
@@ -479,15 +480,15 @@ impl Picker<'_> {
                         bytes += file.bytes;
                         bytes <= self.target_bytes()
                     };
-                    let fitting = run
+                    let fitting_count = run
                         .iter()
                         .take(MAX_TIER_FILES.max(min_files))
                         .take_while(fits)
                         .count();
-                    let inputs = &run[..fitting];
+                    let inputs = &run[..fitting_count];
                     let count_in_class = inputs
                         .iter()
-                        .filter(|file| class(file) == size_class)
+                        .filter(|file| size_class_for(file) == size_class)
                         .count();
                     if count_in_class < min_files {
                         continue;
@@ -504,15 +505,15 @@ impl Picker<'_> {
     /// Compacts the files of idle slots if they overlap, are too many, or are too large.
     fn pick_final(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let is_due = |group: &&SlotFiles| self.is_idle(group) && !self.is_fully_compacted(group);
-        let mut waiting: Vec<&SlotFiles> = slots.iter().filter(is_due).collect();
-        waiting.sort_by_key(|group| (std::cmp::Reverse(group.files.len()), -group.slot.index));
-        waiting.into_iter().find_map(|group| {
-            let clusters = group.overlap_groups();
-            let overlapping = clusters.iter().filter(|files| files.len() > 1);
+        let mut candidates: Vec<&SlotFiles> = slots.iter().filter(is_due).collect();
+        candidates.sort_by_key(|group| (std::cmp::Reverse(group.files.len()), -group.slot.index));
+        candidates.into_iter().find_map(|group| {
+            let overlap_groups = group.overlap_groups();
+            let overlapping = overlap_groups.iter().filter(|files| files.len() > 1);
             overlapping
                 .filter_map(|files| self.pick_overlapping(group.slot, files))
                 .next()
-                .or_else(|| self.pick_adjacent(group.slot, &clusters))
+                .or_else(|| self.pick_adjacent(group.slot, &overlap_groups))
                 .or_else(|| self.pick_oversized(group))
         })
     }
@@ -520,30 +521,34 @@ impl Picker<'_> {
     /// Compacts files that overlap, directly or transitively. If they are too large for one job, divides their time
     /// span into eighths and splits the files that cross a boundary, which leaves smaller overlap groups. With steady
     /// writes, where each file overlaps the next by a few seconds, few files need splitting.
-    fn pick_overlapping(&self, slot: Slot, files: &[FileInfo]) -> Option<CompactionJob> {
+    fn pick_overlapping(&self, slot: TimeSlot, files: &[FileInfo]) -> Option<CompactionJob> {
         let span = time_span(files);
         if total_bytes(files) > MAX_OUTPUT_FILES * self.target_bytes() && self.can_split(span) {
             let layout = OutputLayout::even(span, MAX_OUTPUT_FILES);
-            let crosses = |file: &&FileInfo| {
+            let crosses_boundary = |file: &&FileInfo| {
                 layout.file_index(file.min_time) != layout.file_index(file.max_time)
             };
             return files
                 .iter()
-                .filter(crosses)
+                .filter(crosses_boundary)
                 .find_map(|file| Self::split(file, layout));
         }
         self.build_job(CompactionKind::Final, slot, files)
     }
 
     /// Compacts neighbours in time that fit into one file.
-    fn pick_adjacent(&self, slot: Slot, clusters: &[Vec<FileInfo>]) -> Option<CompactionJob> {
-        (0..clusters.len()).find_map(|first| {
+    fn pick_adjacent(
+        &self,
+        slot: TimeSlot,
+        overlap_groups: &[Vec<FileInfo>],
+    ) -> Option<CompactionJob> {
+        (0..overlap_groups.len()).find_map(|first| {
             let mut bytes = 0;
             let fits = |files: &&Vec<FileInfo>| {
                 bytes += total_bytes(files);
                 bytes <= self.target_bytes()
             };
-            let run = clusters[first..]
+            let run = overlap_groups[first..]
                 .iter()
                 .take(MAX_INPUT_FILES)
                 .take_while(fits);
@@ -557,7 +562,7 @@ impl Picker<'_> {
         let mut files = group.files.iter();
         let file = files.find(|file| self.is_too_large(file))?;
         let layout = match group.slot.level {
-            0 => OutputLayout::even(file.time(), self.output_file_count(file.bytes)),
+            0 => OutputLayout::even(file.time_range(), self.output_file_count(file.bytes)),
             _ => OutputLayout::by_child_slots(group.slot, self.limits.partition_ns),
         };
         Self::split(file, layout)
@@ -571,35 +576,39 @@ impl Picker<'_> {
         wide.rev().find_map(|group| {
             let partition_ns = self.limits.partition_ns;
             let span = TimeSpan::new(group.slot.start(partition_ns), group.slot.end(partition_ns));
-            let is_within = |file: &FileInfo| span.covers(file.time());
+            let is_within = |file: &FileInfo| span.covers(file.time_range());
             let is_wide = |file: &FileInfo| group.files.iter().any(|other| other.id == file.id);
             let is_late = |file: &&FileInfo| {
                 let mut wide_files = group.files.iter();
                 !is_wide(file)
                     && is_within(file)
-                    && wide_files.any(|wide| file.overlaps(wide.time()))
+                    && wide_files.any(|wide| file.overlaps(wide.time_range()))
             };
-            let late: Vec<FileInfo> = self.files.iter().filter(is_late).copied().collect();
+            let late_files: Vec<FileInfo> = self.files.iter().filter(is_late).copied().collect();
             let mut inputs = group.files.clone();
-            if late.is_empty() && self.is_fully_compacted(group) {
+            if late_files.is_empty() && self.is_fully_compacted(group) {
                 return None;
             }
             if self.is_fully_compacted(group) {
-                inputs.retain(|wide| late.iter().any(|file| file.overlaps(wide.time())));
+                inputs.retain(|wide| {
+                    late_files
+                        .iter()
+                        .any(|file| file.overlaps(wide.time_range()))
+                });
             }
-            inputs.extend(late);
+            inputs.extend(late_files);
             while let Some(file) = self.find_interleaved(&inputs) {
                 if !is_within(file) {
                     return None;
                 }
                 inputs.push(*file);
             }
-            let (wide_files, late): (Vec<FileInfo>, Vec<FileInfo>) =
+            let (wide_files, late_files): (Vec<FileInfo>, Vec<FileInfo>) =
                 inputs.iter().partition(|f| is_wide(f));
-            if !self.is_worth_compacting(&late, total_rows(&wide_files)) {
+            if !self.is_worth_compacting(&late_files, total_rows(&wide_files)) {
                 return None;
             }
-            if total_rows(&wide_files) < total_rows(&late)
+            if total_rows(&wide_files) < total_rows(&late_files)
                 && total_bytes(&inputs) > self.target_bytes() / 2
             {
                 let layout = OutputLayout::by_child_slots(group.slot, partition_ns);
@@ -611,17 +620,17 @@ impl Picker<'_> {
 
     /// Returns true if late files should be compacted with wide ones of `wide_rows` rows. Many late rows are compacted
     /// at once, fewer ones later, so that one late row a day does not cause a large file to be rewritten each day.
-    fn is_worth_compacting(&self, late: &[FileInfo], wide_rows: u64) -> bool {
-        let rows = total_rows(late);
-        let age = self.age(late);
+    fn is_worth_compacting(&self, late_files: &[FileInfo], wide_rows: u64) -> bool {
+        let rows = total_rows(late_files);
+        let age = self.age_ms(late_files);
         if rows == 0 || age < self.limits.idle_ms {
             return false;
         }
         let threshold = wide_rows / LATE_ROW_RATIO;
-        let wait = LATE_ROW_DELAY_MS
+        let delay_ms = LATE_ROW_DELAY_MS
             .saturating_mul(threshold / rows)
             .min(MAX_LATE_ROW_DELAY_MS);
-        rows >= threshold || age >= wait || self.limits.is_forced
+        rows >= threshold || age >= delay_ms || self.limits.is_forced
     }
 
     fn pick_widening(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
@@ -629,7 +638,7 @@ impl Picker<'_> {
             return None;
         }
         let partition_ns = self.limits.partition_ns;
-        let mut groups_by_slot: BTreeMap<Slot, Vec<&SlotFiles>> = BTreeMap::new();
+        let mut groups_by_slot: BTreeMap<TimeSlot, Vec<&SlotFiles>> = BTreeMap::new();
         let mut parents = BTreeSet::new();
         for group in slots {
             parents.extend(group.slot.wider());
@@ -654,11 +663,14 @@ impl Picker<'_> {
             }
             let is_ready =
                 |child: &&SlotFiles| self.is_idle(child) && self.is_fully_compacted(child);
-            let (wide, late): (Vec<&SlotFiles>, Vec<&SlotFiles>) =
+            let (wide, late_files): (Vec<&SlotFiles>, Vec<&SlotFiles>) =
                 children.iter().partition(|child| child.slot == parent);
-            let late: Vec<FileInfo> = late.iter().flat_map(|child| child.files.clone()).collect();
+            let late_files: Vec<FileInfo> = late_files
+                .iter()
+                .flat_map(|child| child.files.clone())
+                .collect();
             let wide_rows = wide.iter().map(|child| child.rows()).sum();
-            if wide_rows > 0 && !self.is_worth_compacting(&late, wide_rows) {
+            if wide_rows > 0 && !self.is_worth_compacting(&late_files, wide_rows) {
                 return None;
             }
             if !children.iter().all(is_ready) {

@@ -6,7 +6,7 @@ use crate::catalog::CatalogTransaction;
 use crate::compaction::picker::{CompactionJob, CompactionKind, OutputLayout};
 use crate::compaction::rewrite::CompactionError;
 use crate::error::Result;
-use crate::files::{FileHandle, Slot};
+use crate::files::{FileHandle, TimeSlot};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -43,12 +43,12 @@ pub(crate) fn next_action(
         let (Some(first), Some(last)) = (delete_times.clone().min(), delete_times.max()) else {
             return false;
         };
-        let since = file.deleted_since(first);
+        let since = file.record_delete(first);
         skip_delay
             || now_ms.saturating_sub(last) >= PURGE_DELAY_MS
             || now_ms.saturating_sub(since) >= MAX_PURGE_DELAY_MS
     };
-    let (file, tombstones, newest) = {
+    let (file, tombstones, newest_seq) = {
         let inner = table.read();
         let tombstones_for = |file: &Arc<FileHandle>| -> Vec<Arc<DatabaseTombstone>> {
             let tombstones = inner.tombstones.iter().map(|entry| &entry.definition);
@@ -72,10 +72,10 @@ pub(crate) fn next_action(
         error,
     })?;
     if !has_deleted_points {
-        return Ok(Some(PurgeAction::MarkClean(file, newest)));
+        return Ok(Some(PurgeAction::MarkClean(file, newest_seq)));
     }
     let partition_ns = state.partition_ns(&table.stored_name);
-    let slot = Slot::containing(file.time_span(), partition_ns);
+    let slot = TimeSlot::containing(file.time_span(), partition_ns);
     Ok(Some(PurgeAction::Rewrite(CompactionJob {
         kind: CompactionKind::Purge,
         inputs: vec![file.id],
@@ -89,8 +89,8 @@ fn has_deleted_points(
     file: &FileHandle,
     tombstones: &[Arc<DatabaseTombstone>],
 ) -> Result<bool> {
-    let footer = state.data.footer_uncached(file)?;
-    let mut series = state.data.series_reader(file, &footer)?;
+    let footer = state.data_files.footer_uncached(file)?;
+    let mut series = state.data_files.series_reader(file, &footer)?;
     while let Some((key, span)) = series.current() {
         let is_matched = tombstones.iter().any(|tombstone| {
             span.min_time <= tombstone.tombstone.max_time
@@ -101,7 +101,7 @@ fn has_deleted_points(
             return Ok(true);
         }
         let advanced = series.advance();
-        advanced.ok_or_else(|| state.data.corrupt_series_error(file))?;
+        advanced.ok_or_else(|| state.data_files.corrupt_series_error(file))?;
     }
     Ok(false)
 }
@@ -124,15 +124,15 @@ pub(crate) fn mark_clean(
     }
     let mut entry = (***file).clone();
     entry.clean_seq = seq;
-    let mut changes = CatalogTransaction::default();
-    changes.replace_files(
+    let mut transaction = CatalogTransaction::default();
+    transaction.replace_files(
         &table.stored_name,
         std::iter::empty(),
         std::iter::once(&entry),
     );
     // The tombstones are removed only by a later transaction, so this record is durable first. If a crash loses both,
     // the file is checked again.
-    state.catalog.prepare(changes)?;
+    state.catalog.prepare(transaction)?;
     file.raise_clean_seq(seq);
     Ok(())
 }

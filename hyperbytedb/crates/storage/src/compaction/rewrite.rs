@@ -59,7 +59,7 @@ impl From<StorageError> for CompactionError {
 struct CompactionInputs {
     files: Vec<Arc<FileHandle>>,
     columns: Vec<ColumnDef>,
-    retyped: MultiTypeFields,
+    multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
     /// The sequence number of the table's newest tombstone.
     clean_seq: u64,
@@ -111,7 +111,7 @@ impl PendingFiles<'_> {
 impl Drop for PendingFiles<'_> {
     fn drop(&mut self) {
         for file in &self.files {
-            if let Err(error) = self.state.data.remove(file) {
+            if let Err(error) = self.state.data_files.remove(file) {
                 tracing::warn!(%error, "cannot remove file; it stays until the next start");
             }
         }
@@ -127,7 +127,8 @@ fn attribute_error(
     let CompactionError::Failed(error) = failure else {
         return failure;
     };
-    let is_cause = |file: &&Arc<FileHandle>| error.path() == Some(&*state.data.local_path(file));
+    let is_cause =
+        |file: &&Arc<FileHandle>| error.path() == Some(&*state.data_files.local_path(file));
     let files: Vec<String> = inputs
         .files
         .iter()
@@ -162,10 +163,10 @@ fn snapshot_inputs(table: &Table, ids: &[u64], retained_since: i64) -> Option<Co
     let tombstones = applicable
         .map(|resolved| resolved.definition.clone())
         .collect();
-    let (columns, retyped) = inner.read_columns();
+    let (columns, multi_type_fields) = inner.read_columns();
     Some(CompactionInputs {
         columns,
-        retyped,
+        multi_type_fields,
         tombstones,
         clean_seq: inner.tombstones.newest_seq(),
         retained_since: match earliest {
@@ -181,18 +182,18 @@ fn write_outputs(
     table: &Table,
     job: &CompactionJob,
     inputs: &CompactionInputs,
-    written: &mut Vec<FileEntry>,
+    output_files: &mut Vec<FileEntry>,
     mut throttle: Throttle<'_>,
 ) -> std::result::Result<(), CompactionError> {
     for file in &inputs.files {
         // Corrupt data that can still be read would otherwise get new, valid checksums.
-        state.data.verify(file)?;
+        state.data_files.verify(file)?;
         throttle.wait(0)?;
     }
     let memory = state.config.compaction.memory_per_compaction();
     let mut outputs = OutputWriters::new(state, table, job, inputs);
-    let mut walk = SeriesMerger::new(SeriesMergeSpec {
-        data: &state.data,
+    let mut merger = SeriesMerger::new(SeriesMergeSpec {
+        data_files: &state.data_files,
         files: &inputs.files,
         runs: &[],
         filter: None,
@@ -202,16 +203,16 @@ fn write_outputs(
         max_rows: CHUNK_ROWS,
         max_bytes: memory as u64 / 4,
     })?;
-    while let Some(chunk) = walk.next_batch()? {
+    while let Some(chunk) = merger.next_batch()? {
         let rows = chunk.rows.len();
         outputs.push(chunk)?;
         throttle.wait(rows)?;
     }
     for writer in outputs.writers.into_iter().flatten() {
-        written.push(writer.finish()?);
+        output_files.push(writer.finish()?);
     }
-    let names = written.iter().map(|file| file.path.as_str());
-    state.data.store().sync_directories(names)?;
+    let paths = output_files.iter().map(|file| file.path.as_str());
+    state.data_files.store().sync_directories(paths)?;
     Ok(())
 }
 
@@ -221,7 +222,7 @@ struct OutputWriters<'a> {
     table: &'a Table,
     inputs: &'a CompactionInputs,
     /// The memory for the unwritten rows of each file, in bytes.
-    group_bytes: usize,
+    row_group_bytes: usize,
     layout: OutputLayout,
     /// The length of a partition in nanoseconds.
     partition_ns: i64,
@@ -240,7 +241,9 @@ impl<'a> OutputWriters<'a> {
             state,
             table,
             inputs,
-            group_bytes: state.config.compaction.memory_per_compaction() / 2 / file_count as usize,
+            row_group_bytes: state.config.compaction.memory_per_compaction()
+                / 2
+                / file_count as usize,
             layout: job.layout,
             partition_ns: state.partition_ns(&table.stored_name),
             writers: (0..file_count).map(|_| None).collect(),
@@ -250,7 +253,7 @@ impl<'a> OutputWriters<'a> {
     fn push(&mut self, chunk: MergedBatch) -> Result<()> {
         let MergedBatch { keys, mut rows } = chunk;
         if !self.state.config.layout.keep_versions {
-            self.inputs.retyped.remove_overwritten(&mut rows);
+            self.inputs.multi_type_fields.remove_overwritten(&mut rows);
         }
         let series_key = |id: SeriesId| keys[id as usize].clone();
         if self.writers.len() == 1 {
@@ -295,7 +298,7 @@ impl<'a> OutputWriters<'a> {
         };
         let slot = &mut self.writers[index];
         if let Some(spec) = spec {
-            *slot = Some(self.state.data.writer(spec)?);
+            *slot = Some(self.state.data_files.writer(spec)?);
         }
         slot.as_mut().ok_or_else(|| {
             StorageError::Stopped("compaction has no writer for an output file".into())
@@ -306,8 +309,11 @@ impl<'a> OutputWriters<'a> {
         let files = &self.inputs.files;
         let versions = Version::bounds(files.iter().map(|file| file.versions()));
         let keep_versions = self.state.config.layout.needs_versions(versions);
-        let calls = self.inputs.columns.len();
-        let lookups: Vec<_> = files.iter().map(|file| file.column_lookup(calls)).collect();
+        let lookup_count = self.inputs.columns.len();
+        let lookups: Vec<_> = files
+            .iter()
+            .map(|file| file.column_lookup(lookup_count))
+            .collect();
         let is_in_inputs = |definition: &ColumnDef| {
             let tombstones = &self.inputs.tombstones;
             let is_dropped = |versions| {
@@ -339,7 +345,7 @@ impl<'a> OutputWriters<'a> {
             tags: tag_columns(keys, &self.inputs.columns),
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
-            group_bytes: self.group_bytes,
+            group_bytes: self.row_group_bytes,
             clean_seq: if Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
                 self.inputs.clean_seq + 1
             } else {
@@ -365,26 +371,26 @@ fn replace_inputs(
     if table.is_dropped() || !inputs_exist || retained_since(state, table) < inputs.retained_since {
         return Err(CompactionError::InputsChanged);
     }
-    let written = pending.keep();
-    let mut changes = CatalogTransaction::default();
+    let output_files = pending.keep();
+    let mut transaction = CatalogTransaction::default();
     let removed = inputs.files.iter().map(|file| &***file);
     if Invariant::OneTransaction.is_broken_by(&*state.faults) {
-        changes.replace_files(&table.stored_name, removed, std::iter::empty());
-        let removal = std::mem::take(&mut changes);
+        transaction.replace_files(&table.stored_name, removed, std::iter::empty());
+        let removal = std::mem::take(&mut transaction);
         state
             .catalog
             .commit(removal)
             .map_err(CompactionError::OutcomeUnknown)?;
-        changes.replace_files(&table.stored_name, std::iter::empty(), written.iter());
+        transaction.replace_files(&table.stored_name, std::iter::empty(), output_files.iter());
     } else {
-        changes.replace_files(&table.stored_name, removed, written.iter());
+        transaction.replace_files(&table.stored_name, removed, output_files.iter());
     }
-    changes.position(&state.position_record(positions.flushed));
+    transaction.put_flush_position(&state.flush_position(positions.flushed));
     state
         .catalog
-        .commit(changes)
+        .commit(transaction)
         .map_err(CompactionError::OutcomeUnknown)?;
-    let handles = written
+    let handles = output_files
         .iter()
         .map(|file| state.new_file_handle(file.clone()));
     let arrived_ms = inputs.files.iter().map(|file| file.arrived_ms()).max();
@@ -393,7 +399,7 @@ fn replace_inputs(
     table.write().replace_files(&ids, handles);
     if Invariant::ReadersKeepFiles.is_broken_by(&*state.faults) {
         for file in &inputs.files {
-            state.data.remove(file)?;
+            state.data_files.remove(file)?;
         }
     }
     if inputs.retained_since > i64::MIN {
@@ -407,5 +413,5 @@ fn replace_inputs(
             "a compaction removed expired points"
         );
     }
-    Ok(written)
+    Ok(output_files)
 }

@@ -48,9 +48,9 @@ impl<'a> Throttle<'a> {
                 return Err(CompactionError::Cancelled);
             }
             let now = state.monotonic.now();
-            let has_waited =
+            let has_yielded_enough =
                 self.is_urgent && now.saturating_duration_since(chunk_ended_at) >= work_time;
-            if now >= resume_at && (has_waited || !self.must_yield()?) {
+            if now >= resume_at && (has_yielded_enough || !self.must_yield()?) {
                 self.chunk_started_at = now;
                 return Ok(());
             }

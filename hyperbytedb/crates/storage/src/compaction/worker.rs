@@ -25,9 +25,9 @@ const MAX_JOBS_PER_TURN: usize = 32;
 pub(crate) fn compaction_loop(state: &EngineState) {
     let signal = &state.compaction.signal;
     while !signal.is_stopped() {
-        let calls = signal.generation();
+        let generation = signal.generation();
         if !run_due_compactions(state) {
-            signal.wait(calls, state.config.compaction.interval);
+            signal.wait(generation, state.config.compaction.interval);
         }
     }
 }
@@ -63,7 +63,7 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
             }
         }
     }
-    state.work.set_compaction_debt(excess_files);
+    state.background_counters.set_compaction_debt(excess_files);
     compacted
 }
 
@@ -168,12 +168,14 @@ fn compact_once(
     match &result {
         Ok(stats) => {
             state.compaction.record_success(&table.stored_name);
-            state
-                .work
-                .stats(job.kind.name(), state.elapsed_since(started), stats);
+            state.background_counters.record_compaction(
+                job.kind.name(),
+                state.elapsed_since(started),
+                stats,
+            );
         }
         Err(CompactionError::Cancelled | CompactionError::InputsChanged) => {}
-        Err(_) => state.work.record_compaction_failure(),
+        Err(_) => state.background_counters.record_compaction_failure(),
     }
     result.map(|_| true)
 }

@@ -185,7 +185,7 @@ pub(crate) fn apply(state: &EngineState, entry: &RaftEntry) -> Result<Option<Cha
 }
 
 fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
-    let previous = state.applied.record();
+    let previous = state.applied.last_applied();
     if entry.index <= previous.index {
         let result = state.applied.result(&entry.request_id);
         return Ok(result.and_then(|result| result.rejection));

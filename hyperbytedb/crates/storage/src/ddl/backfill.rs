@@ -28,7 +28,7 @@ pub(crate) fn change_backfill(
         backfills.find(|backfill| backfill.query == query).cloned()
     };
     let is_running = |backfill: &Backfill| backfill.progress.state == BackfillState::Running;
-    let changed = match (step, current) {
+    let updated = match (step, current) {
         (BackfillStep::Start { if_never_run, .. }, Some(_)) if *if_never_run => return Ok(()),
         (BackfillStep::Start { .. }, Some(current)) if is_running(&current) => {
             return Err(StorageError::BackfillRunning(query.to_string()));
@@ -56,25 +56,25 @@ pub(crate) fn change_backfill(
             return Err(StorageError::BackfillNotFound(query.to_string()));
         }
     };
-    let mut changes = CatalogTransaction::default();
-    changes.backfill(database, &changed);
-    context.commit(state, changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_backfill(database, &updated);
+    context.commit(state, transaction)?;
     if let Some(record) = state.schema.write().databases.get_mut(database) {
-        replace(&mut record.backfills, changed);
+        replace_backfill(&mut record.backfills, updated);
     }
     Ok(())
 }
 
 /// Replaces the backfill of the same query. The list stays sorted by start.
-fn replace(backfills: &mut Vec<Backfill>, changed: Backfill) {
+fn replace_backfill(backfills: &mut Vec<Backfill>, updated: Backfill) {
     match backfills
         .iter_mut()
-        .find(|backfill| backfill.query == changed.query && backfill.created == changed.created)
+        .find(|backfill| backfill.query == updated.query && backfill.created == updated.created)
     {
-        Some(backfill) => *backfill = changed,
+        Some(backfill) => *backfill = updated,
         None => {
-            backfills.retain(|backfill| backfill.query != changed.query);
-            backfills.push(changed);
+            backfills.retain(|backfill| backfill.query != updated.query);
+            backfills.push(updated);
         }
     }
 }

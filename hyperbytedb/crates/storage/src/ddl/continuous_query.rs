@@ -2,7 +2,7 @@
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{ContinuousQuery, LastRun};
-use crate::ddl::{ChangeContext, save, save_with};
+use crate::ddl::{ChangeContext, save_database, save_database_with};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -27,7 +27,7 @@ pub(crate) fn create_continuous_query(
                 created: state.assign_version(context.version),
                 ..query.clone()
             });
-            save(state, context, record)
+            save_database(state, context, record)
         }
     }
 }
@@ -49,24 +49,24 @@ pub(crate) fn drop_continuous_query(
         return Ok(());
     }
     record.backfills.retain(|backfill| backfill.query != name);
-    let mut changes = CatalogTransaction::default();
-    changes.remove_last_run(database, name);
-    changes.remove_backfill(database, name);
-    save_with(state, context, record, changes)?;
-    state.schema.write().forget_last_runs();
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_last_run(database, name);
+    transaction.remove_backfill(database, name);
+    save_database_with(state, context, record, transaction)?;
+    state.schema.write().prune_last_runs();
     Ok(())
 }
 
 /// Records the last runs of continuous queries; durable with the next commit. Dropped queries are left out.
 pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<()> {
     let _positions = state.positions.lock();
-    let mut changes = CatalogTransaction::default();
+    let mut transaction = CatalogTransaction::default();
     let mut recorded = Vec::with_capacity(runs.len());
     {
         let schema = state.schema.read();
         for run in runs {
             if schema.has_continuous_query(&run.database, &run.name) {
-                changes.last_run(run);
+                transaction.put_last_run(run);
                 recorded.push(((run.database.clone(), run.name.clone()), run.at_ns));
             }
         }
@@ -74,7 +74,7 @@ pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<
     if recorded.is_empty() {
         return Ok(());
     }
-    state.catalog.prepare(changes)?;
+    state.catalog.prepare(transaction)?;
     state.schema.write().last_runs.extend(recorded);
     Ok(())
 }

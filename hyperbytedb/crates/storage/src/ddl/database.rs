@@ -4,7 +4,7 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Database, Policy, PolicyChange};
 use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
-use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -44,16 +44,16 @@ pub(crate) fn create_database(
         None => Policy::autogen(created),
         Some((policy_name, change)) => Policy::new(policy_name, change, created)?,
     };
-    let is_taken = state.schema.read().stored_database(name).is_some();
+    let is_stored_name_taken = state.schema.read().stored_database(name).is_some();
     let database = Database {
         name: name.to_string(),
         created,
         default_policy: policy.name.clone(),
         policies: vec![policy],
-        stored_as: is_taken.then(|| unused_name(name, created)),
+        stored_as: is_stored_name_taken.then(|| unused_name(name, created)),
         ..Database::default()
     };
-    save(state, context, database)
+    save_database(state, context, database)
 }
 
 /// Drops a database with all its points. It is not an error if the database does not exist. For the old name of a
@@ -72,20 +72,20 @@ pub(crate) fn drop_database(
     };
     if database.name != name {
         database.old_names.remove(name);
-        return save(state, context, database);
+        return save_database(state, context, database);
     }
-    let mut changes = CatalogTransaction::default();
-    changes.remove_database(&database);
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_database(&database);
     let users = users_without_privileges(state, name);
     for user in users.iter().filter(|(_, changed)| *changed) {
-        changes.user(&user.0);
+        transaction.put_user(&user.0);
     }
-    mark_files_as_garbage(&mut changes, &state.schema.read().tables(Some(name)));
-    context.commit(state, changes)?;
+    mark_files_as_garbage(&mut transaction, &state.schema.read().tables(Some(name)));
+    context.commit(state, transaction)?;
     let removed = {
         let mut schema = state.schema.write();
         schema.databases.remove(name);
-        schema.forget_last_runs();
+        schema.prune_last_runs();
         schema.drop_tombstones(database.stored_name(), None);
         schema.users = users.into_iter().map(|(user, _)| user).collect();
         schema.remove_tables(|table| table.database == database.stored_name())

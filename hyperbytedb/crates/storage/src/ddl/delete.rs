@@ -14,11 +14,11 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
-use crate::ddl::field::{free_emptied_columns, free_fields};
+use crate::ddl::field::{free_emptied_columns, free_field_types};
 use crate::ddl::index_cleanup::{
     remove_empty_series, remove_table_if_unwritten, remove_unwritten_series,
 };
-use crate::ddl::{ChangeContext, save};
+use crate::ddl::{ChangeContext, save_database};
 use crate::error::Result;
 use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
@@ -47,11 +47,11 @@ pub(crate) struct DeleteRequest<'a> {
 pub(crate) fn delete(
     state: &EngineState,
     context: &ChangeContext<'_>,
-    delete: &DeleteRequest<'_>,
+    request: &DeleteRequest<'_>,
 ) -> Result<()> {
-    let mut tombstone = draft_tombstone(delete)?;
+    let mut tombstone = draft_tombstone(request)?;
     // Match the series before taking the lock that blocks writes, since this is slow for large tables.
-    let (_, tables) = bind_tombstone(state, delete.database, &mut tombstone)?;
+    let (_, tables) = bind_tombstone(state, request.database, &mut tombstone)?;
     let mut matches: Vec<(Arc<Table>, MatchedSeries)> = tables
         .into_iter()
         .map(|table| {
@@ -62,13 +62,13 @@ pub(crate) fn delete(
     let (tombstone, tables) = {
         let positions = state.positions.lock();
         // The names may belong to other tables by now.
-        let (mut record, tables) = bind_tombstone(state, delete.database, &mut tombstone)?;
+        let (mut record, tables) = bind_tombstone(state, request.database, &mut tombstone)?;
         let database = &record.stored_name().to_string();
         matches.retain(|(table, _)| {
             table.stored_name.database == *database
                 && tombstone.applies_to_table(&table.stored_name)
         });
-        let record = match delete.measurements {
+        let record = match request.measurements {
             MeasurementScope::Fields(measurement, fields) => {
                 record.remove_declared_types(measurement, |field| fields.contains(field));
                 Some(record)
@@ -87,16 +87,16 @@ pub(crate) fn delete(
         };
         // The tombstone must wait for late writes, even if it matches nothing now.
         if !state.expects_late_writes() && !tables.iter().any(&mut has_matching_series) {
-            return record.map_or(Ok(()), |record| save(state, context, record));
+            return record.map_or(Ok(()), |record| save_database(state, context, record));
         }
-        stamp_tombstone(state, &mut tombstone, delete.version, positions.visible);
+        stamp_tombstone(state, &mut tombstone, request.version, positions.visible);
         let tombstone = Arc::new(tombstone);
-        let mut changes = CatalogTransaction::default();
-        let covered = add_tombstone(state, &mut changes, database, &tombstone);
+        let mut transaction = CatalogTransaction::default();
+        let covered = add_tombstone(state, &mut transaction, database, &tombstone);
         if let Some(record) = &record {
-            changes.update_database(record);
+            transaction.update_database(record);
         }
-        context.commit(state, changes)?;
+        context.commit(state, transaction)?;
         let mut schema = state.schema.write();
         for (table, matched) in matches {
             table
@@ -135,16 +135,16 @@ pub(crate) fn bind_tombstone(
 ///
 /// # Errors
 /// When a regular expression is invalid.
-pub(crate) fn draft_tombstone(delete: &DeleteRequest<'_>) -> Result<DatabaseTombstone> {
+pub(crate) fn draft_tombstone(request: &DeleteRequest<'_>) -> Result<DatabaseTombstone> {
     DatabaseTombstone::new(Tombstone {
         version: Version::ZERO,
         floor: Version::ZERO,
-        policy: delete.policy.map(str::to_string),
-        measurements: delete.measurements.clone(),
+        policy: request.policy.map(str::to_string),
+        measurements: request.measurements.clone(),
         renamed: BTreeMap::new(),
-        series: delete.series.clone(),
-        min_time: delete.time.first,
-        max_time: delete.time.last,
+        series: request.series.clone(),
+        min_time: request.time.first,
+        max_time: request.time.last,
         seq: 0,
         wal_position: 0,
     })
@@ -171,20 +171,23 @@ pub(crate) fn stamp_tombstone(
 /// measurement that is dropped again and again therefore has a single tombstone.
 pub(crate) fn add_tombstone(
     state: &EngineState,
-    changes: &mut CatalogTransaction,
+    transaction: &mut CatalogTransaction,
     database: &str,
     tombstone: &DatabaseTombstone,
 ) -> Vec<u64> {
-    let covered = state.schema.read().covered_by(database, tombstone);
+    let covered = state
+        .schema
+        .read()
+        .tombstones_covered_by(database, tombstone);
     for seq in &covered {
-        changes.remove_tombstone(database, *seq);
+        transaction.remove_tombstone(database, *seq);
     }
-    changes.tombstone(database, &tombstone.tombstone);
+    transaction.put_tombstone(database, &tombstone.tombstone);
     covered
 }
 
 fn request_flush(state: &EngineState) {
-    let mut last_request = state.flush.last_for_delete.lock();
+    let mut last_request = state.flush.last_delete_request.lock();
     if last_request.is_none_or(|time| state.elapsed_since(time) >= MIN_FLUSH_INTERVAL) {
         *last_request = Some(state.monotonic.now());
         state.request_flush();
@@ -246,20 +249,20 @@ fn clean_up_after_delete(
     for (table, watch) in tables {
         let hides_all = tombstone.tombstone.hides_all_older() && watch.all_older;
         if hides_all
-            && tombstone.tombstone.is_unlimited()
+            && tombstone.tombstone.deletes_entire_tables()
             && remove_table_if_unwritten(state, table, watch)?
         {
             continue;
         }
-        free_fields(state, table, tombstone)?;
+        free_field_types(state, table, tombstone)?;
         if tombstone.tombstone.is_replacement() {
             free_emptied_columns(state, table)?;
         }
         let matched = table.read().series.select(tombstone.filter());
         if hides_all {
-            remove_unwritten_series(state, table, watch, &matched)?
+            remove_unwritten_series(state, table, watch, &matched)?;
         } else {
-            remove_empty_series(state, table, watch, matched)?
+            remove_empty_series(state, table, watch, matched)?;
         }
     }
     tombstone.mark_index_cleaned();

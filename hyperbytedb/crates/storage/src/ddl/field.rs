@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::catalog::change::FieldChange;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate};
 use crate::ddl::delete::{DeleteRequest, delete};
-use crate::ddl::{ChangeContext, save};
+use crate::ddl::{ChangeContext, save_database};
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
@@ -33,7 +33,7 @@ pub(crate) fn alter_field(
     let stored = record.measurement_names.stored(&change.measurement);
     let types = record.declared_types.entry(stored.to_string()).or_default();
     types.insert(change.field.clone(), change.declared);
-    save(state, context, record)
+    save_database(state, context, record)
 }
 
 /// Drops fields of a measurement in all policies of a database.
@@ -57,7 +57,7 @@ pub(crate) fn drop_fields(
 
 /// Frees the types of dropped fields whose files are newer than the drop. Such a file may only contain other nodes'
 /// newer writes to other fields, so its values have to be checked.
-pub(crate) fn free_fields(
+pub(crate) fn free_field_types(
     state: &EngineState,
     table: &Table,
     tombstone: &Arc<DatabaseTombstone>,
@@ -77,17 +77,17 @@ pub(crate) fn free_fields(
         });
         candidates.collect()
     };
-    let mut older = Vec::new();
+    let mut without_later_values = Vec::new();
     for (column, files) in candidates {
         for file in files {
             if !has_later_values(state, table, column, &file, tombstone)? {
-                older.push((column, file.id));
+                without_later_values.push((column, file.id));
             }
         }
     }
-    if !older.is_empty() {
+    if !without_later_values.is_empty() {
         let _positions = state.positions.lock();
-        table.write().drop_columns(tombstone, &older);
+        table.write().drop_columns(tombstone, &without_later_values);
     }
     Ok(())
 }
@@ -100,8 +100,8 @@ fn has_later_values(
     tombstone: &Arc<DatabaseTombstone>,
 ) -> Result<bool> {
     let columns = [table.read().columns[column as usize].clone()];
-    let mut walk = SeriesMerger::new(SeriesMergeSpec {
-        data: &state.data,
+    let mut merger = SeriesMerger::new(SeriesMergeSpec {
+        data_files: &state.data_files,
         files: std::slice::from_ref(file),
         runs: &[],
         filter: None,
@@ -111,17 +111,17 @@ fn has_later_values(
         max_rows: CHUNK_ROWS,
         max_bytes: CHUNK_BYTES,
     })?;
-    Ok(walk.next_batch()?.is_some())
+    Ok(merger.next_batch()?.is_some())
 }
 
-/// Runs [`free_fields`] for all dropped fields of a table at startup.
-pub(crate) fn free_all_fields(state: &EngineState, table: &Table) -> Result<()> {
-    let is_replaced = table
+/// Runs [`free_field_types`] for all dropped fields of a table at startup.
+pub(crate) fn free_all_field_types(state: &EngineState, table: &Table) -> Result<()> {
+    let has_replacement = table
         .read()
         .tombstones
         .iter()
         .any(|resolved| resolved.definition.tombstone.is_replacement());
-    if is_replaced {
+    if has_replacement {
         free_emptied_columns(state, table)?;
     }
     let tombstones: Vec<Arc<DatabaseTombstone>> = {
@@ -134,7 +134,7 @@ pub(crate) fn free_all_fields(state: &EngineState, table: &Table) -> Result<()> 
     };
     tombstones
         .iter()
-        .try_for_each(|tombstone| free_fields(state, table, tombstone))
+        .try_for_each(|tombstone| free_field_types(state, table, tombstone))
 }
 
 /// The maximum number of searches for emptied columns, if flushes or compactions keep changing the sources.
@@ -143,17 +143,17 @@ const MAX_SEARCH_ATTEMPTS: usize = 5;
 /// Drops the columns that a migration has left without a value. InfluxDB frees the fields of a dropped measurement,
 /// and its clients rely on that to change a type.
 pub(crate) fn free_emptied_columns(state: &EngineState, table: &Table) -> Result<()> {
-    let columns = table.read().columns.len() as ColumnId;
-    for column in 0..columns {
+    let column_count = table.read().columns.len() as ColumnId;
+    for column in 0..column_count {
         for _ in 0..MAX_SEARCH_ATTEMPTS {
-            let Some(sources) = ColumnSources::if_all_have_deletes(table, column) else {
+            let Some(sources) = ColumnSources::if_possibly_empty(table, column) else {
                 break;
             };
-            if sources.have_values(state, table, column)? {
+            if sources.has_values(state, table, column)? {
                 break;
             }
             let _positions = state.positions.lock();
-            let current = ColumnSources::if_all_have_deletes(table, column);
+            let current = ColumnSources::if_possibly_empty(table, column);
             if current.is_some_and(|current| current.ids() == sources.ids()) {
                 table.write().drop_column(column);
                 break;
@@ -171,7 +171,7 @@ struct ColumnSources {
 
 impl ColumnSources {
     /// `None` if the column is dropped already, or is in a source that no tombstone applies to.
-    fn if_all_have_deletes(table: &Table, column: ColumnId) -> Option<Self> {
+    fn if_possibly_empty(table: &Table, column: ColumnId) -> Option<Self> {
         let inner = table.read();
         let physical = &inner.columns[column as usize].physical;
         let files = inner.files.iter();
@@ -204,7 +204,7 @@ impl ColumnSources {
         )
     }
 
-    fn have_values(&self, state: &EngineState, table: &Table, column: ColumnId) -> Result<bool> {
+    fn has_values(&self, state: &EngineState, table: &Table, column: ColumnId) -> Result<bool> {
         let (columns, tombstones) = {
             let inner = table.read();
             let tombstones = inner
@@ -219,8 +219,8 @@ impl ColumnSources {
             .iter()
             .map(|run| (run.rows.as_ref(), &key as SeriesKeyFn<'_>))
             .collect();
-        let mut walk = SeriesMerger::new(SeriesMergeSpec {
-            data: &state.data,
+        let mut merger = SeriesMerger::new(SeriesMergeSpec {
+            data_files: &state.data_files,
             files: &self.files,
             runs: &runs,
             filter: None,
@@ -230,7 +230,7 @@ impl ColumnSources {
             max_rows: CHUNK_ROWS,
             max_bytes: CHUNK_BYTES,
         })?;
-        while let Some(chunk) = walk.next_batch()? {
+        while let Some(chunk) = merger.next_batch()? {
             let values = chunk.rows.column(column).map(|column| &column.values);
             if values.is_some_and(|values| values.null_count() < values.len()) {
                 return Ok(true);

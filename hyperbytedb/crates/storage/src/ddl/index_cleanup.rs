@@ -70,7 +70,7 @@ pub(crate) fn remove_deleted_series(state: &EngineState, table: &Arc<Table>) -> 
 
 /// Removes series from the index and the catalog.
 fn remove_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Result<()> {
-    let mut changes = CatalogTransaction::default();
+    let mut transaction = CatalogTransaction::default();
     let series: Vec<SeriesId> = {
         let inner = table.read();
         let series = series.iter().copied();
@@ -82,13 +82,13 @@ fn remove_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Res
     {
         let mut inner = table.write();
         for id in &series {
-            changes.remove_series(&table.stored_name, inner.series.key(*id));
+            transaction.remove_series(&table.stored_name, inner.series.key(*id));
             inner.series.drop_series(*id);
         }
     }
     // If this change is lost, the next start finds the tombstone, or the records of removed files, and searches for
     // series without points again.
-    state.catalog.prepare(changes)
+    state.catalog.prepare(transaction)
 }
 
 /// The series that have no visible point any more.
@@ -118,7 +118,7 @@ fn find_empty_series(
         runs: &runs,
         files: &files,
         tombstones: &tombstones,
-        data: &state.data,
+        data_files: &state.data_files,
         time: TimeSpan::ALL,
     };
     let present = sources.series_with_points(&candidates)?;
@@ -156,10 +156,10 @@ fn remove_table_if(
         return Ok(false);
     };
     let tables = [table];
-    let mut changes = CatalogTransaction::default();
-    changes.remove_table(name);
-    mark_files_as_garbage(&mut changes, &tables);
-    state.catalog.commit(changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_table(name);
+    mark_files_as_garbage(&mut transaction, &tables);
+    state.catalog.commit(transaction)?;
     let removed = state.schema.write().remove_tables(|other| other == name);
     discard_tables(state, &removed);
     Ok(true)

@@ -7,7 +7,7 @@ use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
 use crate::ddl::delete::{
     DeleteRequest, add_tombstone, bind_tombstone, draft_tombstone, stamp_tombstone, watch_tables,
 };
-use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_with};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database_with};
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -21,7 +21,7 @@ pub(crate) fn drop_measurement(
     database: &str,
     measurement: &str,
 ) -> Result<()> {
-    let delete = DeleteRequest {
+    let request = DeleteRequest {
         database,
         policy: None,
         measurements: &MeasurementScope::One(measurement.to_string()),
@@ -29,33 +29,33 @@ pub(crate) fn drop_measurement(
         time: TimeSpan::ALL,
         version: context.version,
     };
-    let mut tombstone = draft_tombstone(&delete)?;
+    let mut tombstone = draft_tombstone(&request)?;
     let (tombstone, surviving) = {
         let positions = state.positions.lock();
         let (mut record, tables) = bind_tombstone(state, database, &mut tombstone)?;
-        let mut changes = CatalogTransaction::default();
+        let mut transaction = CatalogTransaction::default();
         if let Some(index) = record.measurement_names.stop_forwarding(measurement) {
-            changes.rename(&record, index);
+            transaction.put_rename(&record, index);
         }
         record.remove_declared_types(measurement, |_| true);
         let database = &record.stored_name().to_string();
         stamp_tombstone(state, &mut tombstone, context.version, positions.visible);
         let tombstone = Arc::new(tombstone);
         if tables.is_empty() && !state.expects_late_writes() {
-            return save_with(state, context, record, changes);
+            return save_database_with(state, context, record, transaction);
         }
         // Tables with later writes from another node stay.
         let version = tombstone.tombstone.version;
         let (surviving, dropped): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
             .into_iter()
             .partition(|table| table.read().max_version() >= version);
-        changes.update_database(&record);
-        let covered = add_tombstone(state, &mut changes, database, &tombstone);
+        transaction.update_database(&record);
+        let covered = add_tombstone(state, &mut transaction, database, &tombstone);
         for table in &dropped {
-            changes.remove_table(&table.stored_name);
+            transaction.remove_table(&table.stored_name);
         }
-        mark_files_as_garbage(&mut changes, &dropped);
-        context.commit(state, changes)?;
+        mark_files_as_garbage(&mut transaction, &dropped);
+        context.commit(state, transaction)?;
         let removed = {
             let mut schema = state.schema.write();
             let is_dropped =

@@ -29,16 +29,16 @@ pub(crate) fn apply_step(
             source_fingerprints,
             reset_users,
         } => open(state, context, source_fingerprints, *reset_users),
-        MigrationStep::BeginRun { as_of_ns } => update(state, context, |migration| {
+        MigrationStep::BeginRun { as_of_ns } => update_migration(state, context, |migration| {
             let versions = migration.versions();
             let last = migration.last_run.unwrap_or(versions.first);
             migration.last_run = Some(versions.for_snapshot(*as_of_ns).max(Version(last.0 + 1)));
         }),
-        MigrationStep::Link { database, link } => update(state, context, |migration| {
+        MigrationStep::Link { database, link } => update_migration(state, context, |migration| {
             let database = migration.databases.entry(database.clone()).or_default();
             database.link = Some(link.clone());
         }),
-        MigrationStep::SyncUsers { as_of_ns } => update(state, context, |migration| {
+        MigrationStep::SyncUsers { as_of_ns } => update_migration(state, context, |migration| {
             migration.users_as_of_ns = migration.users_as_of_ns.max(*as_of_ns);
         }),
         MigrationStep::Replace {
@@ -47,16 +47,18 @@ pub(crate) fn apply_step(
             time,
             run,
         } => replace_range(state, context, (database, policy), *time, *run),
-        MigrationStep::Verified { run, databases } => update(state, context, |migration| {
-            for name in databases {
-                let database = migration.databases.get_mut(name);
-                let record = database.and_then(|database| database.link.as_mut()?.run.as_mut());
-                if let Some(record) = record.filter(|record| record.version == *run) {
-                    record.is_verified = true;
+        MigrationStep::Verified { run, databases } => {
+            update_migration(state, context, |migration| {
+                for name in databases {
+                    let database = migration.databases.get_mut(name);
+                    let record = database.and_then(|database| database.link.as_mut()?.run.as_mut());
+                    if let Some(record) = record.filter(|record| record.version == *run) {
+                        record.is_verified = true;
+                    }
                 }
-            }
-        }),
-        MigrationStep::Close { is_finished } => update(state, context, |migration| {
+            })
+        }
+        MigrationStep::Close { is_finished } => update_migration(state, context, |migration| {
             close(
                 migration,
                 state.assign_version(context.version),
@@ -98,7 +100,7 @@ pub(crate) fn record_change_without_effect(
     context.commit(state, CatalogTransaction::default())
 }
 
-fn update(
+fn update_migration(
     state: &EngineState,
     context: &ChangeContext<'_>,
     edit: impl FnOnce(&mut Migration),
@@ -106,21 +108,21 @@ fn update(
     let _positions = state.positions.lock();
     let mut migration = state.schema.read().open_migration()?.clone();
     edit(&mut migration);
-    let mut changes = CatalogTransaction::default();
+    let mut transaction = CatalogTransaction::default();
     if !migration.is_open() {
-        changes.remove_verified_ranges();
+        transaction.remove_verified_ranges();
     }
-    save(state, context, migration, changes)
+    save_migration(state, context, migration, transaction)
 }
 
-fn save(
+fn save_migration(
     state: &EngineState,
     context: &ChangeContext<'_>,
     migration: Migration,
-    mut changes: CatalogTransaction,
+    mut transaction: CatalogTransaction,
 ) -> Result<()> {
-    changes.migration(Some(&migration));
-    context.commit(state, changes)?;
+    transaction.put_migration(Some(&migration));
+    context.commit(state, transaction)?;
     state.schema.write().migration = Some(migration);
     Ok(())
 }
@@ -137,7 +139,7 @@ fn open(
         migration
             .source_fingerprints
             .extend(source_fingerprints.iter().cloned());
-        return save(state, context, migration, CatalogTransaction::default());
+        return save_migration(state, context, migration, CatalogTransaction::default());
     }
     let mut previous = previous.unwrap_or_default();
     if previous.number >= MigrationVersions::MAX_MIGRATIONS {
@@ -156,10 +158,10 @@ fn open(
         finished_databases: previous.finished_databases,
         ..Migration::default()
     };
-    let mut changes = CatalogTransaction::default();
-    changes.remove_verified_ranges();
-    let renewed = renew_tombstones(state, &migration, &mut changes)?;
-    save(state, context, migration, changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_verified_ranges();
+    let renewed = renew_tombstones(state, &migration, &mut transaction)?;
+    save_migration(state, context, migration, transaction)?;
     let mut schema = state.schema.write();
     for (database, old_seq, tombstone) in renewed {
         // In this order, readers always see one of the two.
@@ -170,7 +172,7 @@ fn open(
 }
 
 /// A copy of a tombstone that exempts a migration's data; `None` if it already does so, or is newer than the migration.
-pub(crate) fn sparing_migrated_data(
+pub(crate) fn exempt_migrated_data(
     tombstone: &Tombstone,
     migration: &Migration,
 ) -> Option<Tombstone> {
@@ -187,13 +189,13 @@ pub(crate) fn sparing_migrated_data(
 fn renew_tombstones(
     state: &EngineState,
     migration: &Migration,
-    changes: &mut CatalogTransaction,
+    transaction: &mut CatalogTransaction,
 ) -> Result<Vec<(String, u64, Arc<DatabaseTombstone>)>> {
     let schema = state.schema.read();
     let mut renewed = Vec::new();
     for database in schema.stored_names() {
         for old in schema.tombstones(database) {
-            let Some(tombstone) = sparing_migrated_data(&old.tombstone, migration) else {
+            let Some(tombstone) = exempt_migrated_data(&old.tombstone, migration) else {
                 continue;
             };
             let (version, wal_position) = (tombstone.version, tombstone.wal_position);
@@ -201,8 +203,8 @@ fn renew_tombstones(
             stamp_tombstone(state, &mut replacement, Some(version), wal_position);
             // The index cleanup of its predecessor is done or pending.
             replacement.mark_index_cleaned();
-            changes.remove_tombstone(database, old.tombstone.seq);
-            changes.tombstone(database, &replacement.tombstone);
+            transaction.remove_tombstone(database, old.tombstone.seq);
+            transaction.put_tombstone(database, &replacement.tombstone);
             renewed.push((
                 database.to_string(),
                 old.tombstone.seq,
@@ -241,12 +243,12 @@ fn replace_range(
     state: &EngineState,
     context: &ChangeContext<'_>,
     (database, policy): (&str, &str),
-    time: TimeSpan,
+    time_range: TimeSpan,
     run: Version,
 ) -> Result<()> {
     let (tombstone, tables) = {
         let positions = state.positions.lock();
-        let (floor, joined) = {
+        let (floor, extended_range) = {
             let schema = state.schema.read();
             let migration = schema.open_migration()?;
             migration.source_link(database, policy)?;
@@ -254,7 +256,7 @@ fn replace_range(
             let tombstones = schema.tombstones(schema.database(database)?.stored_name());
             (
                 migration.versions().first,
-                join_neighbours(tombstones, policy, time, run),
+                extend_over_adjacent(tombstones, policy, time_range, run),
             )
         };
         let mut tombstone = draft_tombstone(&DeleteRequest {
@@ -262,20 +264,20 @@ fn replace_range(
             policy: Some(policy),
             measurements: &MeasurementScope::All,
             series: &SeriesPredicate::All,
-            time: joined,
+            time: extended_range,
             version: Some(run),
         })?;
         tombstone.tombstone.floor = floor;
         let (record, mut tables) = bind_tombstone(state, database, &mut tombstone)?;
         stamp_tombstone(state, &mut tombstone, Some(run), positions.visible);
         let tombstone = Arc::new(tombstone);
-        let mut changes = CatalogTransaction::default();
-        let covered = add_tombstone(state, &mut changes, record.stored_name(), &tombstone);
-        context.commit(state, changes)?;
+        let mut transaction = CatalogTransaction::default();
+        let covered = add_tombstone(state, &mut transaction, record.stored_name(), &tombstone);
+        context.commit(state, transaction)?;
         let mut schema = state.schema.write();
         schema.push_tombstone(record.stored_name(), &tombstone);
         schema.forget_tombstones(record.stored_name(), &covered);
-        tables.retain(|table| has_older_rows(table, time, run));
+        tables.retain(|table| has_older_rows(table, time_range, run));
         if !tables.is_empty() {
             // Replaced values still determine field types until they are gone from memory and files.
             state.request_flush();
@@ -289,10 +291,10 @@ fn replace_range(
 }
 
 /// Extends a time range over the run's adjacent tombstones, so that thousands of shards leave one tombstone.
-fn join_neighbours(
+fn extend_over_adjacent(
     tombstones: &[Arc<DatabaseTombstone>],
     policy: &str,
-    time: TimeSpan,
+    time_range: TimeSpan,
     run: Version,
 ) -> TimeSpan {
     let neighbours = tombstones
@@ -301,15 +303,17 @@ fn join_neighbours(
         .filter(|tombstone| {
             tombstone.version == run
                 && tombstone.policy.as_deref() == Some(policy)
-                && tombstone.min_time <= time.last.saturating_add(1)
-                && tombstone.max_time >= time.first.saturating_sub(1)
+                && tombstone.min_time <= time_range.last.saturating_add(1)
+                && tombstone.max_time >= time_range.first.saturating_sub(1)
         });
-    neighbours.fold(time, |joined, tombstone| joined.hull(tombstone.time_span()))
+    neighbours.fold(time_range, |joined, tombstone| {
+        joined.hull(tombstone.time_span())
+    })
 }
 
 /// Returns true if a table may have rows below a version in a time range. Only then can it lose series.
-fn has_older_rows(table: &Table, time: TimeSpan, version: Version) -> bool {
+fn has_older_rows(table: &Table, time_range: TimeSpan, version: Version) -> bool {
     let inner = table.read();
     let mut sources = inner.source_bounds();
-    sources.any(|(times, (oldest, _))| oldest < version && times.overlaps(time))
+    sources.any(|(times, (oldest, _))| oldest < version && times.overlaps(time_range))
 }

@@ -3,7 +3,7 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Policy, PolicyChange};
 use crate::catalog::record::TableName;
-use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save};
+use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -23,7 +23,7 @@ pub(crate) fn create_policy(
         .iter()
         .find(|existing| existing.name == name)
     {
-        Some(existing) if existing.same_as(&policy) => {
+        Some(existing) if existing.has_same_options(&policy) => {
             if change.default && record.default_policy != name {
                 return Err(StorageError::PolicyNotDefault);
             }
@@ -35,7 +35,7 @@ pub(crate) fn create_policy(
     if change.default {
         record.default_policy = name.to_string();
     }
-    save(state, context, record)
+    save_database(state, context, record)
 }
 
 /// Changes a retention policy.
@@ -53,7 +53,7 @@ pub(crate) fn alter_policy(
         change,
         state.assign_version(context.version).time_ns(),
     )?;
-    save(state, context, record)?;
+    save_database(state, context, record)?;
     state.retention.signal.notify();
     Ok(())
 }
@@ -74,30 +74,30 @@ pub(crate) fn drop_policy(
     record
         .subscriptions
         .retain(|subscription| subscription.policy != name);
-    let mut changes = CatalogTransaction::default();
-    changes.update_database(&record);
-    let stored = &record.stored_name().to_string();
-    let is_in_policy = |table: &TableName| table.database == *stored && table.policy == name;
+    let mut transaction = CatalogTransaction::default();
+    transaction.update_database(&record);
+    let stored_name = &record.stored_name().to_string();
+    let is_in_policy = |table: &TableName| table.database == *stored_name && table.policy == name;
     {
         let schema = state.schema.read();
         let mut tables = schema.tables(Some(database));
         tables.retain(|table| is_in_policy(&table.stored_name));
         for table in &tables {
-            changes.remove_table(&table.stored_name);
+            transaction.remove_table(&table.stored_name);
         }
-        mark_files_as_garbage(&mut changes, &tables);
-        let tombstones = schema.tombstones(stored).iter();
+        mark_files_as_garbage(&mut transaction, &tables);
+        let tombstones = schema.tombstones(stored_name).iter();
         for tombstone in
             tombstones.filter(|tombstone| tombstone.tombstone.policy.as_deref() == Some(name))
         {
-            changes.remove_tombstone(stored, tombstone.tombstone.seq);
+            transaction.remove_tombstone(stored_name, tombstone.tombstone.seq);
         }
     }
-    context.commit(state, changes)?;
+    context.commit(state, transaction)?;
     let removed = {
         let mut schema = state.schema.write();
         schema.set_database(record);
-        schema.drop_tombstones(stored, Some(name));
+        schema.drop_tombstones(stored_name, Some(name));
         schema.remove_tables(is_in_policy)
     };
     discard_tables(state, &removed);

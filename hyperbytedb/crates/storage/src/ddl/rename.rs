@@ -21,15 +21,15 @@ const MAX_OLD_NAMES: usize = 100;
 pub(crate) fn rename_database(
     state: &EngineState,
     context: &ChangeContext<'_>,
-    name: &NameChange,
+    name_change: &NameChange,
 ) -> Result<()> {
-    let NameChange { from, to, .. } = name;
+    let NameChange { from, to, .. } = name_change;
     let _positions = state.positions.lock();
     let now_ns = state.assign_version(context.version).time_ns();
     let schema = state.schema.read();
     let forwarded = schema.database(from)?.old_names.iter();
     let forwarded = forwarded.filter(|(old, until)| *old != to && now_ns < **until);
-    if name.forward_ns > 0 && forwarded.count() >= MAX_OLD_NAMES {
+    if name_change.forward_ns > 0 && forwarded.count() >= MAX_OLD_NAMES {
         return Err(StorageError::TooManyOldNames {
             database: from.clone(),
             limit: MAX_OLD_NAMES,
@@ -40,21 +40,21 @@ pub(crate) fn rename_database(
     }
     let is_affected =
         |database: &Database| database.name == *from || database.old_names.contains_key(to);
-    let databases = edited_databases(&schema, name, is_affected, |database| {
+    let databases = edited_databases(&schema, name_change, is_affected, |database| {
         database
             .old_names
             .retain(|old, until| old != to && now_ns < *until);
         if database.name == *from {
             database.set_name(to);
-            if let Some(until) = forward_until(name, now_ns) {
+            if let Some(until) = forward_until(name_change, now_ns) {
                 database.old_names.insert(from.clone(), until);
             }
         }
     })?;
-    let mut changes = CatalogTransaction::default();
-    changes.remove_database_name(from);
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_database_name(from);
     for database in &databases {
-        changes.update_database(database);
+        transaction.update_database(database);
     }
     let mut users = schema.users.clone();
     for user in &mut users {
@@ -62,7 +62,7 @@ pub(crate) fn rename_database(
         user.privileges
             .extend(moved.map(|privilege| (to.clone(), privilege)));
         if stale.or(moved).is_some() {
-            changes.user(user);
+            transaction.put_user(user);
         }
     }
     let runs = schema
@@ -75,9 +75,9 @@ pub(crate) fn rename_database(
         at_ns: *at_ns,
     });
     let runs: Vec<LastRun> = runs.collect();
-    runs.iter().for_each(|run| changes.last_run(run));
+    runs.iter().for_each(|run| transaction.put_last_run(run));
     drop(schema);
-    context.commit(state, changes)?;
+    context.commit(state, transaction)?;
 
     let mut schema = state.schema.write();
     schema.databases.remove(from);
@@ -88,7 +88,7 @@ pub(crate) fn rename_database(
     for run in runs {
         schema.last_runs.insert((run.database, run.name), run.at_ns);
     }
-    schema.forget_last_runs();
+    schema.prune_last_runs();
     state.series_bounds.forget(to);
     Ok(())
 }
@@ -129,14 +129,14 @@ pub(crate) fn rename_measurement(
         });
     })?;
     drop(schema);
-    let mut changes = CatalogTransaction::default();
+    let mut transaction = CatalogTransaction::default();
     for record in &databases {
-        changes.update_database(record);
+        transaction.update_database(record);
         if is_affected(record) {
-            changes.rename(record, index);
+            transaction.put_rename(record, index);
         }
     }
-    context.commit(state, changes)?;
+    context.commit(state, transaction)?;
     let mut schema = state.schema.write();
     for database in databases {
         schema.set_database(database);
@@ -145,21 +145,22 @@ pub(crate) fn rename_measurement(
 }
 
 /// The end of the forwarding, if there is any.
-fn forward_until(name: &NameChange, now_ns: i64) -> Option<i64> {
-    (name.forward_ns > 0).then(|| now_ns.saturating_add(name.forward_ns))
+fn forward_until(name_change: &NameChange, now_ns: i64) -> Option<i64> {
+    (name_change.forward_ns > 0).then(|| now_ns.saturating_add(name_change.forward_ns))
 }
 
 /// The database records that a rename changes: those selected by `is_affected`, with `edit` applied, and those with a
 /// rewritten continuous query.
 fn edited_databases(
     schema: &Schema,
-    name: &NameChange,
+    name_change: &NameChange,
     is_affected: impl Fn(&Database) -> bool,
     edit: impl Fn(&mut Database),
 ) -> Result<Vec<Database>> {
-    let edits = name.queries.iter();
-    let mut new_texts: HashMap<&String, &String> =
-        edits.map(|text| (&text.old, &text.new)).collect();
+    let edits = name_change.queries.iter();
+    let mut new_texts: HashMap<&String, &String> = edits
+        .map(|query_edit| (&query_edit.old, &query_edit.new))
+        .collect();
     let mut records = Vec::new();
     for original in schema.databases.values() {
         let mut queries = original.continuous_queries.iter();

@@ -10,7 +10,7 @@ use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::delete::watch_tables;
-use crate::ddl::migration::sparing_migrated_data;
+use crate::ddl::migration::exempt_migrated_data;
 use crate::ddl::{discard_tables, mark_files_as_garbage};
 use crate::error::Result;
 use crate::state::{EngineState, WatchedTable};
@@ -25,17 +25,17 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
     let mut tombstones: Vec<(String, Tombstone)> = Vec::new();
     for database in schema.stored_names() {
         for tombstone in schema.tombstones(database) {
-            let shared = Tombstone {
+            let portable = Tombstone {
                 seq: 0,
                 wal_position: 0,
                 ..tombstone.tombstone.clone()
             };
-            tombstones.push((database.to_string(), shared));
+            tombstones.push((database.to_string(), portable));
         }
     }
     tombstones.sort_by_key(|(_, tombstone)| tombstone.version);
     SchemaSnapshot {
-        applied: state.applied.record(),
+        applied: state.applied.last_applied(),
         databases: schema.databases.values().cloned().collect(),
         users: schema.users.clone(),
         tombstones,
@@ -50,9 +50,9 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
     let pending_deletes = {
         let positions = state.positions.lock();
         let plan = InstallPlan::new(state, snapshot, positions.visible)?;
-        let mut changes = CatalogTransaction::default();
-        plan.write(state, snapshot, &mut changes);
-        state.catalog.commit(changes)?;
+        let mut transaction = CatalogTransaction::default();
+        plan.write(state, snapshot, &mut transaction);
+        state.catalog.commit(transaction)?;
         state.clock.observe(snapshot.applied.version);
         state
             .applied
@@ -71,16 +71,16 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
 /// The parts of this node's schema that are removed, and the new tombstones.
 struct InstallPlan {
     /// The stored names of databases that are missing in the snapshot, or that were recreated.
-    databases: BTreeSet<String>,
+    removed_databases: BTreeSet<String>,
     /// Tables of databases and policies that are removed.
-    tables: Vec<Arc<Table>>,
+    removed_tables: Vec<Arc<Table>>,
     /// Numbers of tombstones that are removed, by database.
     removed_tombstones: BTreeMap<String, Vec<u64>>,
-    added: Vec<(String, Arc<DatabaseTombstone>)>,
+    added_tombstones: Vec<(String, Arc<DatabaseTombstone>)>,
 }
 
 impl InstallPlan {
-    fn new(state: &EngineState, snapshot: &SchemaSnapshot, visible: u64) -> Result<Self> {
+    fn new(state: &EngineState, snapshot: &SchemaSnapshot, wal_position: u64) -> Result<Self> {
         let schema = state.schema.read();
         let created_by_name: HashMap<&str, Version> = snapshot
             .databases
@@ -89,18 +89,18 @@ impl InstallPlan {
             .collect();
         let is_removed = |name: &str, created| created_by_name.get(name) != Some(&created);
         let local = schema.databases.values();
-        let databases: BTreeSet<String> = local
+        let removed_databases: BTreeSet<String> = local
             .filter(|database| is_removed(database.stored_name(), database.created))
             .map(|database| database.stored_name().to_string())
             .collect();
         let retained = retained_policies(&schema, snapshot);
-        let mut tables = schema.tables(None);
-        tables.retain(|table| {
+        let mut removed_tables = schema.tables(None);
+        removed_tables.retain(|table| {
             let policy = (
                 table.stored_name.database.as_str(),
                 table.stored_name.policy.as_str(),
             );
-            databases.contains(&table.stored_name.database) || !retained.contains(&policy)
+            removed_databases.contains(&table.stored_name.database) || !retained.contains(&policy)
         });
         // The other node purged these tombstones when it had no more points that they hide. This node may still have
         // some; the next flush finds out.
@@ -117,10 +117,10 @@ impl InstallPlan {
                 let tombstone = &tombstone.tombstone;
                 let is_retained = snapshot_keys.contains(&tombstone_key(database, tombstone))
                     || is_purged(tombstone.version);
-                let is_retained = is_retained && !databases.contains(database);
+                let is_retained = is_retained && !removed_databases.contains(database);
                 let migration = snapshot.migration.as_ref().filter(|_| is_retained);
                 let successor =
-                    migration.and_then(|migration| sparing_migrated_data(tombstone, migration));
+                    migration.and_then(|migration| exempt_migrated_data(tombstone, migration));
                 if is_retained && successor.is_none() {
                     present.insert(tombstone_key(database, tombstone));
                     continue;
@@ -132,7 +132,7 @@ impl InstallPlan {
                     .push(tombstone.seq);
             }
         }
-        let mut added = Vec::new();
+        let mut added_tombstones = Vec::new();
         for (database, source) in snapshot.tombstones.iter().chain(&renewed) {
             if !present.insert(tombstone_key(database, source)) {
                 continue;
@@ -143,17 +143,17 @@ impl InstallPlan {
                     .last_tombstone
                     .fetch_add(1, Ordering::Relaxed)
                     + 1,
-                wal_position: visible,
+                wal_position,
                 ..source.clone()
             };
             let tombstone = Arc::new(DatabaseTombstone::new(tombstone)?);
-            added.push((database.clone(), tombstone));
+            added_tombstones.push((database.clone(), tombstone));
         }
         Ok(Self {
-            databases,
-            tables,
+            removed_databases,
+            removed_tables,
             removed_tombstones,
-            added,
+            added_tombstones,
         })
     }
 
@@ -161,53 +161,53 @@ impl InstallPlan {
         &self,
         state: &EngineState,
         snapshot: &SchemaSnapshot,
-        changes: &mut CatalogTransaction,
+        transaction: &mut CatalogTransaction,
     ) {
         let schema = state.schema.read();
         for local in schema.databases.values() {
             // The snapshot has the backfills in the records of its databases.
-            changes.remove_backfills(&local.name);
-            if self.databases.contains(local.stored_name()) {
-                changes.remove_database(local);
+            transaction.remove_backfills(&local.name);
+            if self.removed_databases.contains(local.stored_name()) {
+                transaction.remove_database(local);
             } else if !snapshot
                 .databases
                 .iter()
                 .any(|incoming| incoming.name == local.name)
             {
-                changes.remove_database_name(&local.name);
+                transaction.remove_database_name(&local.name);
             }
         }
-        for table in &self.tables {
-            changes.remove_table(&table.stored_name);
+        for table in &self.removed_tables {
+            transaction.remove_table(&table.stored_name);
         }
-        mark_files_as_garbage(changes, &self.tables);
+        mark_files_as_garbage(transaction, &self.removed_tables);
         for (database, seqs) in &self.removed_tombstones {
             for seq in seqs {
-                changes.remove_tombstone(database, *seq);
+                transaction.remove_tombstone(database, *seq);
             }
         }
         for (database, query) in schema.last_runs.keys() {
             if !has_query(snapshot, database, query) {
-                changes.remove_last_run(database, query);
+                transaction.remove_last_run(database, query);
             }
         }
         for user in &schema.users {
-            changes.remove_user(&user.name);
+            transaction.remove_user(&user.name);
         }
         for user in &snapshot.users {
-            changes.user(user);
+            transaction.put_user(user);
         }
         for database in &snapshot.databases {
-            changes.database(database);
+            transaction.put_database(database);
         }
-        for (database, tombstone) in &self.added {
-            changes.tombstone(database, &tombstone.tombstone);
+        for (database, tombstone) in &self.added_tombstones {
+            transaction.put_tombstone(database, &tombstone.tombstone);
         }
-        changes.migration(snapshot.migration.as_ref());
-        changes.remove_verified_ranges();
-        changes.applied(&snapshot.applied);
+        transaction.put_migration(snapshot.migration.as_ref());
+        transaction.remove_verified_ranges();
+        transaction.put_last_applied(&snapshot.applied);
         for result in &snapshot.results {
-            changes.applied_result(result);
+            transaction.put_applied_result(result);
         }
     }
 
@@ -219,10 +219,13 @@ impl InstallPlan {
         snapshot: &SchemaSnapshot,
     ) -> Vec<(Arc<DatabaseTombstone>, Vec<WatchedTable>)> {
         let mut schema = state.schema.write();
-        let dropped: HashSet<&TableName> =
-            self.tables.iter().map(|table| &table.stored_name).collect();
+        let dropped: HashSet<&TableName> = self
+            .removed_tables
+            .iter()
+            .map(|table| &table.stored_name)
+            .collect();
         let removed = schema.remove_tables(|name| dropped.contains(name));
-        for name in &self.databases {
+        for name in &self.removed_databases {
             schema.drop_tombstones(name, None);
         }
         for (database, seqs) in &self.removed_tombstones {
@@ -235,9 +238,9 @@ impl InstallPlan {
         }
         schema.users.clone_from(&snapshot.users);
         schema.migration.clone_from(&snapshot.migration);
-        schema.forget_last_runs();
-        let mut pending_deletes = Vec::with_capacity(self.added.len());
-        for (database, tombstone) in &self.added {
+        schema.prune_last_runs();
+        let mut pending_deletes = Vec::with_capacity(self.added_tombstones.len());
+        for (database, tombstone) in &self.added_tombstones {
             schema.push_tombstone(database, tombstone);
             let tables = schema.affected_tables(database, tombstone);
             pending_deletes.push((tombstone.clone(), watch_tables(tombstone, tables)));

@@ -1,7 +1,7 @@
 //! CREATE and DROP SUBSCRIPTION.
 
 use crate::catalog::record::Subscription;
-use crate::ddl::{ChangeContext, save};
+use crate::ddl::{ChangeContext, save_database};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
@@ -21,7 +21,7 @@ pub(crate) fn create_subscription(
         return Err(StorageError::SubscriptionExists);
     }
     record.subscriptions.push(subscription.clone());
-    save(state, context, record)
+    save_database(state, context, record)
 }
 
 pub(crate) fn drop_subscription(
@@ -41,5 +41,5 @@ pub(crate) fn drop_subscription(
     if record.subscriptions.len() == previous_count {
         return Err(StorageError::SubscriptionNotFound);
     }
-    save(state, context, record)
+    save_database(state, context, record)
 }

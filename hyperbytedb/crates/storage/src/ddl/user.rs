@@ -27,9 +27,9 @@ pub(crate) fn create_user(
         privileges: BTreeMap::new(),
         created: state.assign_version(context.version),
     };
-    let mut changes = CatalogTransaction::default();
-    changes.user(&user);
-    context.commit(state, changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_user(&user);
+    context.commit(state, transaction)?;
     state.schema.write().users.push(user);
     Ok(())
 }
@@ -41,9 +41,9 @@ pub(crate) fn drop_user(
 ) -> Result<()> {
     let _positions = state.positions.lock();
     state.schema.read().user(name)?;
-    let mut changes = CatalogTransaction::default();
-    changes.remove_user(name);
-    context.commit(state, changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.remove_user(name);
+    context.commit(state, transaction)?;
     state.schema.write().users.retain(|user| user.name != name);
     Ok(())
 }
@@ -118,9 +118,9 @@ fn change_user(
         change(&schema, &mut user)?;
         user
     };
-    let mut changes = CatalogTransaction::default();
-    changes.user(&user);
-    context.commit(state, changes)?;
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_user(&user);
+    context.commit(state, transaction)?;
     let mut schema = state.schema.write();
     if let Some(existing) = schema
         .users

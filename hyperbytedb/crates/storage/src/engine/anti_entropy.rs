@@ -107,7 +107,7 @@ impl Engine {
     pub fn visit_points(
         &self,
         table: &Table,
-        time: TimeSpan,
+        time_range: TimeSpan,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
@@ -118,7 +118,7 @@ impl Engine {
         visit_points(
             &snapshot,
             &table.name(),
-            TimeSpan::new(time.first.max(cutoff), time.last),
+            TimeSpan::new(time_range.first.max(cutoff), time_range.last),
             visit,
         )
     }
@@ -208,11 +208,11 @@ impl Engine {
     /// # Errors
     /// When the catalog cannot be written.
     pub fn set_syncing(&self, is_syncing: bool) -> Result<()> {
-        let mut changes = CatalogTransaction::default();
-        changes.syncing(is_syncing);
+        let mut transaction = CatalogTransaction::default();
+        transaction.set_syncing(is_syncing);
         // The cluster existed before this node joined it.
-        changes.set_new(false);
-        self.state.catalog.commit(changes)?;
+        transaction.set_new(false);
+        self.state.catalog.commit(transaction)?;
         self.state
             .replication
             .syncing
@@ -234,9 +234,9 @@ impl Engine {
             wal_id: random_id(),
         };
         self.state.wal.set_id(identity.wal_id)?;
-        let mut changes = CatalogTransaction::default();
-        changes.identity(&identity);
-        self.state.catalog.commit(changes)?;
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_identity(&identity);
+        self.state.catalog.commit(transaction)?;
         *self.state.identity.write() = identity;
         if let Some(stream) = &self.state.replication.source {
             // No other node has entries of a WAL with the new id.

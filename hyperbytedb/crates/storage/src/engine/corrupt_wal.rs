@@ -64,9 +64,9 @@ pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()
         return Ok(());
     }
     if state.replication.source.is_some() {
-        let mut changes = CatalogTransaction::default();
-        changes.syncing(true);
-        state.catalog.commit(changes)?;
+        let mut transaction = CatalogTransaction::default();
+        transaction.set_syncing(true);
+        state.catalog.commit(transaction)?;
         state.replication.syncing.store(true, Ordering::Relaxed);
     }
     for copy in copies {

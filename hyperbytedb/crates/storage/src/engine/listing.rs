@@ -44,7 +44,7 @@ impl Engine {
         database: &str,
         policy: Option<&str>,
         measurement: &str,
-        time: TimeSpan,
+        time_range: TimeSpan,
     ) -> Result<FileList> {
         let (policy, table) = self.with_schema(|schema| {
             let policy = schema.database(database)?.policy(policy)?.clone();
@@ -59,10 +59,11 @@ impl Engine {
             return Ok(FileList::default());
         };
         let inner = table.read();
-        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time);
+        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time_range);
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| (file.min_time, file.id));
-        let exact_until = first_inexact_time(&inner, &files).filter(|from| *from <= time.last);
+        let exact_until =
+            first_inexact_time(&inner, &files).filter(|from| *from <= time_range.last);
         let cutoff = policy.cutoff(self.now_ns());
         Ok(FileList {
             files: files
@@ -77,7 +78,7 @@ impl Engine {
     /// The days within a time range (nanoseconds, both ends included) on which files may have points of a
     /// measurement, in order. Days that have expired completely are left out.
     #[must_use]
-    pub fn day_fingerprints(&self, name: &TableName, time: TimeSpan) -> Vec<DayFingerprint> {
+    pub fn day_fingerprints(&self, name: &TableName, time_range: TimeSpan) -> Vec<DayFingerprint> {
         let table = self.state.schema.read().table(name).cloned();
         let policy = table
             .as_ref()
@@ -85,7 +86,10 @@ impl Engine {
         let (Some(table), Some(policy)) = (table, policy) else {
             return Vec::new();
         };
-        let retained = TimeSpan::new(time.first.max(policy.cutoff(self.now_ns())), time.last);
+        let retained = TimeSpan::new(
+            time_range.first.max(policy.cutoff(self.now_ns())),
+            time_range.last,
+        );
         let inner = table.read();
         let mut days: BTreeMap<i64, String> = BTreeMap::new();
         let mut append = |span: TimeSpan, text: &str| {
@@ -108,17 +112,17 @@ impl Engine {
             {
                 file_key += &format!("{}::{} ", column.name, inner.read_type(column));
             }
-            let times = file.times().into_iter();
+            let times = file.time_ranges().into_iter();
             times.for_each(|time| append(time, &file_key));
             for resolved in inner
                 .tombstones
                 .iter()
                 .filter(|resolved| resolved.applies_to_file(file))
             {
-                let deleted = &resolved.definition.tombstone;
-                let clamp = |span: TimeSpan| span.intersect(deleted.time_span());
-                let tombstone_key = format!("!{} ", deleted.version);
-                let times = file.times().into_iter().map(clamp);
+                let tombstone = &resolved.definition.tombstone;
+                let clamp = |span: TimeSpan| span.intersect(tombstone.time_span());
+                let tombstone_key = format!("!{} ", tombstone.version);
+                let times = file.time_ranges().into_iter().map(clamp);
                 times.for_each(|time| append(time, &tombstone_key));
             }
         }

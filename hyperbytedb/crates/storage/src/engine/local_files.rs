@@ -10,16 +10,16 @@ use crate::table::Table;
 
 impl Engine {
     /// Removes local copies of files that are also in a bucket, the oldest points first, until the remaining copies
-    /// take at most `bytes_max` bytes. Files that are being read stay. Returns the bytes that remain.
+    /// take at most `max_bytes` bytes. Files that are being read stay. Returns the bytes that remain.
     ///
     /// # Errors
     /// When a file cannot be removed.
     pub fn evict_local_files(
         &self,
-        bytes_max: u64,
+        max_bytes: u64,
         is_mirrored: &dyn Fn(&FileEntry) -> bool,
     ) -> Result<u64> {
-        let data = &self.state.data;
+        let data = &self.state.data_files;
         let mut local_files: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
         for table in self.state.tables() {
             let files = table.read().files.clone().into_iter();
@@ -29,7 +29,7 @@ impl Engine {
         local_files.sort_by_key(|(_, file)| (file.max_time, file.id));
         let mut bytes: u64 = local_files.iter().map(|(_, file)| file.bytes).sum();
         for (table, file) in local_files {
-            if bytes <= bytes_max {
+            if bytes <= max_bytes {
                 break;
             }
             // One reference belongs to the table and one is `file`; any other holder may still open it by its name.

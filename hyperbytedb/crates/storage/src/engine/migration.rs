@@ -43,7 +43,7 @@ impl Engine {
         measurement: &str,
         matched: HashMap<u64, u64>,
     ) -> Result<Vec<FieldFinding>> {
-        migration::surplus(&self.state, scope, measurement, matched)
+        migration::find_surplus(&self.state, scope, measurement, matched)
     }
 
     /// Returns true if the migration has stored values in a scope that are newer than the scope's source snapshot.
@@ -65,10 +65,10 @@ impl Engine {
             .read()
             .open_migration()?
             .check_run(names.0, range.run)?;
-        let mut changes = CatalogTransaction::default();
-        changes.verified_range(names, self.policy_version(names)?, range);
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_verified_range(names, self.policy_version(names)?, range);
         // If a crash loses the record, the range is copied again.
-        self.state.catalog.prepare(changes)
+        self.state.catalog.prepare(transaction)
     }
 
     /// The record of a verified range, unless the migration has written or removed anything in it since, or a file

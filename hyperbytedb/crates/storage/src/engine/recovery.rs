@@ -9,7 +9,7 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::{CatalogIdentity, CatalogTransaction, CatalogVisitor, TableRecord};
 use crate::clock::Version;
-use crate::ddl::field::free_all_fields;
+use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::error::{Result, StorageError};
@@ -29,7 +29,7 @@ use crate::write::prepare::{prepare, prepare_rows};
 
 /// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files.
 pub(crate) fn recover(state: &EngineState) -> Result<()> {
-    let position = state.catalog.position()?;
+    let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
     let is_matching_wal = load_or_create_identity(state)?;
     let (applied, results) = state.catalog.applied()?;
@@ -77,7 +77,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         let key = (run.database, run.name);
         loader.schema.last_runs.insert(key, run.at_ns);
     }
-    loader.schema.forget_last_runs();
+    loader.schema.prune_last_runs();
     for user in &loader.schema.users {
         loader.max_version = loader.max_version.max(user.created);
     }
@@ -116,7 +116,7 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
         let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
         file.ends_with(".parquet")
     };
-    let data_path = if state.data.store().list()?.iter().any(is_data) {
+    let data_path = if state.data_files.store().list()?.iter().any(is_data) {
         &state.config.data_dir
     } else if state.wal.last().is_some() {
         &state.config.wal_dir
@@ -138,7 +138,7 @@ fn clean_up_deletes(state: &EngineState) {
         .iter()
         .filter(|table| table.read().tombstones.may_hide())
     {
-        let freed = free_all_fields(state, table);
+        let freed = free_all_field_types(state, table);
         if let Err(error) = freed.and_then(|()| remove_deleted_series(state, table)) {
             tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
             unreadable.push(&table.stored_name);
@@ -149,9 +149,9 @@ fn clean_up_deletes(state: &EngineState) {
         for tombstone in schema.tombstones(database) {
             let mut unreadable = unreadable.iter().filter(|name| name.database == *database);
             if unreadable.any(|name| tombstone.applies_to_table(name)) {
-                tombstone.mark_cleanup_blocked()
+                tombstone.mark_cleanup_blocked();
             } else {
-                tombstone.mark_index_cleaned()
+                tombstone.mark_index_cleaned();
             }
         }
     }
@@ -170,7 +170,7 @@ struct CatalogLoader {
 }
 
 impl CatalogVisitor for CatalogLoader {
-    fn table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
+    fn visit_table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
         let table = self.schema.get_or_create_table(&table);
         let mut inner = table.write();
         for column in record.columns {
@@ -179,15 +179,15 @@ impl CatalogVisitor for CatalogLoader {
         Ok(())
     }
 
-    fn series(&mut self, table: TableName, key: &[u8]) -> Result<()> {
+    fn visit_series(&mut self, table: TableName, key: &[u8]) -> Result<()> {
         let table = self.schema.get_or_create_table(&table);
         let mut inner = table.write();
         inner.series.insert(key);
-        inner.series.persisted = inner.series.issued_ids();
+        inner.series.first_unpersisted = inner.series.issued_ids();
         Ok(())
     }
 
-    fn file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
+    fn visit_file(&mut self, table: TableName, file: FileEntry) -> Result<()> {
         self.max_file_version = self.max_file_version.max(file.max_version);
         self.max_file_id = self.max_file_id.max(file.id);
         // The sequence numbers of purged tombstones must not be reused.
@@ -198,7 +198,7 @@ impl CatalogVisitor for CatalogLoader {
         Ok(())
     }
 
-    fn tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
+    fn visit_tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
         self.max_version = self.max_version.max(tombstone.version);
         self.max_tombstone_seq = self.max_tombstone_seq.max(tombstone.seq);
         let tombstone = Arc::new(DatabaseTombstone::new(tombstone)?);
@@ -206,7 +206,7 @@ impl CatalogVisitor for CatalogLoader {
         Ok(())
     }
 
-    fn garbage(&mut self, file: FileEntry) -> Result<()> {
+    fn visit_garbage(&mut self, file: FileEntry) -> Result<()> {
         self.max_file_id = self.max_file_id.max(file.id);
         self.garbage.insert(file.path.clone());
         let _stopped = self.purge.send(PurgeMessage::File(Box::new(file)));
@@ -219,7 +219,7 @@ impl CatalogVisitor for CatalogLoader {
 fn load_or_create_identity(state: &EngineState) -> Result<bool> {
     let stored = state.catalog.identity()?;
     let stored_wal_id = state.wal.id()?;
-    let is_empty = state.wal.last().is_none();
+    let is_wal_empty = state.wal.last().is_none();
     let identity = match (stored, stored_wal_id) {
         (Some(stored), Some(stored_wal_id)) if stored.wal_id == stored_wal_id => stored,
         (stored, _) => {
@@ -231,20 +231,20 @@ fn load_or_create_identity(state: &EngineState) -> Result<bool> {
             }
             // A catalog that lost its WAL keeps its id; with the WAL of another catalog it gets a new one.
             let db_id = stored
-                .filter(|_| is_empty)
+                .filter(|_| is_wal_empty)
                 .map_or_else(random_id, |stored| stored.db_id);
             let wal_id = random_id();
             state.wal.set_id(wal_id)?;
             let identity = CatalogIdentity { db_id, wal_id };
-            let mut changes = CatalogTransaction::default();
-            changes.identity(&identity);
-            let is_new = stored.is_none() && is_empty && state.catalog.databases()?.is_empty();
-            changes.set_new(is_new);
-            state.catalog.commit(changes)?;
+            let mut transaction = CatalogTransaction::default();
+            transaction.put_identity(&identity);
+            let is_new = stored.is_none() && is_wal_empty && state.catalog.databases()?.is_empty();
+            transaction.set_new(is_new);
+            state.catalog.commit(transaction)?;
             identity
         }
     };
-    let is_matching_wal = stored.map(|stored| stored.wal_id) == stored_wal_id || is_empty;
+    let is_matching_wal = stored.map(|stored| stored.wal_id) == stored_wal_id || is_wal_empty;
     *state.identity.write() = identity;
     Ok(is_matching_wal)
 }
@@ -297,9 +297,9 @@ fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()
                 .replay(header.origin, entry.gap);
         }
         if header.replicated {
-            state.observe_remote_version(header.stamp.version)
+            state.observe_remote_version(header.stamp.version);
         } else {
-            state.clock.observe(header.stamp.version)
+            state.clock.observe(header.stamp.version);
         }
         replay_entry(state, entry);
         Ok(())
@@ -347,7 +347,7 @@ fn replay_entry(state: &EngineState, entry: WalEntry) {
         }
         // The merger is not running yet, and a table with very many runs is slow to fill.
         if let Some(run) = SortedRun::new(rows)
-            && state.push(&prepared.table, run)
+            && state.push_run(&prepared.table, run)
         {
             merge_table(state, &prepared.table);
         }

@@ -10,8 +10,8 @@ use parking_lot::Mutex;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
-use crate::wal::{WalEntry, WalGap, WalPosition, as_replicated, decode_entry};
-use crate::write::admit::{admit_copy, marker_entry};
+use crate::wal::{WalEntry, WalGap, WalPosition, decode_entry, to_replicated};
+use crate::write::admit::{admit_replicated, marker_entry};
 use crate::write::backpressure::wait_for_capacity;
 use crate::write::group_commit::PendingEntry;
 use crate::write::validate::RejectedPoints;
@@ -111,13 +111,13 @@ impl Engine {
 
     /// Waits for the schema under which entries were written. Only then is it known whether a missing database or
     /// policy was dropped or is yet to be created.
-    async fn wait_for_schema(&self, needed: u64) -> Result<()> {
+    async fn wait_for_schema(&self, required_index: u64) -> Result<()> {
         let mut index = self.state.applied.watch();
-        let reached = index.wait_for(|applied| *applied >= needed);
+        let reached = index.wait_for(|applied| *applied >= required_index);
         match tokio::time::timeout(SCHEMA_TIMEOUT, reached).await {
             Ok(Ok(_)) => Ok(()),
             _ => Err(StorageError::SchemaBehind {
-                needed,
+                needed: required_index,
                 applied: self.state.applied.index(),
             }),
         }
@@ -127,17 +127,17 @@ impl Engine {
 /// Decodes all entries above the watermark before the first of them takes effect.
 fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, Bytes, WalEntry)>> {
     let mut decoded = Vec::with_capacity(request.entries.len());
-    let mut last = request.after;
+    let mut last_position = request.after;
     for (position, bytes) in &request.entries {
         let corrupt = |message: String| StorageError::CorruptReplicatedEntry {
             node: request.node,
             position: *position,
             message,
         };
-        if *position <= last || *position > request.through {
+        if *position <= last_position || *position > request.through {
             return Err(corrupt("its position is out of order".to_string()));
         }
-        last = *position;
+        last_position = *position;
         if *position <= watermark {
             continue;
         }
@@ -165,10 +165,10 @@ fn build_pending(
     let mut pending = Vec::with_capacity(entries.len() + 1);
     // The time of a marker decides how long the WAL is kept. It is taken from the entries, since this node's clock may
     // not be trusted yet.
-    let first = entries
+    let first_version = entries
         .first()
         .map(|(_, _, entry)| entry.header.stamp.version);
-    let mut version = first.unwrap_or_else(|| state.clock.next());
+    let mut version = first_version.unwrap_or_else(|| state.clock.next());
     if request.after > watermark {
         let gap = WalGap {
             after: watermark,
@@ -180,9 +180,9 @@ fn build_pending(
             Some(gap),
         ));
     }
-    let (mut last, mut dropped) = (0, None);
+    let (mut last_position, mut dropped) = (0, None);
     let mut previous = request.after.max(watermark);
-    let purged_below = state.applied.record().purged_below;
+    let purged_below = state.applied.last_applied().purged_below;
     for (position, bytes, entry) in entries {
         let after = std::mem::replace(&mut previous, position);
         if entry.header.stamp.version < purged_below {
@@ -194,10 +194,10 @@ fn build_pending(
             };
             version = entry.header.stamp.version;
             pending.push(marker_entry(wal_position(position), version, Some(gap)));
-            last = position;
+            last_position = position;
             continue;
         }
-        let copy = as_replicated(&bytes, wal_position(position)).ok_or(
+        let copy = to_replicated(&bytes, wal_position(position)).ok_or(
             StorageError::CorruptReplicatedEntry {
                 node: request.node,
                 position,
@@ -212,16 +212,16 @@ fn build_pending(
             },
             ..entry
         };
-        let admitted = admit_copy(state, copy, entry);
+        let admitted = admit_replicated(state, copy, entry);
         // A dropped entry only needs a marker if no later entry covers its position.
         if admitted.is_marker() {
             dropped = Some(position);
         } else {
-            last = position;
+            last_position = position;
             pending.push(admitted);
         }
     }
-    if last < request.through {
+    if last_position < request.through {
         pending.push(marker_entry(wal_position(request.through), version, None));
     }
     Ok((pending, dropped))

@@ -41,8 +41,8 @@ impl Engine {
     ///
     /// # Errors
     /// When the change contradicts the schema, a regular expression is invalid, or the catalog cannot be written.
-    pub fn apply_change(&self, apply_change: &SchemaChange) -> Result<()> {
-        self.apply_change_pinned(apply_change, &[])
+    pub fn apply_change(&self, change: &SchemaChange) -> Result<()> {
+        self.apply_change_pinned(change, &[])
     }
 
     /// Applies a schema change, provided that the pinned names still refer to the same databases.
@@ -96,8 +96,8 @@ impl Engine {
 
     /// The catalog's position in the Raft log.
     #[must_use]
-    pub fn applied(&self) -> LastApplied {
-        self.state.applied.record()
+    pub fn last_applied(&self) -> LastApplied {
+        self.state.applied.last_applied()
     }
 
     /// Subscribes to changes of the last applied Raft index.

@@ -9,7 +9,7 @@ use crate::engine::{COMMIT_QUEUE_CAPACITY, Engine};
 use crate::error::Result;
 use crate::metrics::BackgroundStats;
 use crate::parquet::page_cache::PageCacheStatus;
-use crate::state::Positions;
+use crate::state::EnginePositions;
 
 /// The maximum wait for one lock.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(5);
@@ -22,7 +22,7 @@ pub struct EngineStatus {
     pub unflushed_bytes: usize,
     /// The limit at which writes are stalled, and eventually rejected.
     pub unflushed_bytes_max: usize,
-    pub positions: Option<Positions>,
+    pub positions: Option<EnginePositions>,
     /// Writes that wait for the WAL.
     pub commits_waiting: usize,
     pub commits_waiting_max: usize,
@@ -31,7 +31,7 @@ pub struct EngineStatus {
     pub flush_failed: bool,
     /// Whether the wall clock is so far ahead of the expected time that the removal of expired points is suspended.
     pub clock_suspect: bool,
-    pub work: BackgroundStats,
+    pub background: BackgroundStats,
     /// The number of running compactions.
     pub running_compactions: usize,
     /// Files that could not be read and are excluded from compaction for a while.
@@ -40,13 +40,13 @@ pub struct EngineStatus {
     pub orphaned_files: usize,
     /// WAL entries that the last start could not read.
     pub wal_entries_lost: u64,
-    pub footers: usize,
+    pub cached_footers: usize,
     pub footer_bytes: usize,
     pub footer_bytes_max: usize,
     pub page_cache: PageCacheStatus,
     /// The maximum number of series in a database; 0 = no limit.
     pub series_max: usize,
-    pub contents: Option<ContentStats>,
+    pub content_stats: Option<ContentStats>,
 }
 
 /// Counts and sizes of the stored data.
@@ -89,7 +89,7 @@ impl Engine {
     #[must_use]
     pub fn status(&self) -> EngineStatus {
         let state = &self.state;
-        let (footers, footer_bytes) = state.data.footer_cache_size();
+        let (cached_footers, footer_bytes) = state.data_files.footer_cache_size();
         EngineStatus {
             unflushed_bytes: self.unflushed_bytes(),
             unflushed_bytes_max: state.config.cache_bytes_max,
@@ -101,18 +101,18 @@ impl Engine {
             commits_waiting_max: COMMIT_QUEUE_CAPACITY,
             flushing: state.flush.running.try_lock().is_none(),
             flush_failed: state.flush.has_failed.load(Ordering::Relaxed),
-            work: state.work.snapshot(),
+            background: state.background_counters.snapshot(),
             running_compactions: state.compaction.running_count(),
             corrupt_files: state.compaction.excluded_files(state.monotonic.now()).len(),
             orphaned_files: state.inventory.orphans.lock().len(),
             wal_entries_lost: state.wal_entries_lost.load(Ordering::Relaxed),
             clock_suspect: state.retention.is_suspended(),
-            footers,
+            cached_footers,
             footer_bytes,
             footer_bytes_max: state.config.footer_cache_bytes,
-            page_cache: state.data.page_cache(),
+            page_cache: state.data_files.page_cache_status(),
             series_max: state.config.series_max,
-            contents: self.contents(),
+            content_stats: self.content_stats(),
         }
     }
 
@@ -120,7 +120,7 @@ impl Engine {
     /// error of the first.
     #[must_use]
     pub fn corrupt_files(&self) -> Option<(usize, String)> {
-        self.state.data.corrupt_files()
+        self.state.data_files.corrupt_files()
     }
 
     /// The path of the retained copy of a corrupt WAL whose lost entries no peer can supply, if that copy still exists.
@@ -129,7 +129,7 @@ impl Engine {
         super::corrupt_wal::retained_copy(&self.state)
     }
 
-    fn contents(&self) -> Option<ContentStats> {
+    fn content_stats(&self) -> Option<ContentStats> {
         let deadline = Instant::now() + TOTAL_LOCK_TIMEOUT;
         let (databases, tables, tombstones) = {
             let schema = self.state.schema.try_read_for(LOCK_TIMEOUT)?;

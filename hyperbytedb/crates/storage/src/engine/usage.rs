@@ -1,7 +1,9 @@
 //! The disk usage of the databases of a running engine.
 
 use crate::engine::Engine;
-use crate::inspect::{DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage, largest};
+use crate::inspect::{
+    DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage, largest_measurements,
+};
 use crate::table::Table;
 
 impl Engine {
@@ -46,7 +48,7 @@ impl Engine {
                     policy: policy.name.clone(),
                     measurements,
                     usage,
-                    largest: largest(by_measurement),
+                    largest: largest_measurements(by_measurement),
                 }
             });
             DatabaseUsage {

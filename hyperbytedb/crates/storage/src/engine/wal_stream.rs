@@ -9,7 +9,7 @@ use crate::catalog::CatalogIdentity;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::flush::truncate::truncate;
-use crate::state::Positions;
+use crate::state::EnginePositions;
 use crate::wal::{WalGap, WalWatermark, decode_header};
 
 /// WAL entries that clients wrote to this node, in order.
@@ -25,7 +25,7 @@ pub struct LocalEntries {
 /// The positions of the WAL, and the position that the peers have acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReplicationPosition {
-    pub positions: Positions,
+    pub positions: EnginePositions,
     pub acknowledged: u64,
 }
 
@@ -41,7 +41,7 @@ impl Engine {
 
     /// Subscribes to the positions of the WAL.
     #[must_use]
-    pub fn watch_positions(&self) -> watch::Receiver<Positions> {
+    pub fn watch_positions(&self) -> watch::Receiver<EnginePositions> {
         self.state.positions_sender.subscribe()
     }
 
@@ -64,19 +64,19 @@ impl Engine {
     /// The positions of the WAL, and the position that the peers have acknowledged.
     #[must_use]
     pub fn replication_position(&self) -> ReplicationPosition {
-        let stream = self.state.replication.source.as_ref();
+        let source = self.state.replication.source.as_ref();
         ReplicationPosition {
             positions: self.positions(),
-            acknowledged: stream.map_or(0, |stream| stream.acknowledged.load(Ordering::Acquire)),
+            acknowledged: source.map_or(0, |source| source.acknowledged.load(Ordering::Acquire)),
         }
     }
 
-    /// Returns the durable local entries above a position, as encoded in the WAL: about `bytes_max` bytes, but at least
+    /// Returns the durable local entries above a position, as encoded in the WAL: about `max_bytes` bytes, but at least
     /// one entry. Recent entries come from memory, older ones from disk.
     ///
     /// # Errors
     /// When the WAL cannot be read.
-    pub fn local_entries(&self, after: u64, bytes_max: usize) -> Result<LocalEntries> {
+    pub fn local_entries(&self, after: u64, max_bytes: usize) -> Result<LocalEntries> {
         let durable = self.positions().durable;
         if after >= durable {
             return Ok(LocalEntries {
@@ -85,16 +85,16 @@ impl Engine {
                 through: after,
             });
         }
-        let stream = self.state.replication.source.as_ref();
+        let source = self.state.replication.source.as_ref();
         let in_memory =
-            stream.and_then(|stream| stream.ring.lock().entries(after, durable, bytes_max));
+            source.and_then(|source| source.ring.lock().entries(after, durable, max_bytes));
         let (gap, entries, complete) = match in_memory {
             Some(entries) => {
                 // If there are entries, the next one may have been left out for its size.
                 let is_complete = entries.is_empty();
                 (None, entries, is_complete)
             }
-            None => self.entries_on_disk(after, durable, bytes_max)?,
+            None => self.entries_on_disk(after, durable, max_bytes)?,
         };
         let through = match (complete, entries.last()) {
             (false, Some((last, _))) => *last,
@@ -108,7 +108,7 @@ impl Engine {
     }
 
     /// As [`Engine::local_entries`], but reads the WAL on disk; the flag is true if no further entries follow.
-    fn entries_on_disk(&self, after: u64, durable: u64, bytes_max: usize) -> Result<WalScanResult> {
+    fn entries_on_disk(&self, after: u64, durable: u64, max_bytes: usize) -> Result<WalScanResult> {
         let (mut entries, mut bytes, mut complete) = (Vec::new(), 0, true);
         let mut gap = None;
         let mut is_first = true;
@@ -125,7 +125,7 @@ impl Engine {
             if decode_header(entry).is_none_or(|header| header.replicated) {
                 return Ok(true);
             }
-            if bytes > 0 && bytes + entry.len() > bytes_max {
+            if bytes > 0 && bytes + entry.len() > max_bytes {
                 complete = false;
                 return Ok(false);
             }
@@ -160,11 +160,11 @@ impl Engine {
     /// # Errors
     /// When the WAL cannot be truncated.
     pub fn acknowledge(&self, position: u64) -> Result<()> {
-        let Some(stream) = &self.state.replication.source else {
+        let Some(source) = &self.state.replication.source else {
             return Ok(());
         };
         let position = position.min(self.positions().visible);
-        let previous = stream.acknowledged.fetch_max(position, Ordering::AcqRel);
+        let previous = source.acknowledged.fetch_max(position, Ordering::AcqRel);
         let flushed = self.positions().flushed;
         // A flush truncates all entries acknowledged by then. This truncates the ones that were acknowledged too late
         // for it.

@@ -23,7 +23,7 @@ pub struct WriteRequest {
     pub batch: Batch,
     pub origin: WriteOrigin,
     /// Whether the report contains the points that were stored.
-    pub returns_stored: bool,
+    pub return_stored: bool,
     pub options: WriteOptions,
 }
 
@@ -35,7 +35,7 @@ pub struct WriteOptions {
     /// How writes to the old names of renamed measurements are handled.
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
-    pub widens_integers: bool,
+    pub widen_integers: bool,
     /// Gives the points a lower version than any client write or delete on this node.
     pub migrated: Option<MigratedWrite>,
 }
@@ -62,7 +62,7 @@ impl Engine {
             policy,
             mut batch,
             origin,
-            returns_stored,
+            return_stored,
             options,
         } = request;
         let names = (database.as_str(), policy.as_deref());
@@ -70,7 +70,7 @@ impl Engine {
             Some(write) => WriteTarget::for_migration(&self.state, names, write)?,
             None => WriteTarget::for_request(&self.state, names, origin, options.pin.as_ref())?,
         };
-        target.widen_integers |= options.widens_integers;
+        target.widen_integers |= options.widen_integers;
         let rejected = match origin {
             // A migration's names are used as given, without forwarding.
             WriteOrigin::Imported => RejectedPoints::default(),
@@ -78,19 +78,19 @@ impl Engine {
             _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),
         };
         let batch = (batch, rejected);
-        match admit(&self.state, &target, batch, origin, returns_stored)? {
-            Admission::Nothing(dropped) => Ok(WriteReport {
-                dropped,
+        match admit(&self.state, &target, batch, origin, return_stored)? {
+            Admission::Rejected(rejected) => Ok(WriteReport {
+                rejected,
                 ..WriteReport::default()
             }),
-            Admission::Rows {
+            Admission::Accepted {
                 pending,
                 rejected,
                 stored,
             } => {
                 // Migrated points must be durable before their shard is recorded as verified.
-                let is_synced = matches!(options.migrated, Some(MigratedWrite::Run(_)));
-                let report = self.commit(pending, rejected, is_synced).await?;
+                let force_sync = matches!(options.migrated, Some(MigratedWrite::Run(_)));
+                let report = self.commit(pending, rejected, force_sync).await?;
                 Ok(WriteReport { stored, ..report })
             }
         }
@@ -100,24 +100,24 @@ impl Engine {
     pub(super) async fn commit(
         &self,
         entries: Vec<PendingEntry>,
-        dropped: RejectedPoints,
+        rejected: RejectedPoints,
         force_sync: bool,
     ) -> Result<WriteReport> {
-        let stopped = || StorageError::Stopped("it is shutting down".into());
+        let stopped_error = || StorageError::Stopped("it is shutting down".into());
         let (reply, response) = oneshot::channel();
         let commit = CommitRequest {
             entries,
             force_sync,
-            dropped,
+            rejected,
             reply,
         };
         let (rows, bytes) = (commit.row_count(), commit.bytes());
         let span = tracing::debug_span!("commit", rows = rows as i64, bytes = bytes as i64);
-        let commits = self.commits.as_ref().ok_or_else(stopped)?;
+        let commits = self.commits.as_ref().ok_or_else(stopped_error)?;
         // The queue is emptied once per fsync, so waiting here is the back-pressure.
-        commits.send(commit).map_err(|_| stopped())?;
+        commits.send(commit).map_err(|_| stopped_error())?;
         let response = response.instrument(span).await;
-        response.unwrap_or_else(|_| Err(stopped()))
+        response.unwrap_or_else(|_| Err(stopped_error()))
     }
 }
 
@@ -155,7 +155,7 @@ mod tests {
             policy: None,
             batch: decode(lines.as_bytes(), &DecodeOptions::default()).batch,
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         }
     }
@@ -183,7 +183,7 @@ mod tests {
         let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
         let target = WriteTarget::for_request(&engine.state, ("db", None), origin, None)?;
         let batch = (batch, RejectedPoints::default());
-        let Admission::Rows {
+        let Admission::Accepted {
             pending, rejected, ..
         } = admit(&engine.state, &target, batch, origin, false)?
         else {
@@ -235,7 +235,7 @@ mod tests {
                 WriteOrigin::Local,
                 false,
             );
-            let Admission::Nothing(rejected) = admitted.unwrap() else {
+            let Admission::Rejected(rejected) = admitted.unwrap() else {
                 panic!("a value of another type was accepted after {change:?}");
             };
             assert!(rejected.reason.contains("field type conflict"));

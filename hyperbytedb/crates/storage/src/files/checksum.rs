@@ -12,7 +12,7 @@ pub struct ChecksumWriter<W> {
     inner: W,
     checksums: Vec<u32>,
     /// The checksum of the last, incomplete block.
-    current: u32,
+    current_checksum: u32,
     block_len: usize,
 }
 
@@ -22,7 +22,7 @@ impl<W> ChecksumWriter<W> {
         Self {
             inner,
             checksums: Vec::new(),
-            current: 0,
+            current_checksum: 0,
             block_len: 0,
         }
     }
@@ -31,7 +31,7 @@ impl<W> ChecksumWriter<W> {
     #[must_use]
     pub fn finish(mut self) -> (W, Vec<u32>) {
         if self.block_len > 0 {
-            self.checksums.push(self.current);
+            self.checksums.push(self.current_checksum);
         }
         (self.inner, self.checksums)
     }
@@ -39,10 +39,11 @@ impl<W> ChecksumWriter<W> {
     fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let (head, rest) = bytes.split_at(bytes.len().min(BLOCK_BYTES - self.block_len));
-            self.current = crc32c::crc32c_append(self.current, head);
+            self.current_checksum = crc32c::crc32c_append(self.current_checksum, head);
             self.block_len += head.len();
             if self.block_len == BLOCK_BYTES {
-                self.checksums.push(std::mem::take(&mut self.current));
+                self.checksums
+                    .push(std::mem::take(&mut self.current_checksum));
                 self.block_len = 0;
             }
             bytes = rest;

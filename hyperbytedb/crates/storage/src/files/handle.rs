@@ -30,19 +30,19 @@ pub struct FileHandle {
     deleted_since: AtomicU64,
     /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the engine started.
     flushed_ms: AtomicU64,
-    purge: PurgeQueue,
+    purge_queue: PurgeQueue,
 }
 
 impl FileHandle {
     #[must_use]
-    pub fn new(entry: FileEntry, purge: PurgeQueue) -> Self {
+    pub fn new(entry: FileEntry, purge_queue: PurgeQueue) -> Self {
         Self {
             clean_seq: AtomicU64::new(entry.clean_seq),
             entry,
             obsolete: AtomicBool::new(false),
             deleted_since: AtomicU64::new(u64::MAX),
             flushed_ms: AtomicU64::new(0),
-            purge,
+            purge_queue,
         }
     }
 
@@ -60,7 +60,7 @@ impl FileHandle {
 
     /// Records that a delete of the given time (milliseconds since 1970) may hide points in the file, and returns the
     /// time of the first such delete. A later delete may have replaced that one.
-    pub fn deleted_since(&self, millis: u64) -> u64 {
+    pub fn record_delete(&self, millis: u64) -> u64 {
         let previous = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
         previous.min(millis)
     }
@@ -100,7 +100,7 @@ impl Drop for FileHandle {
             // Sending fails only if the engine has stopped. The next start removes the file, since the catalog lists
             // it as garbage.
             let _stopped = self
-                .purge
+                .purge_queue
                 .send(PurgeMessage::File(Box::new(self.entry.clone())));
         }
     }
@@ -113,22 +113,22 @@ mod tests {
 
     #[test]
     fn obsolete_file_is_purged_after_last_handle_drops() {
-        let (purge, purged) = crossbeam_channel::unbounded();
+        let (purge_queue, purge_receiver) = crossbeam_channel::unbounded();
         let handle = |id| {
             let entry = FileEntry {
                 id,
                 ..FileEntry::default()
             };
-            Arc::new(FileHandle::new(entry, purge.clone()))
+            Arc::new(FileHandle::new(entry, purge_queue.clone()))
         };
         let (live, reader) = (handle(1), handle(2));
         drop(live);
         let table = reader.clone();
         table.mark_obsolete();
         drop(table);
-        assert!(purged.is_empty(), "a reader still has it");
+        assert!(purge_receiver.is_empty(), "a reader still has it");
         drop(reader);
-        assert!(matches!(purged.try_recv(), Ok(PurgeMessage::File(file)) if file.id == 2));
-        assert!(purged.is_empty());
+        assert!(matches!(purge_receiver.try_recv(), Ok(PurgeMessage::File(file)) if file.id == 2));
+        assert!(purge_receiver.is_empty());
     }
 }

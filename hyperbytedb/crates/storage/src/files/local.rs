@@ -21,7 +21,7 @@ pub struct LocalStore {
     root: PathBuf,
     faults: Arc<dyn FaultInjector>,
     /// Held while a file is created in its directory, and while empty directories are removed.
-    directories: Mutex<()>,
+    directory_lock: Mutex<()>,
 }
 
 /// The suffix of the marker file that stays on disk when a data file is evicted to the bucket.
@@ -32,7 +32,7 @@ const DAY_DIRECTORY_DEPTH: usize = 4;
 
 /// A file being written; nothing is visible before [`PendingFile::publish`].
 pub struct PendingFile {
-    temporary: PathBuf,
+    temp_path: PathBuf,
     target: PathBuf,
     faults: Arc<dyn FaultInjector>,
 }
@@ -53,7 +53,7 @@ impl LocalStore {
         Ok(Self {
             root,
             faults,
-            directories: Mutex::default(),
+            directory_lock: Mutex::default(),
         })
     }
 
@@ -66,49 +66,49 @@ impl LocalStore {
         Ok(Self {
             root: root.canonicalize().map_err(io_error)?,
             faults: Arc::new(NoFaults),
-            directories: Mutex::default(),
+            directory_lock: Mutex::default(),
         })
     }
 
     /// The location of a file, from its path in the catalog.
     #[must_use]
-    pub fn path(&self, relative: &str) -> PathBuf {
-        self.root.join(relative)
+    pub fn path(&self, relative_path: &str) -> PathBuf {
+        self.root.join(relative_path)
     }
 
     /// Starts to write a file.
     ///
     /// # Errors
     /// When its directory or the temporary file cannot be created.
-    pub fn create(&self, relative: &str) -> Result<(PendingFile, File)> {
-        let target = self.path(relative);
-        let temporary = target.with_extension("parquet.tmp");
+    pub fn create(&self, relative_path: &str) -> Result<(PendingFile, File)> {
+        let target = self.path(relative_path);
+        let temp_path = target.with_extension("parquet.tmp");
         self.faults
             .before("file create")
             .and_then(|()| {
-                let _guard = self.directories.lock();
+                let _guard = self.directory_lock.lock();
                 if let Some(directory) = target.parent() {
                     fs::create_dir_all(directory)?;
                 }
-                File::create(&temporary)
+                File::create(&temp_path)
             })
             .map(|file| {
                 let pending = PendingFile {
-                    temporary: temporary.clone(),
+                    temp_path: temp_path.clone(),
                     target,
                     faults: self.faults.clone(),
                 };
                 (pending, file)
             })
-            .map_err(|error| StorageError::io("cannot create file", temporary, error))
+            .map_err(|error| StorageError::io("cannot create file", temp_path, error))
     }
 
     /// Opens a file for reading.
     ///
     /// # Errors
     /// When the file is missing or cannot be read; the message names it.
-    pub fn open_file(&self, relative: &str) -> Result<Arc<dyn ReadAt>> {
-        let path = self.path(relative);
+    pub fn open_file(&self, relative_path: &str) -> Result<Arc<dyn ReadAt>> {
+        let path = self.path(relative_path);
         match File::open(&path) {
             Ok(file) => Ok(Arc::new(file)),
             Err(error) => Err(StorageError::io("cannot open file", path, error)),
@@ -145,8 +145,8 @@ impl LocalStore {
     ///
     /// # Errors
     /// When the file cannot be removed.
-    pub fn remove(&self, relative: &str) -> Result<()> {
-        let path = self.path(relative);
+    pub fn remove(&self, relative_path: &str) -> Result<()> {
+        let path = self.path(relative_path);
         let removed = self
             .faults
             .before("file remove")
@@ -157,9 +157,9 @@ impl LocalStore {
             }
             _ => {
                 // Only files that are in a bucket have a marker.
-                let _ignored = fs::remove_file(self.marker(relative));
-                if let Some(directory) = Path::new(relative).parent() {
-                    self.remove_empty(directory);
+                let _ignored = fs::remove_file(self.marker_path(relative_path));
+                if let Some(directory) = Path::new(relative_path).parent() {
+                    self.remove_if_empty(directory);
                 }
                 Ok(())
             }
@@ -168,8 +168,8 @@ impl LocalStore {
 
     /// Removes a directory below the root if it is empty, and then its empty parents. Failures are ignored, since the
     /// next start cleans up.
-    fn remove_empty(&self, directory: &Path) {
-        let _guard = self.directories.lock();
+    fn remove_if_empty(&self, directory: &Path) {
+        let _guard = self.directory_lock.lock();
         let ancestors = directory.ancestors();
         for directory in ancestors.take_while(|path| !path.as_os_str().is_empty()) {
             if fs::remove_dir(self.root.join(directory)).is_err() {
@@ -183,7 +183,7 @@ impl LocalStore {
         let mut directories = vec![PathBuf::new()];
         while let Some(directory) = directories.pop() {
             if directory.components().count() == DAY_DIRECTORY_DEPTH {
-                self.remove_empty(&directory);
+                self.remove_if_empty(&directory);
                 continue;
             }
             // Reading a path that is not a directory yields no entries.
@@ -194,8 +194,8 @@ impl LocalStore {
     }
 
     /// The path of a file's eviction marker.
-    fn marker(&self, relative: &str) -> PathBuf {
-        self.path(&format!("{relative}{EVICTED_SUFFIX}"))
+    fn marker_path(&self, relative_path: &str) -> PathBuf {
+        self.path(&format!("{relative_path}{EVICTED_SUFFIX}"))
     }
 
     /// Records durably that files are in a bucket, whether they are also on this disk or not.
@@ -203,9 +203,9 @@ impl LocalStore {
     /// # Errors
     /// When a marker cannot be written.
     pub fn write_eviction_markers(&self, files: &[&str]) -> Result<()> {
-        for relative in files {
-            let marker = self.marker(relative);
-            let _guard = self.directories.lock();
+        for relative_path in files {
+            let marker = self.marker_path(relative_path);
+            let _guard = self.directory_lock.lock();
             let directory = marker.parent().map_or(Ok(()), fs::create_dir_all);
             let created = directory.and_then(|()| File::create(&marker));
             created.map_err(|error| StorageError::io("cannot create file", marker, error))?;
@@ -217,8 +217,8 @@ impl LocalStore {
     ///
     /// # Errors
     /// When the file cannot be removed.
-    pub fn evict(&self, relative: &str) -> Result<()> {
-        let path = self.path(relative);
+    pub fn evict(&self, relative_path: &str) -> Result<()> {
+        let path = self.path(relative_path);
         fs::remove_file(&path).map_err(|error| StorageError::io("cannot remove file", path, error))
     }
 
@@ -304,9 +304,9 @@ impl PendingFile {
             .faults
             .before("file sync")
             .and_then(|()| file.sync_all())
-            .inspect(|()| self.faults.synced(SyncTarget::File(&self.temporary)))
+            .inspect(|()| self.faults.synced(SyncTarget::File(&self.temp_path)))
             .and_then(|()| self.faults.before("file rename"))
-            .and_then(|()| fs::rename(&self.temporary, &self.target));
+            .and_then(|()| fs::rename(&self.temp_path, &self.target));
         result.map_err(|error| StorageError::io("cannot publish file", &self.target, error))
     }
 }
@@ -315,7 +315,7 @@ impl Drop for PendingFile {
     fn drop(&mut self) {
         // After a publish the temporary file is gone and this does nothing. If the removal fails, the next start
         // removes the orphaned file.
-        let _ignored = fs::remove_file(&self.temporary);
+        let _ignored = fs::remove_file(&self.temp_path);
     }
 }
 

@@ -15,24 +15,24 @@ const MAX_COMPONENT_BYTES: usize = 200;
 /// Encodes the name of a database, policy or measurement as a path component.
 #[must_use]
 pub fn encode_name(name: &str) -> String {
-    let mut part = utf8_percent_encode(name, ESCAPED_CHARS).to_string();
+    let mut component = utf8_percent_encode(name, ESCAPED_CHARS).to_string();
     // "." and ".." are invalid names for directories, and hidden ones are easily overlooked.
-    if part.starts_with('.') {
-        part.replace_range(0..1, "%2E");
+    if component.starts_with('.') {
+        component.replace_range(0..1, "%2E");
     }
-    if part.is_empty() {
-        part.push_str("%00empty");
+    if component.is_empty() {
+        component.push_str("%00empty");
     }
-    if part.len() > MAX_COMPONENT_BYTES {
+    if component.len() > MAX_COMPONENT_BYTES {
         let digest = fnv1a(name.as_bytes());
         let mut end = MAX_COMPONENT_BYTES - 20;
-        while part[..end].ends_with('%') || part[..end - 1].ends_with('%') {
+        while component[..end].ends_with('%') || component[..end - 1].ends_with('%') {
             end -= 1;
         }
-        part.truncate(end);
-        part.push_str(&format!("%7E{digest:016x}"));
+        component.truncate(end);
+        component.push_str(&format!("%7E{digest:016x}"));
     }
-    part
+    component
 }
 
 /// FNV-1a, 64 bits: distinguishes long names with the same prefix. A collision does no harm, since files also have a

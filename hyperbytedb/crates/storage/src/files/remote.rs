@@ -15,7 +15,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use super::ReadAt;
 use super::checksum::BLOCK_BYTES;
 
-static NEXT_FILE_NUMBER: AtomicU64 = AtomicU64::new(0);
+static NEXT_HANDLE_ID: AtomicU64 = AtomicU64::new(0);
 
 /// The number of blocks that are fetched at once when a file is read sequentially.
 const READ_AHEAD_BLOCKS: usize = 8;
@@ -27,7 +27,7 @@ static PREFETCHES: Mutex<VecDeque<Prefetch>> = Mutex::new(VecDeque::new());
 
 struct Prefetch {
     /// The id of the [`RemoteFile`] that made the request.
-    number: u64,
+    handle_id: u64,
     blocks: Range<usize>,
     response: PendingBytes,
 }
@@ -56,7 +56,7 @@ pub struct RemoteFile {
     remote: Arc<dyn RemoteStore>,
     entry: RemoteEntry,
     /// Unique among all files that are or were open.
-    number: u64,
+    handle_id: u64,
     /// The file is at `partial_path` while blocks are missing, and is renamed to `final_path` once it is complete.
     final_path: PathBuf,
     partial_path: PathBuf,
@@ -93,23 +93,23 @@ impl RemoteFile {
         on_complete: Box<dyn Fn() + Send + Sync>,
     ) -> io::Result<Self> {
         // Other readers that have the file open keep their own blocks.
-        let number = NEXT_FILE_NUMBER.fetch_add(1, Ordering::Relaxed);
-        let partial_path = final_path.with_extension(format!("parquet.{number}.part"));
+        let handle_id = NEXT_HANDLE_ID.fetch_add(1, Ordering::Relaxed);
+        let partial_path = final_path.with_extension(format!("parquet.{handle_id}.part"));
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(true);
         let file = options.open(&partial_path)?;
         file.set_len(entry.bytes)?;
-        let count = entry.bytes.div_ceil(BLOCK_BYTES as u64) as usize;
+        let block_count = entry.bytes.div_ceil(BLOCK_BYTES as u64) as usize;
         Ok(Self {
             remote,
             entry,
-            number,
+            handle_id,
             final_path: final_path.to_path_buf(),
             partial_path,
             file,
             on_complete,
             blocks: Mutex::new(BlockMap {
-                states: vec![BlockState::Missing; count],
+                states: vec![BlockState::Missing; block_count],
                 is_complete: false,
             }),
             block_arrived: Condvar::new(),
@@ -126,10 +126,10 @@ impl RemoteFile {
 
     /// Makes sure that these bytes are on disk.
     fn fetch(&self, offset: u64, length: u64) -> io::Result<()> {
-        let size = BLOCK_BYTES as u64;
+        let block_size = BLOCK_BYTES as u64;
         let mut blocks = self.blocks.lock();
-        let end = ((offset + length).div_ceil(size) as usize).min(blocks.states.len());
-        let mut index = (offset / size) as usize;
+        let end = ((offset + length).div_ceil(block_size) as usize).min(blocks.states.len());
+        let mut index = (offset / block_size) as usize;
         while index < end {
             match blocks.states[index] {
                 BlockState::Present => index += 1,
@@ -137,9 +137,9 @@ impl RemoteFile {
                 BlockState::Missing => {
                     let (range, response, was_prefetched) =
                         self.next_request(&mut blocks, index, end);
-                    let written =
-                        MutexGuard::unlocked(&mut blocks, || self.write(&range, response));
-                    let state = match written {
+                    let write_result =
+                        MutexGuard::unlocked(&mut blocks, || self.write_blocks(&range, response));
+                    let state = match write_result {
                         Ok(()) => BlockState::Present,
                         Err(_) => BlockState::Missing,
                     };
@@ -147,7 +147,7 @@ impl RemoteFile {
                     self.block_arrived.notify_all();
                     // A prefetch may have failed long ago, so its error is ignored and the block is requested again.
                     if !was_prefetched {
-                        written?;
+                        write_result?;
                     }
                 }
             }
@@ -176,7 +176,7 @@ impl RemoteFile {
     ) -> (Range<usize>, PendingBytes, bool) {
         let mut prefetches = PREFETCHES.lock();
         let covers = |prefetch: &Prefetch, index| {
-            prefetch.number == self.number && prefetch.blocks.contains(&index)
+            prefetch.handle_id == self.handle_id && prefetch.blocks.contains(&index)
         };
         let prefetch = prefetches
             .iter()
@@ -213,7 +213,7 @@ impl RemoteFile {
             let (blocks, response) =
                 self.request_blocks(blocks, range.end, range.end + READ_AHEAD_BLOCKS);
             prefetches.push_back(Prefetch {
-                number: self.number,
+                handle_id: self.handle_id,
                 blocks,
                 response,
             });
@@ -228,8 +228,8 @@ impl RemoteFile {
         from: usize,
         to: usize,
     ) -> (Range<usize>, PendingBytes) {
-        let last = to.min(from + READ_AHEAD_BLOCKS).min(blocks.states.len());
-        let missing = blocks.states[from..last].iter();
+        let end = to.min(from + READ_AHEAD_BLOCKS).min(blocks.states.len());
+        let missing = blocks.states[from..end].iter();
         let missing = missing.take_while(|state| **state == BlockState::Missing);
         let range = from..from + missing.count();
         let (offset, length) = self.byte_range(&range);
@@ -239,21 +239,21 @@ impl RemoteFile {
 
     /// The offset and length of blocks in bytes.
     fn byte_range(&self, blocks: &Range<usize>) -> (u64, u64) {
-        let size = BLOCK_BYTES as u64;
-        let offset = blocks.start as u64 * size;
+        let block_size = BLOCK_BYTES as u64;
+        let offset = blocks.start as u64 * block_size;
         (
             offset,
-            (blocks.end as u64 * size).min(self.entry.bytes) - offset,
+            (blocks.end as u64 * block_size).min(self.entry.bytes) - offset,
         )
     }
 
     /// Waits for blocks and writes them if their checksums match.
-    fn write(&self, blocks: &Range<usize>, response: PendingBytes) -> io::Result<()> {
+    fn write_blocks(&self, blocks: &Range<usize>, response: PendingBytes) -> io::Result<()> {
         let (offset, length) = self.byte_range(blocks);
         let bytes = response()?;
         let is_valid = |(index, block): (usize, &[u8])| {
             let expected = self.entry.crc32c.get(blocks.start + index);
-            expected.is_none_or(|sum| *sum == crc32c::crc32c(block))
+            expected.is_none_or(|checksum| *checksum == crc32c::crc32c(block))
         };
         let mut parts = bytes.chunks(BLOCK_BYTES).enumerate();
         if bytes.len() as u64 != length || !parts.all(is_valid) {
@@ -283,7 +283,7 @@ impl Drop for RemoteFile {
     fn drop(&mut self) {
         PREFETCHES
             .lock()
-            .retain(|prefetch| prefetch.number != self.number);
+            .retain(|prefetch| prefetch.handle_id != self.handle_id);
         // A complete file has been renamed, so there is nothing to remove.
         let _ignored = fs::remove_file(&self.partial_path);
     }
@@ -299,13 +299,13 @@ mod tests {
     struct MockRemote {
         bytes: Vec<u8>,
         requests: Mutex<Vec<(u64, u64)>>,
-        fails: AtomicBool,
+        should_fail: AtomicBool,
     }
 
     impl RemoteStore for MockRemote {
         fn request_range(&self, _path: &str, offset: u64, length: u64) -> PendingBytes {
             self.requests.lock().push((offset, length));
-            if self.fails.load(Ordering::Relaxed) {
+            if self.should_fail.load(Ordering::Relaxed) {
                 return Box::new(|| Err(io::ErrorKind::TimedOut.into()));
             }
             let bytes = self.bytes[offset as usize..][..length as usize].to_vec();
@@ -342,8 +342,8 @@ mod tests {
         let (remote, file) = open_file(directory.path(), 20 * MIB + 5);
         let tail = read(&file, 20 * MIB, 5).unwrap();
         assert_eq!(tail, remote.bytes[20 * BLOCK_BYTES..]);
-        let across = read(&file, 3 * MIB - 1, 2).unwrap();
-        assert_eq!(across, remote.bytes[3 * BLOCK_BYTES - 1..][..2]);
+        let boundary_bytes = read(&file, 3 * MIB - 1, 2).unwrap();
+        assert_eq!(boundary_bytes, remote.bytes[3 * BLOCK_BYTES - 1..][..2]);
         read(&file, 2 * MIB, 7).unwrap();
         read(&file, 4 * MIB, 7).unwrap();
         read(&file, 11 * MIB, 7).unwrap();
@@ -374,15 +374,15 @@ mod tests {
             for _ in 0..4 {
                 scope.spawn(|| {
                     for block in 0..25 {
-                        let read = read(&file, block * MIB, 7).unwrap();
-                        assert_eq!(read, remote.bytes[block as usize * BLOCK_BYTES..][..7]);
+                        let bytes = read(&file, block * MIB, 7).unwrap();
+                        assert_eq!(bytes, remote.bytes[block as usize * BLOCK_BYTES..][..7]);
                     }
                 });
             }
         });
-        let parts = [(0, 1), (1, 8), (9, 8), (17, 8), (25, 8)];
-        let parts = parts.map(|(from, length)| (from * MIB, length * MIB));
-        assert_eq!(*remote.requests.lock(), parts);
+        let expected = [(0, 1), (1, 8), (9, 8), (17, 8), (25, 8)];
+        let expected = expected.map(|(from, length)| (from * MIB, length * MIB));
+        assert_eq!(*remote.requests.lock(), expected);
     }
 
     fn check_prefetches_are_bounded_and_failures_retried() {
@@ -395,23 +395,23 @@ mod tests {
             for block in 0..9 {
                 read(file, block * MIB, 7).unwrap();
             }
-            remote.fails.store(true, Ordering::Relaxed);
+            remote.should_fail.store(true, Ordering::Relaxed);
             // This read also requests the blocks from 17 on.
             read(file, 9 * MIB, 7).unwrap_err();
-            remote.fails.store(false, Ordering::Relaxed);
+            remote.should_fail.store(false, Ordering::Relaxed);
             assert!(PREFETCHES.lock().len() <= MAX_PREFETCHES);
         }
         for (remote, file) in &files {
-            let read = read(file, 17 * MIB, 7).unwrap();
-            assert_eq!(read, remote.bytes[17 * BLOCK_BYTES..][..7]);
+            let bytes = read(file, 17 * MIB, 7).unwrap();
+            assert_eq!(bytes, remote.bytes[17 * BLOCK_BYTES..][..7]);
         }
-        let numbers: Vec<u64> = files.iter().map(|(_, file)| file.number).collect();
+        let handle_ids: Vec<u64> = files.iter().map(|(_, file)| file.handle_id).collect();
         drop(files);
         let prefetches = PREFETCHES.lock();
         assert!(
             !prefetches
                 .iter()
-                .any(|prefetch| numbers.contains(&prefetch.number))
+                .any(|prefetch| handle_ids.contains(&prefetch.handle_id))
         );
     }
 

@@ -5,23 +5,23 @@ use crate::time_span::TimeSpan;
 /// The number of slots in the next wider one.
 pub const FAN_OUT: i64 = 8;
 /// The number of slot widths, from one partition up to several decades.
-const LEVELS: u32 = 6;
+const LEVEL_COUNT: u32 = 6;
 
 /// An aligned span of time: the `index`-th slot of its level, counted from 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Slot {
+pub struct TimeSlot {
     /// 0 for a partition.
     pub level: u32,
     pub index: i64,
 }
 
-impl Slot {
+impl TimeSlot {
     /// The narrowest slot that contains a time range (both ends included). If there is none, returns the widest slot
     /// that contains the start of the range.
     #[must_use]
     pub fn containing(time: TimeSpan, partition_ns: i64) -> Self {
-        let mut slot = Slot { level: 0, index: 0 };
-        for level in 0..LEVELS {
+        let mut slot = TimeSlot { level: 0, index: 0 };
+        for level in 0..LEVEL_COUNT {
             slot.level = level;
             let length = slot.length(partition_ns);
             slot.index = time.first.div_euclid(length);
@@ -54,7 +54,7 @@ impl Slot {
     /// The slot eight times as wide that contains it, if there is one.
     #[must_use]
     pub fn wider(self) -> Option<Self> {
-        (self.level + 1 < LEVELS).then_some(Slot {
+        (self.level + 1 < LEVEL_COUNT).then_some(TimeSlot {
             level: self.level + 1,
             index: self.index.div_euclid(FAN_OUT),
         })
@@ -68,7 +68,7 @@ mod tests {
     #[test]
     fn time_range_maps_to_narrowest_slot() {
         let slot_for = |min, max| {
-            let slot = Slot::containing(TimeSpan::new(min, max), 100);
+            let slot = TimeSlot::containing(TimeSpan::new(min, max), 100);
             assert!(slot.start(100) <= min);
             (slot.level, slot.index, slot.end(100) >= max)
         };
@@ -78,17 +78,17 @@ mod tests {
         assert_eq!(slot_for(-100, -1), (0, -1, true));
         assert_eq!(slot_for(-1, 0), (5, -1, false));
         assert_eq!(slot_for(i64::MIN, i64::MAX).0, 5);
-        let slot = Slot {
+        let slot = TimeSlot {
             level: 0,
             index: -9,
         };
         assert_eq!(
             slot.wider(),
-            Some(Slot {
+            Some(TimeSlot {
                 level: 1,
                 index: -2
             })
         );
-        assert_eq!(Slot { level: 5, index: 0 }.wider(), None);
+        assert_eq!(TimeSlot { level: 5, index: 0 }.wider(), None);
     }
 }

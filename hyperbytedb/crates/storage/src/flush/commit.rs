@@ -29,10 +29,10 @@ fn add_series(
     table: &Table,
 ) -> Result<usize> {
     let inner = table.read();
-    for id in inner.series.persisted..inner.series.issued_ids() {
+    for id in inner.series.first_unpersisted..inner.series.issued_ids() {
         let id = id as SeriesId;
         if inner.series.is_live(id) {
-            changes.series(&table.stored_name, inner.series.key(id));
+            changes.put_series(&table.stored_name, inner.series.key(id));
         }
         if changes.bytes() >= SERIES_BATCH_BYTES {
             state.catalog.prepare(std::mem::take(changes))?;
@@ -51,16 +51,16 @@ pub(crate) fn commit(
     let position = wal_state.position;
     let mut positions = state.positions.lock();
     let mut changes = CatalogTransaction::default();
-    let mut persisted: Vec<usize> = Vec::with_capacity(written.len());
+    let mut persisted_counts: Vec<usize> = Vec::with_capacity(written.len());
     let mut new_series = 0;
     for (frozen, _) in written {
         let mut id_count = 0;
         if !frozen.table.is_dropped() {
-            let persisted_count = frozen.table.read().series.persisted;
+            let persisted_count = frozen.table.read().series.first_unpersisted;
             id_count = add_series(state, &mut changes, &frozen.table)?;
             new_series += id_count - persisted_count;
         }
-        persisted.push(id_count);
+        persisted_counts.push(id_count);
     }
     for (frozen, files) in written {
         let table = &frozen.table;
@@ -68,28 +68,28 @@ pub(crate) fn commit(
             continue;
         }
         let columns = table.read().recorded_columns();
-        changes.table(&table.stored_name, &TableRecord { columns });
+        changes.put_table(&table.stored_name, &TableRecord { columns });
         changes.replace_files(&table.stored_name, std::iter::empty(), files.iter());
     }
-    changes.position(&state.position_record(position));
+    changes.put_flush_position(&state.flush_position(position));
     if !wal_state.watermarks.is_empty() {
-        changes.watermarks(&wal_state.watermarks);
+        changes.put_watermarks(&wal_state.watermarks);
     }
     state.catalog.commit(changes)?;
     positions.flushed = position;
-    for ((frozen, files), persisted) in written.iter().zip(persisted) {
+    for ((frozen, files), persisted_count) in written.iter().zip(persisted_counts) {
         if frozen.table.is_dropped() {
             for file in files {
                 state.new_file_handle(file.clone()).mark_obsolete();
             }
             continue;
         }
-        publish(state, &frozen.table, files, persisted);
+        publish(state, &frozen.table, files, persisted_count);
     }
     remove_obsolete_tombstones(state, position, wal_state.purged_below)?;
     drop(positions);
     for (frozen, _) in written {
-        frozen.table.free_keys();
+        frozen.table.free_dropped_keys();
     }
     if new_series >= RELEASE_MEMORY_SERIES_THRESHOLD {
         state.catalog.release_memory()?;
@@ -98,9 +98,9 @@ pub(crate) fn commit(
 }
 
 /// Replaces the frozen runs of a table with the new files.
-fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: usize) {
+fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted_count: usize) {
     for file in files {
-        crate::metrics::file_written(file.bytes, file.rows);
+        crate::metrics::record_file_written(file.bytes, file.rows);
     }
     let now_ms = state.clock.now_ms();
     let handles = files.iter().map(|file| state.new_file_handle(file.clone()));
@@ -110,7 +110,7 @@ fn publish(state: &EngineState, table: &Table, files: &[FileEntry], persisted: u
     let bytes_before = inner.unflushed_bytes();
     inner.forget_frozen();
     inner.replace_files(&[], handles);
-    inner.series.persisted = persisted;
+    inner.series.first_unpersisted = persisted_count;
     inner.schema_changed = false;
     state.adjust_unflushed_bytes(bytes_before, inner.unflushed_bytes());
 }
@@ -142,7 +142,7 @@ fn remove_obsolete_tombstones(
             });
             let seqs: Vec<u64> = tombstones
                 .inspect(|tombstone| {
-                    remove_dropped_columns(&schema, database, tombstone, &mut changes)
+                    remove_dropped_columns(&schema, database, tombstone, &mut changes);
                 })
                 .map(|tombstone| tombstone.tombstone.seq)
                 .collect();
@@ -181,7 +181,7 @@ fn remove_dropped_columns(
     }
     for table in schema.affected_tables(database, tombstone) {
         let columns = table.read().recorded_columns();
-        changes.table(&table.stored_name, &TableRecord { columns });
+        changes.put_table(&table.stored_name, &TableRecord { columns });
     }
 }
 

@@ -33,7 +33,7 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
         let mut inner = table.write();
         inner.freeze();
         let has_schema_changes =
-            inner.schema_changed || inner.series.persisted < inner.series.issued_ids();
+            inner.schema_changed || inner.series.first_unpersisted < inner.series.issued_ids();
         if !inner.frozen.is_empty() || has_schema_changes {
             let runs = inner.frozen.clone();
             drop(inner);
@@ -44,7 +44,7 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
         position: positions.visible,
         watermarks: state.replication.watermarks.lock().clone(),
         purged_below: if state.config.layout.keep_versions {
-            state.applied.record().purged_below
+            state.applied.last_applied().purged_below
         } else {
             Version(u64::MAX)
         },

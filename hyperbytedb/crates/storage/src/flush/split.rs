@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use crate::files::Slot;
+use crate::files::TimeSlot;
 use crate::time_span::TimeSpan;
 
 /// The approximate maximum number of files that a flush writes for the sparse partitions of one measurement. Years of
@@ -28,8 +28,8 @@ impl SplitRules {
     pub fn group_partitions(&self, partitions: &BTreeMap<i64, usize>) -> Vec<RangeInclusive<i64>> {
         let slot_at = |partition: i64, level: u32| {
             let time = partition.saturating_mul(self.partition_ns);
-            let length = Slot { level, index: 0 }.length(self.partition_ns);
-            Slot {
+            let length = TimeSlot { level, index: 0 }.length(self.partition_ns);
+            TimeSlot {
                 level,
                 index: time.div_euclid(length),
             }
@@ -60,7 +60,7 @@ impl SplitRules {
             }
             (files, small_files)
         };
-        let mut widest = Slot { level: 0, index: 0 };
+        let mut widest = TimeSlot { level: 0, index: 0 };
         loop {
             let (files, small_files) = group_at_level(widest.level);
             let wider = widest.wider();
@@ -116,8 +116,11 @@ mod tests {
             _ => 1,
         };
         let files = split((0..400).map(|day| (day, rows(day))), i64::MAX);
-        let around = [(64, 99), (100, 100), (101, 127)];
-        assert!(files.windows(3).any(|window| window == around), "{files:?}");
+        let expected = [(64, 99), (100, 100), (101, 127)];
+        assert!(
+            files.windows(3).any(|window| window == expected),
+            "{files:?}"
+        );
         let files = split((19_900..20_100).map(|day| (day, 1)), i64::MAX);
         let single_days = files.iter().filter(|(from, to)| from == to);
         let single_days: Vec<i64> = single_days.map(|(day, _)| *day).collect();

@@ -16,19 +16,19 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     let flushed = state.positions.lock().flushed;
     let through = match &state.replication.source {
         None => flushed,
-        Some(stream) => {
-            let acknowledged = stream.acknowledged.load(Ordering::Acquire);
-            let excess = forced_truncation_position(state, stream)?.min(flushed);
-            if excess > acknowledged {
+        Some(source) => {
+            let acknowledged = source.acknowledged.load(Ordering::Acquire);
+            let forced_position = forced_truncation_position(state, source)?.min(flushed);
+            if forced_position > acknowledged {
                 tracing::error!(
                     acknowledged,
-                    through = excess,
+                    through = forced_position,
                     "the WAL exceeds its limits (cluster.feed_retain_max_mb, cluster.feed_retain_max_age_secs) \
                      and drops entries that the replicator has not acknowledged: other nodes have to fetch \
                      them"
                 );
             }
-            flushed.min(acknowledged.max(excess))
+            flushed.min(acknowledged.max(forced_position))
         }
     };
     state.wal.truncate(through)?;
@@ -40,15 +40,15 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
 
 /// The position up to which the size and age limits force truncation. When the disk is low on space, the size limit
 /// is zero.
-fn forced_truncation_position(state: &EngineState, stream: &ReplicationSource) -> Result<u64> {
+fn forced_truncation_position(state: &EngineState, source: &ReplicationSource) -> Result<u64> {
     let now_millis = u64::try_from(state.clock.now_ns() / NS_PER_MS).unwrap_or(0);
-    let age = u64::try_from(stream.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);
-    let bytes_max = if state.disks.is_low_on_space() {
+    let max_age_ms = u64::try_from(source.config.retain_age_max.as_millis()).unwrap_or(u64::MAX);
+    let max_bytes = if state.disks.is_low_on_space() {
         0
     } else {
-        stream.config.retain_bytes_max
+        source.config.retain_bytes_max
     };
     state
         .wal
-        .truncation_point(bytes_max, now_millis.saturating_sub(age))
+        .truncation_point(max_bytes, now_millis.saturating_sub(max_age_ms))
 }

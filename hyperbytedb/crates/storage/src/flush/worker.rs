@@ -15,22 +15,22 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 pub(crate) fn flush_loop(state: &EngineState) {
     loop {
         {
-            let mut demand = state.flush.request.lock();
-            if !demand.requested && !demand.stop {
-                state.flush.wakeup.wait_for(&mut demand, POLL_INTERVAL);
+            let mut request = state.flush.request.lock();
+            if !request.requested && !request.stop {
+                state.flush.wakeup.wait_for(&mut request, POLL_INTERVAL);
             }
-            if demand.stop {
+            if request.stop {
                 return;
             }
-            if !std::mem::take(&mut demand.requested) && !is_due(state) {
+            if !std::mem::take(&mut request.requested) && !is_due(state) {
                 continue;
             }
         }
         if let Err(error) = flush_all(state) {
             tracing::error!(%error, "flush failed; the points stay in memory and in the WAL");
-            let mut demand = state.flush.request.lock();
-            if !demand.stop {
-                state.flush.wakeup.wait_for(&mut demand, RETRY_DELAY);
+            let mut request = state.flush.request.lock();
+            if !request.stop {
+                state.flush.wakeup.wait_for(&mut request, RETRY_DELAY);
             }
         }
     }

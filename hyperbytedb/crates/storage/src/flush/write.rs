@@ -8,7 +8,7 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::error::Result;
-use crate::files::{Slot, data_file_path};
+use crate::files::{TimeSlot, data_file_path};
 use crate::flush::freeze::FrozenTable;
 use crate::flush::split::SplitRules;
 use crate::memtable::run::SortedRun;
@@ -38,7 +38,7 @@ struct TableFlush<'a> {
     table: &'a Table,
     runs: &'a [SortedRun],
     columns: Vec<ColumnDef>,
-    retyped: MultiTypeFields,
+    multi_type_fields: MultiTypeFields,
     series: SeriesSet,
     /// The position of each series in the sort order of data files, indexed by series id.
     ranks: Vec<u32>,
@@ -57,7 +57,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
         .iter()
         .flat_map(|run| run.rows.series.chunk_by(|a, b| a == b).map(|part| part[0]))
         .collect();
-    let ((columns, retyped), ranks, tombstones) = {
+    let ((columns, multi_type_fields), ranks, tombstones) = {
         let inner = table.read();
         (
             inner.read_columns(),
@@ -70,7 +70,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
         table,
         runs,
         columns,
-        retyped,
+        multi_type_fields,
         series,
         ranks,
         tombstones,
@@ -85,14 +85,14 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
 
 impl TableFlush<'_> {
     /// The partition that contains all rows, if there is a single one.
-    fn single_partition(&self) -> Option<Slot> {
+    fn single_partition(&self) -> Option<TimeSlot> {
         let first = self.runs.iter().map(|run| run.min_time).min()?;
         let last = self.runs.iter().map(|run| run.max_time).max()?;
-        let slot = Slot::containing(TimeSpan::new(first, last), self.split_rules.partition_ns);
+        let slot = TimeSlot::containing(TimeSpan::new(first, last), self.split_rules.partition_ns);
         (slot.level == 0).then_some(slot)
     }
 
-    fn merged(&self, sources: &[&Rows]) -> Rows {
+    fn merge_rows(&self, sources: &[&Rows]) -> Rows {
         let options = MergeOptions {
             ranks: Some(&self.ranks),
             // Without row versions, all rows of a file get its highest version. Deleted points would reappear, so they
@@ -102,7 +102,7 @@ impl TableFlush<'_> {
         };
         let mut rows = merge(sources, &options);
         if !self.state.config.layout.keep_versions {
-            self.retyped.remove_overwritten(&mut rows);
+            self.multi_type_fields.remove_overwritten(&mut rows);
         }
         rows
     }
@@ -111,7 +111,7 @@ impl TableFlush<'_> {
         let sources: Vec<&Rows> = self.runs.iter().map(|run| run.rows.as_ref()).collect();
         let series_key = |id| self.table.read().series.key(id).to_vec();
         let mut files = Vec::new();
-        for (slot, rows) in split_by_time(self.merged(&sources), &self.split_rules) {
+        for (slot, rows) in split_by_time(self.merge_rows(&sources), &self.split_rules) {
             let (id, path) = self.next_id_and_path(slot);
             let contents = FileContents {
                 id,
@@ -127,13 +127,13 @@ impl TableFlush<'_> {
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
             };
-            files.push(self.state.data.write(&contents)?);
+            files.push(self.state.data_files.write(&contents)?);
         }
         Ok(files)
     }
 
     /// Writes a few series at a time, since merged and encoded rows take as much memory as their sources.
-    fn write_in_batches(&self, slot: Slot) -> Result<Vec<FileEntry>> {
+    fn write_in_batches(&self, slot: TimeSlot) -> Result<Vec<FileEntry>> {
         let series_key = |id| self.table.read().series.key(id).to_vec();
         let mut writer = None;
         for series in self.series_batches() {
@@ -146,13 +146,17 @@ impl TableFlush<'_> {
             };
             let parts: Vec<Rows> = self.runs.iter().map(select_rows).collect();
             let parts: Vec<&Rows> = parts.iter().filter(|rows| !rows.is_empty()).collect();
-            let rows = self.merged(&parts);
+            let rows = self.merge_rows(&parts);
             if rows.is_empty() {
                 continue;
             }
             let writer = match &mut writer {
                 Some(writer) => writer,
-                none => none.insert(self.state.data.writer(self.spec(slot, &series_key))?),
+                empty_slot => empty_slot.insert(
+                    self.state
+                        .data_files
+                        .writer(self.file_spec(slot, &series_key))?,
+                ),
             };
             writer.push(&rows, &series_key)?;
         }
@@ -162,15 +166,15 @@ impl TableFlush<'_> {
 
     /// Splits the series, in the sort order of data files, into batches of about `flush_rows` rows.
     fn series_batches(&self) -> Vec<SeriesSet> {
-        let mut rows = vec![0; self.ranks.len()];
+        let mut row_counts = vec![0; self.ranks.len()];
         for span in self.runs.iter().flat_map(|run| run.series_rows(None)) {
-            rows[span.series as usize] += span.rows().len();
+            row_counts[span.series as usize] += span.rows().len();
         }
-        let mut order: Vec<SeriesId> = self.series.iter().collect();
-        order.sort_unstable_by_key(|id| self.ranks[*id as usize]);
+        let mut sorted_ids: Vec<SeriesId> = self.series.iter().collect();
+        sorted_ids.sort_unstable_by_key(|id| self.ranks[*id as usize]);
         let (mut batches, mut batch_rows) = (Vec::<SeriesSet>::new(), 0);
-        for id in order {
-            let series_rows = rows[id as usize];
+        for id in sorted_ids {
+            let series_rows = row_counts[id as usize];
             match batches.last_mut() {
                 Some(last) if batch_rows + series_rows <= self.state.config.flush_rows => {
                     last.insert(id);
@@ -185,7 +189,7 @@ impl TableFlush<'_> {
         batches
     }
 
-    fn spec(&self, slot: Slot, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
+    fn file_spec(&self, slot: TimeSlot, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
         let (id, path) = self.next_id_and_path(slot);
         let versions = Version::bounds(self.runs.iter().map(SortedRun::versions));
         let keep_versions = self.state.config.layout.needs_versions(versions);
@@ -210,7 +214,7 @@ impl TableFlush<'_> {
     }
 
     /// Allocates the id and the path of a new file.
-    fn next_id_and_path(&self, slot: Slot) -> (u64, String) {
+    fn next_id_and_path(&self, slot: TimeSlot) -> (u64, String) {
         let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let partition_ns = self.split_rules.partition_ns;
         let (start, length) = (slot.start(partition_ns), slot.length(partition_ns));
@@ -238,7 +242,7 @@ fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
 }
 
 /// Splits rows by time, keeping their order. Each part comes with the narrowest slot that contains it.
-fn split_by_time(rows: Rows, rules: &SplitRules) -> Vec<(Slot, Rows)> {
+fn split_by_time(rows: Rows, rules: &SplitRules) -> Vec<(TimeSlot, Rows)> {
     let partition_for = |time: &i64| time.div_euclid(rules.partition_ns);
     let mut partitions: BTreeMap<i64, usize> = BTreeMap::new();
     for time in &rows.times {
@@ -247,7 +251,7 @@ fn split_by_time(rows: Rows, rules: &SplitRules) -> Vec<(Slot, Rows)> {
     let files = rules.group_partitions(&partitions);
     let slot_for = |file: &RangeInclusive<i64>| {
         let start = |partition: i64| partition.saturating_mul(rules.partition_ns);
-        Slot::containing(
+        TimeSlot::containing(
             TimeSpan::new(start(*file.start()), start(*file.end())),
             rules.partition_ns,
         )

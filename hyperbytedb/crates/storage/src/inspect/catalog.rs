@@ -12,7 +12,7 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, Tombstone};
 use crate::clock::{SystemClock, WallClock};
 use crate::error::Result;
-use crate::files::Slot;
+use crate::files::TimeSlot;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// A summary of the catalog.
@@ -20,7 +20,8 @@ use crate::table::tombstone::DatabaseTombstone;
 pub struct CatalogReport {
     /// The ids by which peers know the catalog and its WAL.
     pub db_id: String,
-    pub log_id: String,
+    #[serde(rename = "log_id")]
+    pub wal_id: String,
     /// WAL entries up to this one are in files.
     pub flushed: u64,
     pub databases: Vec<DatabaseReport>,
@@ -34,7 +35,7 @@ pub struct DatabaseReport {
     pub name: String,
     pub policies: Vec<PolicyReport>,
     pub tombstones: Vec<TombstoneReport>,
-    pub continuous_queries: Vec<QueryReport>,
+    pub continuous_queries: Vec<ContinuousQueryReport>,
 }
 
 /// A retention policy. All times and durations here and below are in nanoseconds.
@@ -93,7 +94,7 @@ pub struct TombstoneReport {
 
 /// A continuous query.
 #[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct QueryReport {
+pub struct ContinuousQueryReport {
     pub name: String,
     pub text: String,
     pub last_run_ns: Option<i64>,
@@ -122,7 +123,7 @@ impl Inspector {
             });
             let queries = database.continuous_queries.iter().map(|query| {
                 let key = (database.name.clone(), query.name.clone());
-                QueryReport {
+                ContinuousQueryReport {
                     name: query.name.clone(),
                     text: query.text.clone(),
                     last_run_ns: last_runs.get(&key).copied(),
@@ -140,8 +141,8 @@ impl Inspector {
         }
         Ok(CatalogReport {
             db_id: format!("{:016x}", identity.db_id),
-            log_id: format!("{:016x}", identity.wal_id),
-            flushed: catalog.position()?.flushed,
+            wal_id: format!("{:016x}", identity.wal_id),
+            flushed: catalog.flush_position()?.flushed,
             databases,
             garbage: records.garbage,
         })
@@ -160,13 +161,13 @@ impl Inspector {
             name.database == database.stored_name() && name.policy == policy.name
         };
         for (name, table) in records.tables.iter().filter(|(name, _)| is_in_policy(name)) {
-            let has_deleted = |file: &FileEntry| {
+            let has_deletes = |file: &FileEntry| {
                 let mut tombstones = tombstones
                     .iter()
                     .filter(|tombstone| tombstone.applies_to_table(name));
                 tombstones.any(|tombstone| tombstone.applies_to_entry(file, file.clean_seq))
             };
-            let files = table.files.iter().map(|file| (file, has_deleted(file)));
+            let files = table.files.iter().map(|file| (file, has_deletes(file)));
             usage.add(files, policy, now_ns, self.partition_ns);
             measurements.push(MeasurementReport {
                 name: database.current_table_name(name).measurement,
@@ -197,11 +198,11 @@ fn database_tombstones(records: &CatalogRecords, database: &str) -> Result<Vec<D
 }
 
 fn slot_reports(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<SlotReport> {
-    let mut slots: BTreeMap<Slot, (SlotReport, i64)> = BTreeMap::new();
+    let mut slots: BTreeMap<TimeSlot, (SlotReport, i64)> = BTreeMap::new();
     for file in files {
-        let slot = Slot::containing(file.time_span(), partition_ns);
+        let slot = TimeSlot::containing(file.time_span(), partition_ns);
         let from_ns = slot.start(partition_ns);
-        let empty = || {
+        let empty_report = || {
             let report = SlotReport {
                 from_ns,
                 to_ns: from_ns.saturating_add(slot.length(partition_ns)),
@@ -212,7 +213,7 @@ fn slot_reports(files: &[FileEntry], policy: &Policy, partition_ns: i64) -> Vec<
             };
             (report, i64::MIN)
         };
-        let (report, max_time) = slots.entry(slot).or_insert_with(empty);
+        let (report, max_time) = slots.entry(slot).or_insert_with(empty_report);
         report.files += 1;
         report.rows += file.rows;
         report.bytes += file.bytes;

@@ -27,7 +27,8 @@ pub struct FileReport {
     /// The first series with their tags, row counts, and first and last times.
     pub first_series: Vec<SeriesReport>,
     /// Other entries of the footer by key, such as the roles of columns and the versions.
-    pub notes: BTreeMap<String, String>,
+    #[serde(rename = "notes")]
+    pub metadata: BTreeMap<String, String>,
 }
 
 /// A column.
@@ -38,7 +39,8 @@ pub struct ColumnReport {
     pub compression: String,
     pub bytes: u64,
     /// The size before compression.
-    pub plain_bytes: u64,
+    #[serde(rename = "plain_bytes")]
+    pub uncompressed_bytes: u64,
 }
 
 /// The rows of a series.
@@ -59,12 +61,12 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
     let path = path.canonicalize().map_err(io_error)?;
     let directory = path.parent().unwrap_or(Path::new("/"));
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    let data = DataFiles::new(LocalStore::open_read_only(directory)?, 0, 0);
+    let data_files = DataFiles::new(LocalStore::open_read_only(directory)?, 0, 0);
     let entry = FileEntry {
         path: name.into_owned(),
         ..FileEntry::default()
     };
-    let footer = data.footer_uncached(&entry)?;
+    let footer = data_files.footer_uncached(&entry)?;
     let metadata = footer.metadata.metadata();
     let mut report = FileReport {
         bytes: path.metadata().map_err(io_error)?.len(),
@@ -91,10 +93,10 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
                 }
             }
             column.bytes += u64::try_from(chunk.compressed_size()).unwrap_or(0);
-            column.plain_bytes += u64::try_from(chunk.uncompressed_size()).unwrap_or(0);
+            column.uncompressed_bytes += u64::try_from(chunk.uncompressed_size()).unwrap_or(0);
         }
     }
-    let mut series = data.series_reader(&entry, &footer)?;
+    let mut series = data_files.series_reader(&entry, &footer)?;
     while let Some((key, span)) = series.current() {
         report.series += 1;
         report.min_time = report.min_time.min(span.min_time);
@@ -110,11 +112,11 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         }
         series
             .advance()
-            .ok_or_else(|| data.corrupt_series_error(&entry))?;
+            .ok_or_else(|| data_files.corrupt_series_error(&entry))?;
     }
     for key in [crate::parquet::COLUMNS_KEY, crate::parquet::VERSIONS_KEY] {
         if let Some(text) = footer.metadata_value(key) {
-            report.notes.insert(key.to_string(), text.to_string());
+            report.metadata.insert(key.to_string(), text.to_string());
         }
     }
     Ok(report)

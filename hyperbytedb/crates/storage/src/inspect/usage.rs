@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
-use crate::files::Slot;
+use crate::files::TimeSlot;
 use crate::time_span::TimeSpan;
 
 /// The disk usage of a database by policy.
@@ -43,7 +43,7 @@ const MAX_LISTED_MEASUREMENTS: usize = 20;
 
 /// Returns the largest measurements, in descending order of size.
 #[must_use]
-pub fn largest(mut measurements: Vec<MeasurementUsage>) -> Vec<MeasurementUsage> {
+pub fn largest_measurements(mut measurements: Vec<MeasurementUsage>) -> Vec<MeasurementUsage> {
     measurements.retain(|measurement| measurement.files > 0);
     measurements.sort_by(|a, b| {
         let by_size = b.bytes.cmp(&a.bytes);
@@ -62,7 +62,8 @@ pub struct FileUsage {
     /// Files whose times overlap those of another file of the same measurement.
     pub overlapping_files: u64,
     /// Partitions and wider slots with more than one file.
-    pub unsettled_slots: u64,
+    #[serde(rename = "unsettled_slots")]
+    pub uncompacted_slots: u64,
     /// Files in excess of one per slot.
     pub debt_files: u64,
     /// Bytes of files whose points have all expired.
@@ -86,11 +87,11 @@ impl FileUsage {
         let partition_ns = policy.partition_ns(max_partition_ns);
         let mut times = Vec::new();
         let mut slots = Vec::new();
-        for (file, has_deleted) in files {
+        for (file, has_deletes) in files {
             self.files += 1;
             self.bytes += file.bytes;
             self.rows += file.rows;
-            if has_deleted {
+            if has_deletes {
                 self.deleted_bytes += file.bytes;
             }
             if file.max_time < policy.cutoff(now_ns) {
@@ -99,13 +100,13 @@ impl FileUsage {
                 self.expiring_bytes += file.bytes;
             }
             times.push(file.time_span());
-            slots.push(Slot::containing(file.time_span(), partition_ns));
+            slots.push(TimeSlot::containing(file.time_span(), partition_ns));
         }
         self.overlapping_files += count_overlapping(&mut times);
         slots.sort_unstable();
         for files in slots.chunk_by(|a, b| a == b) {
             self.debt_files += files.len() as u64 - 1;
-            self.unsettled_slots += u64::from(files.len() > 1);
+            self.uncompacted_slots += u64::from(files.len() > 1);
         }
     }
 }
@@ -167,7 +168,7 @@ mod tests {
             bytes: 40,
             rows: 12,
             overlapping_files: 2,
-            unsettled_slots: 1,
+            uncompacted_slots: 1,
             debt_files: 1,
             expired_bytes: 20,
             expiring_bytes: 10,
@@ -189,7 +190,7 @@ mod tests {
             .collect();
         all.push(usage("empty".to_string(), 0, 99));
         all.push(usage("a".to_string(), 1, 29));
-        let listed = largest(all);
+        let listed = largest_measurements(all);
         assert_eq!(listed.len(), MAX_LISTED_MEASUREMENTS);
         let names: Vec<_> = listed
             .iter()

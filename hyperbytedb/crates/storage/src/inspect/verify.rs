@@ -47,7 +47,7 @@ impl Inspector {
     pub fn verify(&self, visit: &mut dyn FnMut(FileVerification) -> bool) -> Result<()> {
         for (name, table) in CatalogRecords::load(&self.open_catalog()?)?.tables {
             for file in table.files {
-                let Some(verdict) = self.verdict(&file)? else {
+                let Some(verdict) = self.verify_file(&file)? else {
                     continue;
                 };
                 let should_continue = visit(FileVerification {
@@ -67,7 +67,7 @@ impl Inspector {
     }
 
     /// Returns `None` if the file was compacted or removed in the meantime.
-    fn verdict(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
+    fn verify_file(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
         let Ok(reader) = self.store.open_file(&file.path) else {
             let records = CatalogRecords::load(&self.open_catalog()?)?;
             let is_in_catalog = records.paths().any(|path| path == file.path);

@@ -12,7 +12,8 @@ use crate::wal::{Wal, decode_entry};
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct WalReport {
     /// The id by which peers know this WAL.
-    pub log_id: String,
+    #[serde(rename = "log_id")]
+    pub wal_id: String,
     /// The first and the last entry.
     pub first: Option<u64>,
     pub last: Option<u64>,
@@ -23,7 +24,8 @@ pub struct WalReport {
     /// Entries that are not in files yet, and would be replayed at startup.
     pub unflushed_entries: u64,
     /// The totals for each database and policy.
-    pub written_to: Vec<EntriesReport>,
+    #[serde(rename = "written_to")]
+    pub by_policy: Vec<EntriesReport>,
     /// Entries that cannot be read, with the reason.
     #[serde(rename = "damaged")]
     pub corrupt_entries: Vec<(u64, String)>,
@@ -48,37 +50,37 @@ impl Inspector {
     /// # Errors
     /// When the WAL cannot be read.
     pub fn wal(&self) -> Result<WalReport> {
-        let flushed = self.open_catalog()?.position()?.flushed;
+        let flushed = self.open_catalog()?.flush_position()?.flushed;
         let wal = Wal::open_read_only(&self.wal_dir, &self.new_scratch_dir())?;
         let mut report = WalReport {
-            log_id: format!("{:016x}", wal.id()?.unwrap_or(0)),
+            wal_id: format!("{:016x}", wal.id()?.unwrap_or(0)),
             flushed,
             ..WalReport::default()
         };
-        let mut written_to: BTreeMap<(String, String), EntriesReport> = BTreeMap::new();
-        wal.scan(0, |sequence, bytes| {
-            report.first.get_or_insert(sequence);
-            report.last = Some(sequence);
+        let mut by_policy: BTreeMap<(String, String), EntriesReport> = BTreeMap::new();
+        wal.scan(0, |position, bytes| {
+            report.first.get_or_insert(position);
+            report.last = Some(position);
             report.entries += 1;
             report.bytes += bytes.len() as u64;
-            report.unflushed_entries += u64::from(sequence > report.flushed);
+            report.unflushed_entries += u64::from(position > report.flushed);
             let entry = match decode_entry(bytes) {
                 Ok(entry) => entry,
                 Err(error) => {
-                    report.corrupt_entries.push((sequence, error.to_string()));
+                    report.corrupt_entries.push((position, error.to_string()));
                     return Ok(true);
                 }
             };
             let key = (entry.database, entry.policy);
-            let totals = written_to.entry(key).or_default();
+            let totals = by_policy.entry(key).or_default();
             totals.entries += 1;
             totals.rows += entry.batch.rows() as u64;
             totals.bytes += bytes.len() as u64;
             totals.replicated_entries += u64::from(entry.header.replicated);
             Ok(true)
         })?;
-        let written_to = written_to.into_iter();
-        report.written_to = written_to
+        let by_policy = by_policy.into_iter();
+        report.by_policy = by_policy
             .map(|((database, policy), entries)| EntriesReport {
                 database,
                 policy,

@@ -198,12 +198,12 @@ pub fn iter_series_rows(rows: &Rows) -> impl Iterator<Item = SeriesRows> + '_ {
     by_series.map(|(series, range)| series_rows(rows, series, range))
 }
 
-fn series_rows(all: &Rows, series: SeriesId, rows: Range<usize>) -> SeriesRows {
+fn series_rows(run_rows: &Rows, series: SeriesId, rows: Range<usize>) -> SeriesRows {
     SeriesRows {
         series,
         from: rows.start as u32,
         to: rows.end as u32,
-        times: TimeSpan::new(all.times[rows.start], all.times[rows.end - 1]),
+        times: TimeSpan::new(run_rows.times[rows.start], run_rows.times[rows.end - 1]),
     }
 }
 

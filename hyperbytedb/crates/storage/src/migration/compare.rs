@@ -11,7 +11,7 @@ use arrow_array::{Array, ArrayRef};
 use points::{Batch, FieldColumn, Values};
 use serde::{Deserialize, Serialize};
 
-use super::{OriginClassifier, ValueOrigin, VerifyScope, visit_chunks};
+use super::{OriginClassifier, ValueOrigin, VerifyScope, visit_batches};
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::clock::Version;
 use crate::error::Result;
@@ -99,13 +99,13 @@ pub(crate) fn compare(
         if let Some(table) = table {
             let keys: HashSet<Vec<u8>> = series.keys().cloned().collect();
             let key_filter = |key: &[u8]| keys.contains(key);
-            visit_chunks(
+            visit_batches(
                 state,
                 &table,
                 time,
                 Some(&key_filter),
-                &mut |chunk, columns| {
-                    match_chunk(&chunk, columns, classifier, &mut series);
+                &mut |merged_batch, columns| {
+                    match_batch(&merged_batch, columns, classifier, &mut series);
                 },
             )?;
         }
@@ -126,7 +126,7 @@ pub(crate) fn compare(
                     let mut deletes = deletes.iter();
                     deletes.any(|tombstone| {
                         tombstone.hides_at(time, version)
-                            && tombstone.has_field(&expected.field.name)
+                            && tombstone.applies_to_field(&expected.field.name)
                     })
                 };
                 comparison
@@ -190,13 +190,13 @@ fn table_and_deletes(
     ))
 }
 
-fn match_chunk(
-    chunk: &MergedBatch,
+fn match_batch(
+    batch: &MergedBatch,
     columns: &[ColumnDef],
     classifier: OriginClassifier,
     series: &mut ExpectedSeries<'_>,
 ) {
-    let rows = &chunk.rows;
+    let rows = &batch.rows;
     let mut by_name: HashMap<&str, Vec<&Column>> = HashMap::new();
     for column in &rows.columns {
         by_name
@@ -206,7 +206,7 @@ fn match_chunk(
     }
     for (id, range) in rows.by_series() {
         for expected in series
-            .get_mut(&chunk.keys[id as usize])
+            .get_mut(&batch.keys[id as usize])
             .into_iter()
             .flatten()
         {
@@ -277,7 +277,7 @@ impl ExpectedField<'_> {
         }
         let field = (self.field.name.as_str(), self.field.field_type());
         let finding = |(outcome, values)| FieldFinding {
-            field: describe(&self.rows.measurement, key, field),
+            field: describe_field(&self.rows.measurement, key, field),
             outcome,
             values,
         };
@@ -311,7 +311,7 @@ fn field_id(key: &[u8], field: &str) -> u64 {
     hasher.finish()
 }
 
-fn describe(
+fn describe_field(
     measurement: &str,
     key: &[u8],
     (field, field_type): (&str, points::FieldType),
@@ -322,7 +322,7 @@ fn describe(
 }
 
 /// Reports fields that have more migrated values than [`compare`] matched. `matched` holds these counts by field id.
-pub(crate) fn surplus(
+pub(crate) fn find_surplus(
     state: &EngineState,
     scope: &VerifyScope,
     measurement: &str,
@@ -333,10 +333,10 @@ pub(crate) fn surplus(
         return Ok(Vec::new());
     };
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
-    visit_chunks(state, &table, scope.time, None, &mut |chunk, columns| {
-        let rows = &chunk.rows;
+    visit_batches(state, &table, scope.time, None, &mut |batch, columns| {
+        let rows = &batch.rows;
         for (id, range) in rows.by_series() {
-            let key = &chunk.keys[id as usize];
+            let key = &batch.keys[id as usize];
             for column in &rows.columns {
                 let is_migrated = |row: &usize| {
                     column.values.is_valid(*row)
@@ -348,12 +348,12 @@ pub(crate) fn surplus(
                     name, field_type, ..
                 } = &columns[column.id as usize];
                 let mut zero = 0;
-                let unclaimed = matched.get_mut(&field_id(key, name)).unwrap_or(&mut zero);
-                let extra = stored.saturating_sub(*unclaimed);
-                *unclaimed = unclaimed.saturating_sub(stored);
+                let remaining_matches = matched.get_mut(&field_id(key, name)).unwrap_or(&mut zero);
+                let extra = stored.saturating_sub(*remaining_matches);
+                *remaining_matches = remaining_matches.saturating_sub(stored);
                 if extra > 0 && counts.len() < MAX_SURPLUS_FINDINGS {
                     *counts
-                        .entry(describe(measurement, key, (name, *field_type)))
+                        .entry(describe_field(measurement, key, (name, *field_type)))
                         .or_default() += extra;
                 }
             }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use points::digest::{ValueDigest, visit_digests};
 
-use super::{OriginClassifier, ValueOrigin, VerifyScope, tables, visit_chunks};
+use super::{OriginClassifier, ValueOrigin, VerifyScope, scope_tables, visit_batches};
 use crate::anti_entropy::chunk_to_batch;
 use crate::clock::Version;
 use crate::error::Result;
@@ -39,7 +39,7 @@ pub(crate) fn digests(
 ) -> Result<BTreeMap<String, OriginDigests>> {
     let classifier = OriginClassifier::new(state, scope);
     let mut by_measurement = BTreeMap::new();
-    for table in tables(state, scope)? {
+    for table in scope_tables(state, scope)? {
         let digests = table_digests(state, &table, scope.time, classifier)?;
         if digests != OriginDigests::default() {
             by_measurement.insert(table.name().measurement.clone(), digests);
@@ -55,7 +55,7 @@ pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Resu
     let Some((range, source)) = classifier.0 else {
         return Ok(false);
     };
-    for table in tables(state, scope)? {
+    for table in scope_tables(state, scope)? {
         let inner = table.read();
         let candidates = inner
             .source_bounds()
@@ -91,9 +91,9 @@ fn table_digests(
     classifier: OriginClassifier,
 ) -> Result<OriginDigests> {
     let (name, mut digests) = (table.name(), OriginDigests::default());
-    visit_chunks(state, table, time, None, &mut |chunk, columns| {
-        let (oldest, newest) = chunk.rows.version_bounds();
-        let (mut batch, versions) = chunk_to_batch(&name, chunk, columns);
+    visit_batches(state, table, time, None, &mut |merged_batch, columns| {
+        let (oldest, newest) = merged_batch.rows.version_bounds();
+        let (mut batch, versions) = chunk_to_batch(&name, merged_batch, columns);
         let Some(mut rows) = batch.tables.pop() else {
             return;
         };

@@ -34,10 +34,10 @@ pub struct DataFiles {
 
 impl DataFiles {
     #[must_use]
-    pub fn new(store: LocalStore, footer_bytes_max: usize, page_bytes_max: usize) -> Self {
+    pub fn new(store: LocalStore, max_footer_bytes: usize, max_page_bytes: usize) -> Self {
         Self {
             store,
-            footers: FooterCache::new(footer_bytes_max, page_bytes_max),
+            footers: FooterCache::new(max_footer_bytes, max_page_bytes),
             open_files: OpenFileCache::default(),
             remote: None,
             evicted: Arc::default(),
@@ -161,11 +161,11 @@ impl DataFiles {
         footer: &Footer,
         columns: &[(ColumnId, String)],
         rows: (&[RowRange], TimeSpan),
-        reading: ReadMode,
+        mode: ReadMode,
     ) -> Result<Rows> {
         let path = self.local_path(file);
         let reader = self.get_or_open(file)?;
-        let rows = read::read_rows((&path, reader), file, footer, columns, rows, reading);
+        let rows = read::read_rows((&path, reader), file, footer, columns, rows, mode);
         rows.inspect_err(|error| self.record_failure(file, error))
     }
 
@@ -291,7 +291,7 @@ impl DataFiles {
     }
 
     #[must_use]
-    pub fn page_cache(&self) -> PageCacheStatus {
+    pub fn page_cache_status(&self) -> PageCacheStatus {
         self.footers.page_cache().status()
     }
 }

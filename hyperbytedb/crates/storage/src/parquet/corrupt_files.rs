@@ -41,7 +41,7 @@ impl CorruptFiles {
             return;
         }
         tracing::error!(%error, "cannot read a data file: restore it from a copy");
-        crate::metrics::file_corrupt();
+        crate::metrics::record_corrupt_file();
         let message = error.to_string();
         files.insert(path.to_string(), Corruption { message, identity });
     }

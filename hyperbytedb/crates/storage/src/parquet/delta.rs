@@ -16,13 +16,13 @@ pub enum BitWidths {
 }
 
 /// The number of differences in a block, which share one offset.
-const BLOCK: usize = 512;
+const BLOCK_LEN: usize = 512;
 /// The number of differences in a miniblock, which share one width.
-const MINIBLOCK: usize = 128;
-const MINIBLOCKS: usize = BLOCK / MINIBLOCK;
+const MINIBLOCK_LEN: usize = 128;
+const MINIBLOCK_COUNT: usize = BLOCK_LEN / MINIBLOCK_LEN;
 /// The smallest block that Parquet allows. Used for pages of few values, which would be mostly padding otherwise, and
 /// for pages of several series, since a jump between series widens a whole block.
-const SMALL_BLOCK: usize = 128;
+const SMALL_BLOCK_LEN: usize = 128;
 
 /// The minimum average distance between jumps for large blocks to be worthwhile.
 const MIN_JUMP_DISTANCE: usize = 4_096;
@@ -74,17 +74,17 @@ pub fn encode(values: &[i64], widths: BitWidths, out: &mut Vec<u8>) {
             .filter(|delta| !frame.contains(**delta, **delta))
             .count()
     });
-    let use_small_blocks = values.len() <= BLOCK || jumps * MIN_JUMP_DISTANCE > values.len();
-    let (block, miniblock_len) = if use_small_blocks {
-        (SMALL_BLOCK, SMALL_BLOCK / MINIBLOCKS)
+    let use_small_blocks = values.len() <= BLOCK_LEN || jumps * MIN_JUMP_DISTANCE > values.len();
+    let (block_len, miniblock_len) = if use_small_blocks {
+        (SMALL_BLOCK_LEN, SMALL_BLOCK_LEN / MINIBLOCK_COUNT)
     } else {
-        (BLOCK, MINIBLOCK)
+        (BLOCK_LEN, MINIBLOCK_LEN)
     };
-    push_varint(out, block as u64);
-    push_varint(out, MINIBLOCKS as u64);
+    push_varint(out, block_len as u64);
+    push_varint(out, MINIBLOCK_COUNT as u64);
     push_varint(out, values.len() as u64);
     push_varint(out, zigzag(values.first().copied().unwrap_or(0)));
-    for block in deltas.chunks(block) {
+    for block in deltas.chunks(block_len) {
         encode_block(block, miniblock_len, frame, widths, out);
     }
 }
@@ -133,7 +133,7 @@ fn encode_block(
     let frame_width = frame.map_or(0, |frame| if frame.base == base { frame.width } else { 0 });
     push_varint(out, zigzag(base));
     let widths_offset = out.len();
-    out.resize(widths_offset + MINIBLOCKS, 0);
+    out.resize(widths_offset + MINIBLOCK_COUNT, 0);
     for (index, miniblock) in block.chunks(miniblock_len).enumerate() {
         let exact_width = bit_width(bounds(miniblock).1.wrapping_sub(base));
         let width = match (covering_frame, widths) {
@@ -149,29 +149,29 @@ fn encode_block(
 /// Appends `miniblock_len` numbers of a given width, padded with zeros.
 fn pack(deltas: &[i64], base: i64, width: u32, miniblock_len: usize, out: &mut Vec<u8>) {
     let end = out.len() + miniblock_len * width as usize / 8;
-    let (mut word, mut filled) = (0_u128, 0_u32);
+    let (mut word, mut bit_count) = (0_u128, 0_u32);
     for delta in deltas {
-        word |= u128::from(delta.wrapping_sub(base) as u64) << filled;
-        filled += width;
-        while filled >= 64 {
+        word |= u128::from(delta.wrapping_sub(base) as u64) << bit_count;
+        bit_count += width;
+        while bit_count >= 64 {
             out.extend_from_slice(&(word as u64).to_le_bytes());
             word >>= 64;
-            filled -= 64;
+            bit_count -= 64;
         }
     }
     let rest = (word as u64).to_le_bytes();
-    out.extend_from_slice(&rest[..filled.div_ceil(8) as usize]);
+    out.extend_from_slice(&rest[..bit_count.div_ceil(8) as usize]);
     out.resize(end, 0);
 }
 
 /// Appends the first `limit` numbers of a page. Returns `None` if the page is invalid or has fewer.
 #[must_use]
 pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> {
-    let block = usize::try_from(take_varint(&mut bytes)?).ok()?;
+    let block_len = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let miniblock_count = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let count = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let mut value = unzigzag(take_varint(&mut bytes)?);
-    let miniblock_len = block.checked_div(miniblock_count)?;
+    let miniblock_len = block_len.checked_div(miniblock_count)?;
     if limit > count || miniblock_len == 0 || miniblock_len % 8 != 0 || miniblock_len > 1 << 16 {
         return None;
     }

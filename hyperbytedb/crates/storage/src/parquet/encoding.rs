@@ -64,7 +64,7 @@ fn candidates(data_type: &DataType) -> &'static [ColumnEncoding] {
 ///
 /// # Errors
 /// When Parquet fails to write them.
-pub fn choose(
+pub fn choose_encoding(
     column: &ColumnDescPtr,
     values: &ArrayRef,
     numbers: Option<&numeric_writer::NumericColumn>,
@@ -81,7 +81,7 @@ pub fn choose(
     let sample: Vec<Range<usize>> = pages.iter().step_by(step).cloned().collect();
     let mut best = None;
     for candidate in candidates {
-        let Some(bytes) = measure(column, values, numbers, &sample, *candidate)? else {
+        let Some(bytes) = estimate_size(column, values, numbers, &sample, *candidate)? else {
             continue;
         };
         if best.is_none_or(|(min_bytes, _)| bytes < min_bytes) {
@@ -92,7 +92,7 @@ pub fn choose(
 }
 
 /// The approximate size of the whole column in bytes; `None` if it cannot be encoded in this way.
-fn measure(
+fn estimate_size(
     column: &ColumnDescPtr,
     values: &ArrayRef,
     numbers: Option<&numeric_writer::NumericColumn>,
@@ -102,7 +102,7 @@ fn measure(
     let rows: usize = sample.iter().map(Range::len).sum();
     let scaled = |bytes: u64| bytes * values.len() as u64 / rows.max(1) as u64;
     let ColumnEncoding::Numbers(encoding) = encoding else {
-        return Ok(Some(scaled(measure_arrow(values, sample, encoding)?)));
+        return Ok(Some(scaled(arrow_encoded_size(values, sample, encoding)?)));
     };
     let Some(numbers) = numbers else {
         return Ok(None);
@@ -112,13 +112,13 @@ fn measure(
     }
     let chunk = numeric_writer::write(column, numbers, encoding, sample)?;
     // The dictionary is stored once, regardless of the number of rows.
-    let dictionary = chunk.close_result.metadata.data_page_offset() as u64;
+    let dictionary_bytes = chunk.close_result.metadata.data_page_offset() as u64;
     Ok(Some(
-        dictionary + scaled(chunk.bytes.len() as u64 - dictionary),
+        dictionary_bytes + scaled(chunk.bytes.len() as u64 - dictionary_bytes),
     ))
 }
 
-fn measure_arrow(
+fn arrow_encoded_size(
     values: &ArrayRef,
     sample: &[Range<usize>],
     encoding: ColumnEncoding,
@@ -164,7 +164,7 @@ mod tests {
         let pages = [0..8_000, 8_000..16_000, 16_000..24_000];
         let values = Arc::new(values) as ArrayRef;
         let numbers = numeric_writer::NumericColumn::from_array(&values);
-        choose(&column, &values, numbers.as_ref(), &pages).unwrap()
+        choose_encoding(&column, &values, numbers.as_ref(), &pages).unwrap()
     }
 
     /// Numbers without a pattern that compression could find.

@@ -13,7 +13,7 @@ use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
 use super::chunk_reader::FileChunkReader;
 use super::dictionary_cache::DictionaryCache;
-use super::intervals::Intervals;
+use super::intervals::RegularIntervals;
 use super::page_cache::PageCache;
 use super::series_ranges::{self, SeriesList, SeriesReader, SeriesSpan};
 use super::{INTERVALS_KEY, SERIES_KEY};
@@ -34,7 +34,7 @@ pub struct Footer {
     series_ids: Mutex<Option<Arc<FileSeriesIds>>>,
     /// The pages of the column `time`, over all row groups.
     pub pages: Vec<TimePage>,
-    pub intervals: Intervals,
+    pub intervals: RegularIntervals,
     /// The cache for the dictionaries of all files.
     pub dictionaries: Arc<DictionaryCache>,
     pub page_cache: Arc<PageCache>,
@@ -50,7 +50,7 @@ struct FileSeriesIds {
     ids: Vec<SeriesId>,
     /// The state of the index when `ids` was computed: the number of dropped series and, if a series of the file was
     /// missing, the number of issued ids.
-    drops: u64,
+    drop_count: u64,
     issued_ids: Option<usize>,
 }
 
@@ -66,7 +66,7 @@ impl Footer {
 
     /// The index of a column in the file.
     #[must_use]
-    pub fn leaf(&self, name: &str) -> Option<usize> {
+    pub fn column_index(&self, name: &str) -> Option<usize> {
         let leaves = self.metadata.parquet_schema().columns();
         let sorted = &self.leaves_by_name;
         let position = sorted.binary_search_by_key(&name, |leaf| leaves[*leaf].name());
@@ -89,16 +89,16 @@ impl Footer {
     #[must_use]
     pub fn row_bytes(&self) -> u64 {
         // Eight bytes for a number, and one for its null flag.
-        const VALUE: u64 = 9;
+        const VALUE_BYTES: u64 = 9;
         let groups = self.metadata.metadata().row_groups().iter();
         let row_sizes = groups.map(|group| {
-            let texts = group.columns().iter();
-            let texts = texts.filter_map(|column| column.unencoded_byte_array_data_bytes());
-            let texts = texts
+            let columns = group.columns().iter();
+            let text_bytes = columns.filter_map(|column| column.unencoded_byte_array_data_bytes());
+            let text_bytes = text_bytes
                 .map(|bytes| u64::try_from(bytes).unwrap_or(0))
                 .sum::<u64>();
             let rows = u64::try_from(group.num_rows()).unwrap_or(0);
-            VALUE * group.num_columns() as u64 + texts / rows.max(1)
+            VALUE_BYTES * group.num_columns() as u64 + text_bytes / rows.max(1)
         });
         row_sizes.max().unwrap_or(0)
     }
@@ -119,7 +119,7 @@ impl Footer {
     }
 
     /// Calls `visit` for each selected series of the file in row order. Without a selection, visits all series.
-    pub fn visit_ranges(
+    pub fn visit_spans(
         &self,
         index: &SeriesIndex,
         selection: Option<&SeriesSet>,
@@ -149,7 +149,7 @@ impl Footer {
 
     fn series_ids(&self, index: &SeriesIndex) -> Arc<FileSeriesIds> {
         if let Some(series_ids) = &*self.series_ids.lock()
-            && series_ids.drops == index.drop_count()
+            && series_ids.drop_count == index.drop_count()
             && series_ids
                 .issued_ids
                 .is_none_or(|count| count == index.issued_ids())
@@ -161,7 +161,7 @@ impl Footer {
         let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
         let series_ids = Arc::new(FileSeriesIds {
             ids,
-            drops: index.drop_count(),
+            drop_count: index.drop_count(),
             issued_ids,
         });
         *self.series_ids.lock() = Some(series_ids.clone());
@@ -178,7 +178,7 @@ pub struct TimePage {
 }
 
 /// Opens a file.
-pub type OpenFile<'a> = dyn Fn() -> Result<Arc<dyn ReadAt>> + 'a;
+pub type OpenFileFn<'a> = dyn Fn() -> Result<Arc<dyn ReadAt>> + 'a;
 
 /// A cache of recently used footers, by their paths in the catalog.
 pub struct FooterCache {
@@ -209,7 +209,7 @@ impl FooterCache {
         &self.page_cache
     }
 
-    fn read(&self, local_path: &Path, open: &OpenFile<'_>, with_series: bool) -> Result<Footer> {
+    fn read(&self, local_path: &Path, open: &OpenFileFn<'_>, with_series: bool) -> Result<Footer> {
         let (dictionaries, pages) = (self.dictionaries.clone(), self.page_cache.clone());
         read_footer(local_path, open()?, (dictionaries, pages), with_series)
     }
@@ -218,7 +218,7 @@ impl FooterCache {
     ///
     /// # Errors
     /// When the file is missing or corrupt; the message names it.
-    pub fn get(&self, local_path: &Path, path: &str, open: &OpenFile<'_>) -> Result<Arc<Footer>> {
+    pub fn get(&self, local_path: &Path, path: &str, open: &OpenFileFn<'_>) -> Result<Arc<Footer>> {
         if let Some(footer) = self.footers.lock().get(path) {
             return Ok(footer.clone());
         }
@@ -248,7 +248,7 @@ impl FooterCache {
         &self,
         local_path: &Path,
         path: &str,
-        open: &OpenFile<'_>,
+        open: &OpenFileFn<'_>,
     ) -> Result<Arc<Footer>> {
         if let Some(footer) = self.footers.lock().peek(path) {
             return Ok(footer.clone());
@@ -310,13 +310,13 @@ fn read_footer(
         text.and_then(|text| {
             let series = series_ranges::decode(text)?;
             let sorted = series.is_sorted();
-            let intervals = intervals.map(|text| Intervals::decode(text, series.spans()));
+            let intervals = intervals.map(|text| RegularIntervals::decode(text, series.spans()));
             Some((series, sorted, intervals))
         })
     } else {
         text.and_then(|text| {
             let mut spans = SeriesSpans::new(text)?;
-            let intervals = intervals.map(|text| Intervals::decode(text, &mut spans));
+            let intervals = intervals.map(|text| RegularIntervals::decode(text, &mut spans));
             // Without intervals, the remaining series must still be read.
             spans.by_ref().for_each(drop);
             (!spans.is_corrupt).then(|| (SeriesList::default(), spans.sorted, intervals))
@@ -329,7 +329,7 @@ fn read_footer(
         Some(intervals) => intervals
             .ok_or_else(|| corruption_error(path, "interval list in the footer is unreadable"))?,
         // Older files have none.
-        None => Intervals::default(),
+        None => RegularIntervals::default(),
     };
     let pages = time_pages(metadata.metadata()).unwrap_or_default();
     let leaves = metadata.parquet_schema().columns();
@@ -400,7 +400,7 @@ fn find_metadata_value<'a>(metadata: &'a ArrowReaderMetadata, key: &str) -> Opti
 /// The page index of `time`; `None` if the file has none.
 fn time_pages(metadata: &ParquetMetaData) -> Option<Vec<TimePage>> {
     let columns = metadata.file_metadata().schema_descr();
-    let time = columns
+    let time_index = columns
         .columns()
         .iter()
         .position(|column| column.name() == "time")?;
@@ -409,10 +409,10 @@ fn time_pages(metadata: &ParquetMetaData) -> Option<Vec<TimePage>> {
     let mut group_start = 0_u64;
     for (group, row_group) in metadata.row_groups().iter().enumerate() {
         let group_end = group_start + row_group.num_rows() as u64;
-        let ColumnIndexMetaData::INT64(bounds) = bounds.get(group)?.get(time)? else {
+        let ColumnIndexMetaData::INT64(bounds) = bounds.get(group)?.get(time_index)? else {
             return None;
         };
-        let locations = offset_index.get(group)?.get(time)?.page_locations();
+        let locations = offset_index.get(group)?.get(time_index)?.page_locations();
         for (page, location) in locations.iter().enumerate() {
             let end_row = locations
                 .get(page + 1)

@@ -139,18 +139,18 @@ impl ProgressionFinder {
 #[derive(Debug, Default)]
 pub struct IntervalsEncoder {
     out: Vec<u8>,
-    series: ProgressionFinder,
+    finder: ProgressionFinder,
 }
 
 impl IntervalsEncoder {
     /// Adds times of the current series.
     pub fn push(&mut self, times: &[i64]) {
-        self.series.push(times);
+        self.finder.push(times);
     }
 
     /// Ends the current series.
     pub fn end_series(&mut self) {
-        let progressions = self.series.finish();
+        let progressions = self.finder.finish();
         push_varint(&mut self.out, progressions.len() as u64);
         for (index, progression) in progressions.iter().enumerate() {
             if index > 0 {
@@ -174,14 +174,14 @@ impl IntervalsEncoder {
 
 /// The times of a file's series with regular intervals.
 #[derive(Debug, Default)]
-pub struct Intervals {
+pub struct RegularIntervals {
     /// In the order of rows. Each series is contained completely or not at all.
     progressions: Vec<Progression>,
     /// True if all series are contained, which spares readers a search for each.
     all_regular: bool,
 }
 
-impl Intervals {
+impl RegularIntervals {
     /// Decodes the text of a footer, for series with the given rows; `None` if it is corrupt.
     #[must_use]
     pub fn decode(text: &str, series: impl Iterator<Item = SeriesSpan>) -> Option<Self> {
@@ -365,11 +365,11 @@ mod tests {
         series.iter().enumerate().map(range).collect()
     }
 
-    fn build_intervals(series: &[Vec<i64>]) -> (Intervals, SeriesList) {
+    fn build_intervals(series: &[Vec<i64>]) -> (RegularIntervals, SeriesList) {
         let ranges = series_ranges_for(series);
         let list = series_ranges::decode(&series_ranges::encode(&ranges).unwrap()).unwrap();
         let text = encode(series);
-        (Intervals::decode(&text, list.spans()).unwrap(), list)
+        (RegularIntervals::decode(&text, list.spans()).unwrap(), list)
     }
 
     #[test]
@@ -449,7 +449,7 @@ mod tests {
         ) {
             let packed = zstd::encode_all(bytes.as_slice(), 1).unwrap();
             let (_, list) = build_intervals(&[(0..20).collect(), vec![i64::MIN, i64::MAX]]);
-            if let Some(intervals) = Intervals::decode(&STANDARD.encode(packed), list.spans()) {
+            if let Some(intervals) = RegularIntervals::decode(&STANDARD.encode(packed), list.spans()) {
                 let _ = intervals.rows_in(&list.span(0), TimeSpan::new(5, 9));
                 let _ = intervals.append_times(0..20, &mut Vec::new());
             }

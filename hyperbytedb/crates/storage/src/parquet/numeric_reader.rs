@@ -21,7 +21,7 @@ use crate::long_work;
 const READ_BYTES: i64 = 1 << 20;
 /// The maximum number of rows for which memory is reserved before they are read.
 const MAX_RESERVED_ROWS: u64 = 1 << 20;
-const TOO_FEW_ROWS: &str = "row count is lower than the series list declares";
+const TOO_FEW_ROWS_MESSAGE: &str = "row count is lower than the series list declares";
 /// No page is this large, so a larger size is a sign of corruption.
 const MAX_READ_BYTES: usize = 1 << 28;
 
@@ -36,7 +36,7 @@ pub fn read(
     leaf: usize,
     rows: &[Range<u64>],
     use_cache: bool,
-    scratch: &mut PageBuffers,
+    buffers: &mut PageBuffers,
 ) -> Result<Option<ArrayRef>, PageError> {
     let metadata = footer.metadata.metadata();
     let data_type = footer.metadata.schema().field(leaf).data_type();
@@ -46,7 +46,7 @@ pub fn read(
     let Some(offsets) = metadata.offset_index() else {
         return Ok(None);
     };
-    let total: u64 = rows.iter().map(|rows| rows.end - rows.start).sum();
+    let row_count: u64 = rows.iter().map(|rows| rows.end - rows.start).sum();
     let file_rows: i64 = metadata
         .row_groups()
         .iter()
@@ -56,12 +56,12 @@ pub fn read(
         .last()
         .is_some_and(|rows| rows.end > file_rows.unsigned_abs())
     {
-        return Err(PageError::Corrupt(TOO_FEW_ROWS));
+        return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
-    let mut out = ColumnBuilder::with_capacity(total.min(MAX_RESERVED_ROWS) as usize);
+    let mut out = ColumnBuilder::with_capacity(row_count.min(MAX_RESERVED_ROWS) as usize);
     let rows_key = single_rows_key(footer, leaf, rows).filter(|_| use_cache);
     if let Some(numbers) = rows_key.and_then(|key| footer.page_cache.get(key))
-        && numbers.len() as u64 == total
+        && numbers.len() as u64 == row_count
     {
         numbers.append(0..numbers.len(), &mut out.bits);
         return Ok(out.into_array(data_type));
@@ -83,7 +83,7 @@ pub fn read(
                 start,
                 end,
             };
-            if !chunk.read(&rest[..count], scratch, &mut out)? {
+            if !chunk.read(&rest[..count], buffers, &mut out)? {
                 return Ok(None);
             }
             // The last range may continue in the next row group.
@@ -92,8 +92,8 @@ pub fn read(
         }
         start = end;
     }
-    if out.bits.len() as u64 != total {
-        return Err(PageError::Corrupt(TOO_FEW_ROWS));
+    if out.bits.len() as u64 != row_count {
+        return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
     if let Some(key) = rows_key.filter(|_| out.validity.is_none()) {
         footer.page_cache.insert(key, &out.bits);
@@ -208,12 +208,12 @@ impl ColumnChunkReader<'_> {
     fn read(
         &self,
         rows: &[Range<u64>],
-        scratch: &mut PageBuffers,
+        buffers: &mut PageBuffers,
         out: &mut ColumnBuilder,
     ) -> Result<bool, PageError> {
         let pages = self.pages_for_rows(rows);
         let mut dictionary: Option<Arc<[i64]>> = None;
-        let mut buffer = std::mem::take(&mut scratch.file_bytes);
+        let mut buffer = std::mem::take(&mut buffers.file_bytes);
         let mut rest = pages.as_slice();
         while let [first, ..] = rest {
             long_work::yield_if_due();
@@ -235,18 +235,18 @@ impl ColumnChunkReader<'_> {
                 let offset = (location.offset - from) as usize;
                 let bytes = buffer.get(offset..).unwrap_or_default();
                 let (header, body) = split_header(bytes)?;
-                let Some(packing) = header.value_encoding() else {
+                let Some(encoding) = header.value_encoding() else {
                     return Ok(false);
                 };
-                if packing == ValueEncoding::Dictionary && dictionary.is_none() {
-                    dictionary = Some(self.dictionary(scratch)?);
+                if encoding == ValueEncoding::Dictionary && dictionary.is_none() {
+                    dictionary = Some(self.read_dictionary(buffers)?);
                 }
                 let dictionary = dictionary.as_deref().unwrap_or_default();
-                self.append(*page, rows, &header, body, dictionary, scratch, out)?;
+                self.append(*page, rows, &header, body, dictionary, buffers, out)?;
             }
             rest = &rest[count..];
         }
-        scratch.file_bytes = buffer;
+        buffers.file_bytes = buffer;
         Ok(true)
     }
 
@@ -298,7 +298,7 @@ impl ColumnChunkReader<'_> {
         adjacent.count() + 1
     }
 
-    fn dictionary(&self, scratch: &mut PageBuffers) -> Result<Arc<[i64]>, PageError> {
+    fn read_dictionary(&self, buffers: &mut PageBuffers) -> Result<Arc<[i64]>, PageError> {
         let error = PageError::Corrupt("dictionary page is missing");
         let (Some(offset), Some(first)) = (self.dictionary_offset, self.locations.first()) else {
             return Err(error);
@@ -313,7 +313,7 @@ impl ColumnChunkReader<'_> {
         if !header.is_dictionary() {
             return Err(error);
         }
-        let values: Arc<[i64]> = scratch.decode_dictionary(&header, body)?.into();
+        let values: Arc<[i64]> = buffers.decode_dictionary(&header, body)?.into();
         self.footer.dictionaries.insert(key, values.clone());
         Ok(values)
     }
@@ -352,7 +352,7 @@ impl ColumnChunkReader<'_> {
         header: &PageHeader,
         body: &[u8],
         dictionary: &[i64],
-        scratch: &mut PageBuffers,
+        buffers: &mut PageBuffers,
         out: &mut ColumnBuilder,
     ) -> Result<(), PageError> {
         let parts = self.ranges_in_page(page, rows, header.value_count)?;
@@ -366,23 +366,23 @@ impl ColumnChunkReader<'_> {
         if header.null_count == 0 && is_single_prefix {
             // Decodes directly into the result.
             let from = out.bits.len();
-            scratch.decode_values(header, body, dictionary, decode_count, &mut out.bits)?;
+            buffers.decode_values(header, body, dictionary, decode_count, &mut out.bits)?;
             out.mark_valid();
             if let Some(cache) = cache {
                 cache.insert(key, &out.bits[from..]);
             }
             return Ok(());
         }
-        let mut values = std::mem::take(&mut scratch.values);
+        let mut values = std::mem::take(&mut buffers.values);
         values.clear();
-        let levels = scratch
+        let levels = buffers
             .decode_levels(header, body, decode_count)?
             .map(<[u32]>::to_vec);
         let non_null_count = match &levels {
             Some(levels) => levels.iter().filter(|level| **level == 1).count(),
             None => decode_count,
         };
-        scratch.decode_values(header, body, dictionary, non_null_count, &mut values)?;
+        buffers.decode_values(header, body, dictionary, non_null_count, &mut values)?;
         if let Some(cache) = cache {
             cache.insert(key, &values);
         }
@@ -395,7 +395,7 @@ impl ColumnChunkReader<'_> {
             }
             Some(levels) => append_nullable(&parts, levels, &values, out),
         }
-        scratch.values = values;
+        buffers.values = values;
         Ok(())
     }
 }

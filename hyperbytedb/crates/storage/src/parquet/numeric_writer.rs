@@ -18,12 +18,12 @@ use zstd::bulk::Compressor;
 
 use super::delta::{self, BitWidths};
 use super::encoding::ZSTD_LEVEL;
-use super::hybrid;
 use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
+use super::rle;
 use crate::{long_work, simd};
 
 /// The maximum number of distinct values in a dictionary.
-pub const DICTIONARY_VALUES_MAX: usize = 1 << 16;
+pub const MAX_DICTIONARY_VALUES: usize = 1 << 16;
 /// The zstd levels that are tried on the first page of a column. If the packed numbers are noise, a higher level finds
 /// no repetitions and produces larger output.
 const ZSTD_LEVELS: [i32; 2] = [ZSTD_LEVEL, 1];
@@ -144,7 +144,7 @@ impl NumericColumn {
         let mut seen = hashbrown::HashSet::with_hasher(foldhash::fast::RandomState::default());
         for (row, bits) in self.bits.iter().enumerate() {
             let is_valid = self.nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
-            if is_valid && seen.insert(*bits) && seen.len() > DICTIONARY_VALUES_MAX {
+            if is_valid && seen.insert(*bits) && seen.len() > MAX_DICTIONARY_VALUES {
                 return None;
             }
         }
@@ -210,7 +210,7 @@ pub fn write(
     encoding: NumberEncoding,
     pages: &[Range<usize>],
 ) -> Result<EncodedChunk, ParquetError> {
-    let mut chunk = ChunkWriter {
+    let mut writer = ChunkWriter {
         numbers,
         pages: ChunkPageWriter::default(),
         compressors: ZSTD_LEVELS
@@ -222,18 +222,18 @@ pub fn write(
         bounds: None,
         nulls: 0,
     };
-    let packing = match encoding {
+    let encoder = match encoding {
         NumberEncoding::Delta(widths) => PageEncoder::Delta(widths),
-        _ => PageEncoder::Dictionary(chunk.write_dictionary(encoding)?),
+        _ => PageEncoder::Dictionary(writer.write_dictionary(encoding)?),
     };
     for rows in pages {
         long_work::yield_if_due();
-        chunk.write_page(rows, &packing)?;
+        writer.write_page(rows, &encoder)?;
     }
-    let statistics = chunk
+    let statistics = writer
         .bounds
-        .map(|(low, high)| numbers.statistics(low, high, chunk.nulls));
-    chunk.pages.close(column, chunk.index, statistics)
+        .map(|(low, high)| numbers.statistics(low, high, writer.nulls));
+    writer.pages.close(column, writer.index, statistics)
 }
 
 /// The next width at which codes do not cross byte or nibble boundaries.
@@ -305,7 +305,7 @@ impl ChunkWriter<'_> {
     fn write_page(
         &mut self,
         rows: &Range<usize>,
-        packing: &PageEncoder,
+        encoder: &PageEncoder,
     ) -> Result<(), ParquetError> {
         let values = self.numbers.non_null_values(rows);
         let mut levels = Vec::new();
@@ -313,7 +313,7 @@ impl ChunkWriter<'_> {
             self.encode_levels(rows, &mut levels);
         }
         let mut plain = Vec::new();
-        match packing {
+        match encoder {
             PageEncoder::Dictionary(codes) => {
                 let numbers: Option<Vec<u32>> = values
                     .iter()
@@ -323,7 +323,7 @@ impl ChunkWriter<'_> {
                     ParquetError::General("a value is not in the dictionary".into())
                 })?;
                 plain.push(codes.width as u8);
-                hybrid::encode(&numbers, codes.width, &mut plain);
+                rle::encode(&numbers, codes.width, &mut plain);
             }
             PageEncoder::Delta(widths) => delta::encode(&values, *widths, &mut plain),
         }
@@ -332,7 +332,7 @@ impl ChunkWriter<'_> {
         self.pages.write_data_page(&DataPage {
             rows: rows.len(),
             nulls,
-            encoding: match packing {
+            encoding: match encoder {
                 PageEncoder::Dictionary(_) => Encoding::RLE_DICTIONARY,
                 PageEncoder::Delta(_) => Encoding::DELTA_BINARY_PACKED,
             },
@@ -373,7 +373,7 @@ impl ChunkWriter<'_> {
                 validity.iter().map(u32::from).collect()
             }
         };
-        hybrid::encode(&levels, 1, out);
+        rle::encode(&levels, 1, out);
     }
 
     fn record_page_bounds(&mut self, values: &[i64], nulls: usize) {

@@ -53,10 +53,16 @@ impl PageCache {
     /// Creates a cache of the given size in bytes; 0 disables it.
     #[must_use]
     pub fn new(max_bytes: usize) -> Self {
-        let (pages, hasher) = (max_bytes / PAGE_ROWS, RandomState::default());
+        let (estimated_pages, hasher) = (max_bytes / PAGE_ROWS, RandomState::default());
         let lifecycle = DefaultLifecycle::default();
         Self {
-            pages: Cache::with(pages, max_bytes as u64, ByteWeighter, hasher, lifecycle),
+            pages: Cache::with(
+                estimated_pages,
+                max_bytes as u64,
+                ByteWeighter,
+                hasher,
+                lifecycle,
+            ),
         }
     }
 

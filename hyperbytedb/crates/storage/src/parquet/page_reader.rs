@@ -8,7 +8,7 @@ use points::varint::{take_varint, unzigzag};
 use zstd::bulk::Decompressor;
 
 use super::delta;
-use super::hybrid;
+use super::rle;
 
 /// The reason why a page cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -179,7 +179,7 @@ impl ThriftReader<'_> {
 #[derive(Default)]
 pub struct PageBuffers {
     decompressor: Option<Decompressor<'static>>,
-    plain: Vec<u8>,
+    decompressed: Vec<u8>,
     codes: Vec<u32>,
     levels: Vec<u32>,
     /// Bytes of a file.
@@ -199,8 +199,8 @@ impl PageBuffers {
 
     /// Returns the buffers to the pool.
     pub fn release(mut self) {
-        if self.plain.capacity() > MAX_POOLED_BYTES {
-            self.plain = Vec::new();
+        if self.decompressed.capacity() > MAX_POOLED_BYTES {
+            self.decompressed = Vec::new();
         }
         if self.file_bytes.capacity() > MAX_POOLED_BYTES {
             self.file_bytes = Vec::new();
@@ -235,18 +235,18 @@ impl PageBuffers {
         if header.is_uncompressed {
             return Ok(compressed);
         }
-        self.plain.clear();
+        self.decompressed.clear();
         if length > 0 {
             let decompressor = match &mut self.decompressor {
                 Some(decompressor) => decompressor,
                 slot => slot.insert(Decompressor::new()?),
             };
-            self.plain.reserve(length);
-            let result = decompressor.decompress_to_buffer(compressed, &mut self.plain);
+            self.decompressed.reserve(length);
+            let result = decompressor.decompress_to_buffer(compressed, &mut self.decompressed);
             result.map_err(|_| PageError::Corrupt("cannot decompress page"))?;
         }
-        if self.plain.len() == length {
-            Ok(&self.plain)
+        if self.decompressed.len() == length {
+            Ok(&self.decompressed)
         } else {
             Err(length_error)
         }
@@ -284,7 +284,7 @@ impl PageBuffers {
         let corrupt = || PageError::Corrupt("definition levels of a page are corrupt");
         self.levels.clear();
         let levels = body.get(..header.level_bytes).ok_or_else(corrupt)?;
-        hybrid::decode(levels, 1, count, &mut self.levels).ok_or_else(corrupt)?;
+        rle::decode(levels, 1, count, &mut self.levels).ok_or_else(corrupt)?;
         Ok(Some(&self.levels))
     }
 
@@ -362,7 +362,7 @@ fn dictionary_values(
     out: &mut Vec<i64>,
 ) -> Option<()> {
     let (width, packed) = plain.split_first()?;
-    hybrid::decode(packed, usize::from(*width), count, codes)?;
+    rle::decode(packed, usize::from(*width), count, codes)?;
     out.reserve(count);
     for code in codes.iter() {
         out.push(*dictionary.get(*code as usize)?);
@@ -379,12 +379,12 @@ mod tests {
         #[test]
         fn page_reader_never_panics_on_arbitrary_bytes(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
             if let Some(header) = PageHeader::read(&bytes) {
-                let mut scratch = PageBuffers::default();
+                let mut buffers = PageBuffers::default();
                 let body = &bytes[header.length..];
-                let _ = scratch.decode_levels(&header, body, 100);
-                let _ = scratch.decode_values(&header, body, &[1, 2], 100, &mut Vec::new());
+                let _ = buffers.decode_levels(&header, body, 100);
+                let _ = buffers.decode_values(&header, body, &[1, 2], 100, &mut Vec::new());
                 if header.is_dictionary() {
-                    let _ = scratch.decode_dictionary(&header, body);
+                    let _ = buffers.decode_dictionary(&header, body);
                 }
             }
         }

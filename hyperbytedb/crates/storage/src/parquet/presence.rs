@@ -87,10 +87,10 @@ impl PartitionPresence {
         if gaps.is_empty() {
             return Vec::new();
         }
-        let first = std::iter::once(0).chain(gaps.iter().copied());
-        let last = gaps.iter().copied().chain([runs.len()]);
-        first
-            .zip(last)
+        let starts = std::iter::once(0).chain(gaps.iter().copied());
+        let ends = gaps.iter().copied().chain([runs.len()]);
+        starts
+            .zip(ends)
             .map(|(first, end)| TimeSpan::new(self.start(runs[first].0), self.end(runs[end - 1].1)))
             .collect()
     }

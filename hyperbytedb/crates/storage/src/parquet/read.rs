@@ -57,7 +57,7 @@ pub fn select_rows(
     selection: Option<&SeriesSet>,
 ) -> Vec<RowRange> {
     let mut ranges = Vec::new();
-    footer.visit_ranges(index, selection, &mut |span, series| {
+    footer.visit_spans(index, selection, &mut |span, series| {
         select_series_rows(footer, (span, series), time, &mut ranges);
     });
     ranges
@@ -145,17 +145,17 @@ pub fn read_rows(
     (ranges, time): (&[RowRange], TimeSpan),
     mode: ReadMode,
 ) -> Result<Rows> {
-    let mut scratch = PageBuffers::acquire();
+    let mut buffers = PageBuffers::acquire();
     let mut reader = FileReader {
         path,
         file,
         footer,
-        scratch: &mut scratch,
+        buffers: &mut buffers,
         use_cache: mode != ReadMode::Uncached,
         with_versions: mode != ReadMode::ValuesOnly && entry.has_versions,
     };
-    let rows = reader.rows(entry, columns, ranges, time);
-    scratch.release();
+    let rows = reader.read_rows(entry, columns, ranges, time);
+    buffers.release();
     rows
 }
 
@@ -164,14 +164,14 @@ struct FileReader<'a> {
     path: &'a Path,
     file: Arc<dyn ReadAt>,
     footer: &'a Footer,
-    scratch: &'a mut PageBuffers,
+    buffers: &'a mut PageBuffers,
     /// Whether the same rows are likely to be read again soon.
     use_cache: bool,
     with_versions: bool,
 }
 
 impl FileReader<'_> {
-    fn rows(
+    fn read_rows(
         &mut self,
         entry: &FileEntry,
         projection: &[(ColumnId, String)],
@@ -314,7 +314,7 @@ impl FileReader<'_> {
         let mut fallback_columns = Vec::new();
         for (position, name) in names.iter().enumerate() {
             arrays.push(None);
-            let Some(leaf) = self.footer.leaf(name) else {
+            let Some(leaf) = self.footer.column_index(name) else {
                 continue;
             };
             let result = numeric_reader::read(
@@ -323,7 +323,7 @@ impl FileReader<'_> {
                 leaf,
                 &rows,
                 self.use_cache,
-                self.scratch,
+                self.buffers,
             );
             let result = result.map_err(|error| match error {
                 PageError::Io(error) => read_error(self.path, &error),

@@ -15,7 +15,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersi
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, SchemaDescriptor};
 
-use super::encoding::{ColumnEncoding, choose, compression};
+use super::encoding::{ColumnEncoding, choose_encoding, compression};
 use super::numeric_writer::{self, NumericColumn};
 use super::{PAGE_ROWS, ROW_GROUP_ROWS, TAG_PAGE_ROWS, tags};
 
@@ -60,14 +60,14 @@ pub fn write<W: Write + Send>(
     writer: &mut SerializedFileWriter<W>,
     schemas: &FileSchemas,
     pages: &[Range<usize>],
-    column: &dyn Fn(usize) -> Result<ArrayRef, ParquetError>,
+    get_column: &dyn Fn(usize) -> Result<ArrayRef, ParquetError>,
 ) -> Result<(), ParquetError> {
     let mut group = writer.next_row_group()?;
     for index in 0..schemas.arrow.fields().len() {
         let descriptor = schemas.parquet.column(index);
-        let values = column(index)?;
+        let values = get_column(index)?;
         let numbers = NumericColumn::from_array(&values);
-        let encoding = choose(&descriptor, &values, numbers.as_ref(), pages)?;
+        let encoding = choose_encoding(&descriptor, &values, numbers.as_ref(), pages)?;
         if let ColumnEncoding::Numbers(encoding) = encoding
             && let Some(numbers) = &numbers
         {

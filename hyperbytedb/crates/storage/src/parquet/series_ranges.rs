@@ -130,20 +130,20 @@ pub struct SeriesEncoder {
 impl SeriesEncoder {
     /// Adds the next series, after all its rows are known.
     pub fn push(&mut self, range: &SeriesRange) {
-        let shared = self
+        let prefix_len = self
             .last_key
             .iter()
             .zip(&range.key)
             .take_while(|(a, b)| a == b)
             .count();
-        push_varint(&mut self.out, shared as u64);
-        push_varint(&mut self.out, (range.key.len() - shared) as u64);
-        self.out.extend_from_slice(&range.key[shared..]);
+        push_varint(&mut self.out, prefix_len as u64);
+        push_varint(&mut self.out, (range.key.len() - prefix_len) as u64);
+        self.out.extend_from_slice(&range.key[prefix_len..]);
         push_varint(&mut self.out, range.rows);
         let time_delta = range.min_time.wrapping_sub(self.last_time);
         push_varint(&mut self.out, zigzag(time_delta));
-        let length = range.max_time.wrapping_sub(range.min_time);
-        push_varint(&mut self.out, length as u64);
+        let duration = range.max_time.wrapping_sub(range.min_time);
+        push_varint(&mut self.out, duration as u64);
         self.last_key.clone_from(&range.key);
         self.last_time = range.min_time;
     }
@@ -171,22 +171,22 @@ pub fn encode(ranges: &[SeriesRange]) -> std::io::Result<String> {
 #[must_use]
 pub fn decode(text: &str) -> Option<SeriesList> {
     let bytes = decompress_text(text)?;
-    let (series, key_bytes) = measure_list(&bytes)?;
+    let (series_count, key_bytes) = measure_list(&bytes)?;
     let mut rest = bytes.as_slice();
     let mut list = SeriesList::default();
     list.keys.try_reserve_exact(key_bytes).ok()?;
-    list.entries.try_reserve_exact(series).ok()?;
+    list.entries.try_reserve_exact(series_count).ok()?;
     let (mut key_start, mut last_time) = (0, 0_i64);
     while !rest.is_empty() {
-        let shared = usize::try_from(take_varint(&mut rest)?).ok()?;
-        let length = usize::try_from(take_varint(&mut rest)?).ok()?;
-        let (suffix, tail) = rest.split_at_checked(length)?;
+        let prefix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
+        let suffix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
+        let (suffix, tail) = rest.split_at_checked(suffix_len)?;
         rest = tail;
         // The previous key is at least this long, as `measure_list` has checked.
         let previous_start = key_start;
         key_start = list.keys.len();
         list.keys
-            .extend_from_within(previous_start..previous_start + shared);
+            .extend_from_within(previous_start..previous_start + prefix_len);
         list.keys.extend_from_slice(suffix);
         let rows = take_varint(&mut rest)?;
         let min_time = last_time.wrapping_add(unzigzag(take_varint(&mut rest)?));
@@ -244,19 +244,21 @@ impl SeriesReader {
             self.span = None;
             return Some(());
         }
-        let shared = usize::try_from(self.varint()?).ok()?;
-        let length = self.varint()?;
-        if shared > self.key.len() || length > MAX_DECODED_BYTES as u64 {
+        let prefix_len = usize::try_from(self.read_varint()?).ok()?;
+        let suffix_len = self.read_varint()?;
+        if prefix_len > self.key.len() || suffix_len > MAX_DECODED_BYTES as u64 {
             return None;
         }
-        self.key.truncate(shared);
-        let bytes_read = (&mut self.input).take(length).read_to_end(&mut self.key);
-        if bytes_read.ok()? as u64 != length {
+        self.key.truncate(prefix_len);
+        let bytes_read = (&mut self.input)
+            .take(suffix_len)
+            .read_to_end(&mut self.key);
+        if bytes_read.ok()? as u64 != suffix_len {
             return None;
         }
-        let rows = self.varint()?;
-        let min_time = self.last_time.wrapping_add(unzigzag(self.varint()?));
-        let max_time = min_time.wrapping_add(self.varint()? as i64);
+        let rows = self.read_varint()?;
+        let min_time = self.last_time.wrapping_add(unzigzag(self.read_varint()?));
+        let max_time = min_time.wrapping_add(self.read_varint()? as i64);
         first_row.checked_add(rows)?;
         self.last_time = min_time;
         self.span = Some(SeriesSpan {
@@ -268,7 +270,7 @@ impl SeriesReader {
         Some(())
     }
 
-    fn varint(&mut self) -> Option<u64> {
+    fn read_varint(&mut self) -> Option<u64> {
         let mut bytes = [0; 10];
         for index in 0..bytes.len() {
             self.input.read_exact(&mut bytes[index..=index]).ok()?;
@@ -302,26 +304,26 @@ pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
 /// The number of series in a list, and the size of their keys. Reading the list twice is faster than growing a buffer
 /// to many megabytes in steps.
 fn measure_list(mut rest: &[u8]) -> Option<(usize, usize)> {
-    let (mut series, mut key_bytes) = (0, 0_usize);
+    let (mut series_count, mut key_bytes) = (0, 0_usize);
     let mut last_key_len = 0;
     while !rest.is_empty() {
-        let shared = usize::try_from(take_varint(&mut rest)?).ok()?;
-        let length = usize::try_from(take_varint(&mut rest)?).ok()?;
-        rest = rest.get(length..)?;
-        if shared > last_key_len {
+        let prefix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
+        let suffix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
+        rest = rest.get(suffix_len..)?;
+        if prefix_len > last_key_len {
             return None;
         }
         for _number in 0..3 {
             take_varint(&mut rest)?;
         }
-        last_key_len = shared + length;
+        last_key_len = prefix_len + suffix_len;
         key_bytes = key_bytes.checked_add(last_key_len)?;
         if key_bytes > MAX_KEY_BYTES {
             return None;
         }
-        series += 1;
+        series_count += 1;
     }
-    Some((series, key_bytes))
+    Some((series_count, key_bytes))
 }
 
 #[cfg(test)]
@@ -360,10 +362,10 @@ mod tests {
             // The format of older files: a frame without its size.
             let packed = STANDARD.decode(encode(&ranges).unwrap()).unwrap();
             let bytes = zstd::decode_all(packed.as_slice()).unwrap();
-            let older = STANDARD.encode(zstd::encode_all(bytes.as_slice(), 3).unwrap());
-            let older = decode(&older).unwrap();
-            prop_assert!((0..older.count()).all(|index| older.key(index) == list.key(index)));
-            prop_assert_eq!(older.count(), list.count());
+            let legacy = STANDARD.encode(zstd::encode_all(bytes.as_slice(), 3).unwrap());
+            let legacy = decode(&legacy).unwrap();
+            prop_assert!((0..legacy.count()).all(|index| legacy.key(index) == list.key(index)));
+            prop_assert_eq!(legacy.count(), list.count());
         }
 
         #[test]

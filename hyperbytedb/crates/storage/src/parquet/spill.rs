@@ -48,12 +48,12 @@ impl SpillFile {
             DataType::UInt64 => (primitive_buffer::<UInt64Type>(array), None),
             DataType::Boolean => (array.as_boolean().values().sliced(), None),
             DataType::Utf8 => {
-                let texts = array.as_string::<i32>();
-                let offsets = texts.offsets();
+                let strings = array.as_string::<i32>();
+                let offsets = strings.offsets();
                 let from = offsets.first().copied().unwrap_or(0);
                 let to = offsets.last().copied().unwrap_or(0);
                 let length = (to - from) as usize;
-                let values = texts.values().slice_with_length(from as usize, length);
+                let values = strings.values().slice_with_length(from as usize, length);
                 let offsets: Vec<i32> = offsets.iter().map(|offset| offset - from).collect();
                 (values, Some(Buffer::from_vec(offsets)))
             }
@@ -109,8 +109,8 @@ impl SpillFile {
             _ => {
                 let offsets: Vec<i32> = words(&offsets).map(i32::from_le_bytes).collect();
                 let offsets = OffsetBuffer::new(ScalarBuffer::from(offsets));
-                let texts = StringArray::try_new(offsets, values, nulls);
-                Arc::new(texts.map_err(io::Error::other)?)
+                let strings = StringArray::try_new(offsets, values, nulls);
+                Arc::new(strings.map_err(io::Error::other)?)
             }
         })
     }

@@ -15,8 +15,8 @@ use parquet::schema::types::ColumnDescPtr;
 use zstd::bulk::Compressor;
 
 use super::encoding::ZSTD_LEVEL;
-use super::hybrid;
 use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
+use super::rle;
 
 /// The maximum size of a dictionary. If most values are unique, a dictionary saves nothing.
 const MAX_DICTIONARY_BYTES: usize = 1 << 20;
@@ -35,19 +35,19 @@ pub fn write(
     let Some(tags) = values.as_dictionary_opt::<Int32Type>() else {
         return Ok(None);
     };
-    let names = tags.values().as_string::<i32>();
-    let bytes = names.value_data().len() + 4 * names.len();
+    let dictionary = tags.values().as_string::<i32>();
+    let bytes = dictionary.value_data().len() + 4 * dictionary.len();
     if bytes > MAX_DICTIONARY_BYTES || column.max_def_level() > 0 || tags.null_count() > 0 {
         return Ok(None);
     }
     let mut plain = Vec::with_capacity(bytes);
-    for name in names.iter().flatten() {
-        plain.extend_from_slice(&(name.len() as u32).to_le_bytes());
-        plain.extend_from_slice(name.as_bytes());
+    for value in dictionary.iter().flatten() {
+        plain.extend_from_slice(&(value.len() as u32).to_le_bytes());
+        plain.extend_from_slice(value.as_bytes());
     }
     let mut pages = ChunkPageWriter::default();
-    pages.write_dictionary(&plain, names.len())?;
-    let last = names.len().saturating_sub(1);
+    pages.write_dictionary(&plain, dictionary.len())?;
+    let last = dictionary.len().saturating_sub(1);
     let width = (usize::BITS - last.leading_zeros()).max(1) as usize;
     let mut compressor = Compressor::new(ZSTD_LEVEL)?;
     let mut index = ColumnIndexBuilder::new(Type::BYTE_ARRAY);
@@ -56,7 +56,7 @@ pub fn write(
     for keys in keys.chunks(page_rows) {
         let codes: Vec<u32> = keys.iter().map(|key| key.cast_unsigned()).collect();
         let mut plain = vec![width as u8];
-        hybrid::encode(&codes, width, &mut plain);
+        rle::encode(&codes, width, &mut plain);
         pages.write_data_page(&DataPage {
             rows: codes.len(),
             nulls: 0,
@@ -66,15 +66,15 @@ pub fn write(
             compressed: &compressor.compress(&plain)?,
         })?;
         let runs = codes.chunk_by(|a, b| a == b);
-        let mut page_values = runs.map(|run| names.value(run[0] as usize));
+        let mut page_values = runs.map(|run| dictionary.value(run[0] as usize));
         let first = page_values.next().unwrap_or_default();
-        let bounds = page_values.fold(first..first, |bounds, name| {
-            bounds.start.min(name)..bounds.end.max(name)
+        let bounds = page_values.fold(first..first, |bounds, value| {
+            bounds.start.min(value)..bounds.end.max(value)
         });
         if bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES {
-            index.append(false, bounds.start.into(), bounds.end.into(), 0)
+            index.append(false, bounds.start.into(), bounds.end.into(), 0);
         } else {
-            index.to_invalid()
+            index.to_invalid();
         }
         chunk_bounds = Some(match chunk_bounds {
             Some(previous) => previous.start.min(bounds.start)..previous.end.max(bounds.end),
@@ -84,7 +84,7 @@ pub fn write(
     let short_bounds =
         chunk_bounds.filter(|bounds| bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES);
     let statistics = short_bounds.map(|bounds| {
-        let bound = |name: &str| Some(ByteArray::from(name));
+        let bound = |value: &str| Some(ByteArray::from(value));
         Statistics::byte_array(bound(bounds.start), bound(bounds.end), None, Some(0), false)
     });
     pages.close(column, index, statistics).map(Some)

@@ -187,13 +187,13 @@ fn check_library_reader(path: &Path, rows: &Rows) {
 
 /// Checks that this crate reads the written rows of some series and times.
 fn check_native_reader(
-    data: &DataFiles,
+    data_files: &DataFiles,
     entry: &FileEntry,
     rows: &Rows,
     index: &SeriesIndex,
     rng: &mut SeededRng,
 ) {
-    let footer = data.footer(entry).unwrap();
+    let footer = data_files.footer(entry).unwrap();
     let projection: Vec<(u32, String)> = (0..TYPES.len())
         .map(|column| (column as u32, format!("f{column}")))
         .collect();
@@ -209,7 +209,7 @@ fn check_native_reader(
         let selection: SeriesSet = index.ids().filter(|_| rng.below_u64(3) > 0).collect();
         let selection = (round % 2 == 1).then_some(selection);
         let ranges = select_rows(&footer, time, index, selection.as_ref());
-        let actual = data
+        let actual = data_files
             .read(
                 entry,
                 &footer,
@@ -220,7 +220,7 @@ fn check_native_reader(
             .unwrap();
         // The second read comes from the cache, unless an earlier one already did.
         for _ in 0..2 {
-            let values = data
+            let values = data_files
                 .read(
                     entry,
                     &footer,

@@ -59,15 +59,15 @@ enum BufferedColumn {
 /// The fill level of a group, which decides what happens to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FillLevel {
-    Small,
+    NotFull,
     /// The group takes too much memory but has few rows.
-    Wide,
+    NeedsSpill,
     Full,
 }
 
 impl RowGroupBuffer {
     /// Starts the next group. A series may continue in it.
-    pub fn next(&mut self) -> Self {
+    pub fn next_group(&mut self) -> Self {
         Self {
             first_row: self.first_row + self.rows as u64,
             ranges: self.ranges.pop().into_iter().collect(),
@@ -100,11 +100,11 @@ impl RowGroupBuffer {
         if self.rows >= max_rows || largest > max_bytes / 2 {
             FillLevel::Full
         } else if self.bytes <= max_bytes {
-            FillLevel::Small
+            FillLevel::NotFull
         } else if self.rows >= MIN_GROUP_ROWS {
             FillLevel::Full
         } else {
-            FillLevel::Wide
+            FillLevel::NeedsSpill
         }
     }
 
@@ -239,10 +239,10 @@ impl<'a> GroupColumns<'a> {
         for batch in &self.group.batches {
             match &batch.versions {
                 Versions::Uniform(version) => {
-                    row_versions.extend(batch.times.iter().map(|_| version.0))
+                    row_versions.extend(batch.times.iter().map(|_| version.0));
                 }
                 Versions::PerRow(versions) => {
-                    row_versions.extend(versions.iter().map(|version| version.0))
+                    row_versions.extend(versions.iter().map(|version| version.0));
                 }
             }
         }

@@ -13,7 +13,7 @@ use parquet::file::writer::SerializedFileWriter;
 use serde::Serialize;
 
 use super::intervals::IntervalsEncoder;
-use super::layout;
+use super::page_layout;
 use super::presence::PartitionPresence;
 use super::row_group::{self, FileSchemas};
 use super::series_ranges::{SeriesEncoder, SeriesRange};
@@ -250,8 +250,8 @@ impl FileWriter {
                 .group
                 .fill_level(self.spec.group_rows, self.spec.group_bytes)
             {
-                FillLevel::Small => {}
-                FillLevel::Wide => self.group.spill(&self.pending)?,
+                FillLevel::NotFull => {}
+                FillLevel::NeedsSpill => self.group.spill(&self.pending)?,
                 FillLevel::Full => self.write_group()?,
             }
             start = end;
@@ -317,13 +317,13 @@ impl FileWriter {
     fn write_group(&mut self) -> Result<()> {
         let group = &self.group;
         let start = group.first_row as usize;
-        let pages = layout::split_into_pages(&group.ranges, start, start + group.rows);
+        let pages = page_layout::split_into_pages(&group.ranges, start, start + group.rows);
         let columns = GroupColumns::new(&self.spec, group);
         row_group::write(&mut self.out, &self.schemas, &pages, &|index| {
             columns.column(index)
         })
         .map_err(|error| StorageError::io("cannot write file", &self.final_path, error))?;
-        self.group = self.group.next();
+        self.group = self.group.next_group();
         Ok(())
     }
 

@@ -50,7 +50,7 @@ impl CastReport {
         (name, field_type): (&str, FieldType),
         check: impl Fn() -> Result<(), E>,
     ) -> Result<(), E> {
-        view.retyped = MultiTypeFields::default();
+        view.multi_type_fields = MultiTypeFields::default();
         let sources = FieldType::ALL
             .iter()
             .filter_map(|stored_type| view.find_column(name, *stored_type));

@@ -41,14 +41,14 @@ impl ReadView {
         if self.selection().is_some() {
             return Ok(());
         }
-        let mut examined = 0;
+        let mut examined_rows = 0;
         for time in &self.overlaps {
-            let (overlap, (_, rows)) = (self.overlap(*time), self.extent(*time));
-            if examined + rows <= MAX_EXAMINED_ROWS
+            let (overlap, (_, rows)) = (self.overlap(*time), self.estimate_extent(*time));
+            if examined_rows + rows <= MAX_EXAMINED_ROWS
                 && self.table.overlaps.has_duplicates(&overlap).is_none()
             {
-                examined += rows;
-                check(examined)?;
+                examined_rows += rows;
+                check(examined_rows)?;
                 self.table
                     .overlaps
                     .insert(overlap, self.has_duplicates(*time)?);
@@ -79,7 +79,7 @@ impl ReadView {
             for run in self.runs_within(slice) {
                 for series_rows in run.series_rows(None) {
                     series_rows.visit_time_ranges(&run.rows, &[slice], &mut |range| {
-                        series_times.push((series_rows.series, &run.rows.times[range]))
+                        series_times.push((series_rows.series, &run.rows.times[range]));
                     });
                 }
             }

@@ -78,9 +78,9 @@ impl FilePart {
                 }
             };
             if from_end {
-                series_ranges.iter().rev().for_each(&mut take)
+                series_ranges.iter().rev().for_each(&mut take);
             } else {
-                series_ranges.iter().for_each(&mut take)
+                series_ranges.iter().for_each(&mut take);
             }
             if from_end {
                 ranges[start..].reverse();
@@ -204,18 +204,19 @@ impl ReadView {
         ranges: &[RowRange],
         columns: &[ColumnId],
     ) -> Result<Rows> {
-        let projection = self.file_projection(file, &self.retyped.source_columns(columns));
+        let projection =
+            self.file_projection(file, &self.multi_type_fields.source_columns(columns));
         // Versions decide between the values of one field in several types.
         let is_projected = |column| projection.iter().any(|(id, _)| *id == column);
-        let mode = if self.retyped.has_competing_columns(is_projected) {
+        let mode = if self.multi_type_fields.has_competing_columns(is_projected) {
             ReadMode::WithVersions
         } else {
             ReadMode::ValuesOnly
         };
         let rows = self
-            .data
+            .data_files
             .read(file, footer, &projection, (ranges, self.time), mode)?;
-        Ok(self.retyped.resolve(rows, columns))
+        Ok(self.multi_type_fields.resolve(rows, columns))
     }
 
     /// The selected rows of a file, split into parts of about `max_rows` rows that can be
@@ -240,15 +241,15 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or corrupt.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data.footer(&part.file)?;
+        let footer = self.data_files.footer(&part.file)?;
         self.read_ranges(&part.file, &footer, &part.ranges, columns)
     }
 
     /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data.footer(&part.file)?;
+        let footer = self.data_files.footer(&part.file)?;
         let (file, projection) = (&part.file, self.file_projection(&part.file, columns));
-        let data = &self.data;
+        let data = &self.data_files;
         data.read(
             file,
             &footer,
@@ -262,15 +263,15 @@ impl ReadView {
     ///
     /// # Errors
     /// When the file is missing or corrupt.
-    pub fn presence(&self, part: &FilePart, column: ColumnId) -> Result<ColumnPresence> {
+    pub fn column_presence(&self, part: &FilePart, column: ColumnId) -> Result<ColumnPresence> {
         if self.needs_cast(&part.file, &[column]) {
             return Ok(ColumnPresence::Some);
         }
-        let footer = self.data.footer(&part.file)?;
+        let footer = self.data_files.footer(&part.file)?;
         let definition = &self.columns[column as usize];
         // In a file without the field, a tag column may have the same name.
         let mut tags = part.file.tag_keys.iter();
-        let is_field = footer.leaf(&definition.physical).is_some()
+        let is_field = footer.column_index(&definition.physical).is_some()
             && !tags.any(|key| part.file.tag_column(key) == definition.physical);
         if !is_field || self.is_field_dropped(&part.file, &definition.name) {
             return Ok(ColumnPresence::None);
@@ -285,7 +286,7 @@ impl ReadView {
 /// Returns true if every row of a file has a value of the column; `None` if the footer does not say.
 pub(crate) fn has_no_nulls(footer: &Footer, name: &str) -> Option<bool> {
     let metadata = footer.metadata.metadata();
-    let leaf = footer.leaf(name)?;
+    let leaf = footer.column_index(name)?;
     let nulls = metadata.row_groups().iter().map(|group| {
         let statistics = group.column(leaf).statistics()?;
         statistics.null_count_opt()

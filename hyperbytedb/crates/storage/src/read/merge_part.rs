@@ -94,9 +94,9 @@ impl ReadView {
         };
         for group in groups {
             if group.files.is_empty() {
-                plan.windows.extend(group.windows)
+                plan.windows.extend(group.windows);
             } else {
-                self.add_group(group, max_rows, &mut plan)?
+                self.add_group(group, max_rows, &mut plan)?;
             }
         }
         Ok(plan)
@@ -157,7 +157,7 @@ impl ReadView {
         }
         let run_rows: u64 = windows
             .iter()
-            .map(|window| self.estimate_runs_rows(*window))
+            .map(|window| self.estimate_memory_rows(*window))
             .sum();
         let run_rows_per_series = run_rows / series.len().max(1);
         plan.run_rows += run_rows;
@@ -212,7 +212,7 @@ impl ReadView {
     }
 
     /// The approximate number of rows of runs within a slice of time.
-    pub(crate) fn estimate_runs_rows(&self, slice: TimeSpan) -> u64 {
+    pub(crate) fn estimate_memory_rows(&self, slice: TimeSpan) -> u64 {
         let runs = self.runs.iter();
         runs.map(|run| self.estimate_run_rows(run, slice)).sum()
     }
@@ -222,14 +222,14 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
-        let requested = columns;
-        let columns = &self.retyped.source_columns(requested);
-        let (mut results, mut to_merge) = (Vec::new(), Vec::new());
+        let requested_columns = columns;
+        let columns = &self.multi_type_fields.source_columns(requested_columns);
+        let (mut results, mut merge_inputs) = (Vec::new(), Vec::new());
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
-            let inside = ranges_within(&rows, &part.windows);
-            if !inside.is_empty() {
-                to_merge.push(rows.take_ranges(&inside, None));
+            let window_ranges = ranges_within(&rows, &part.windows);
+            if !window_ranges.is_empty() {
+                merge_inputs.push(rows.take_ranges(&window_ranges, None));
             }
             results.push(self.outside_windows(rows));
         }
@@ -242,9 +242,12 @@ impl ReadView {
                     push_range(&mut ranges, range);
                 });
             }
-            to_merge.push(run.rows.take_ranges(&ranges, Some(columns)));
+            merge_inputs.push(run.rows.take_ranges(&ranges, Some(columns)));
         }
-        let sources: Vec<&Rows> = to_merge.iter().filter(|rows| !rows.is_empty()).collect();
+        let sources: Vec<&Rows> = merge_inputs
+            .iter()
+            .filter(|rows| !rows.is_empty())
+            .collect();
         if !sources.is_empty() {
             results.push(merge(
                 &sources,
@@ -259,7 +262,7 @@ impl ReadView {
         results.retain(|rows| !rows.is_empty());
         Ok(results
             .into_iter()
-            .map(|rows| self.retyped.resolve(rows, requested))
+            .map(|rows| self.multi_type_fields.resolve(rows, requested_columns))
             .collect())
     }
 

@@ -137,8 +137,12 @@ mod tests {
         assert_eq!(parts[0].ranges, [0..1, 2..3]);
         assert_eq!(parts[1].ranges.first(), Some(&(3..6)));
         assert_eq!(parts[0].read(&[0]).times, [1, 3]);
-        let edge_times =
-            |part: usize, last, rows| parts[part].first_or_last_rows(last, rows).read(&[0]).times;
+        let edge_times = |part: usize, from_end, rows| {
+            parts[part]
+                .first_or_last_rows(from_end, rows)
+                .read(&[0])
+                .times
+        };
         assert_eq!(edge_times(0, true, 1), [3]);
         assert_eq!(edge_times(0, false, 1), [1]);
         assert_eq!(edge_times(0, true, 2), [1, 3]);

@@ -32,7 +32,7 @@ pub type KeyFilter<'a> = &'a dyn Fn(&[u8]) -> bool;
 
 /// The sources and options of a merge.
 pub struct SeriesMergeSpec<'a> {
-    pub data: &'a DataFiles,
+    pub data_files: &'a DataFiles,
     pub files: &'a [Arc<FileHandle>],
     /// Rows in memory, each with a function that returns the keys of their series.
     pub runs: &'a [(&'a Rows, SeriesKeyFn<'a>)],
@@ -165,7 +165,7 @@ impl<'a> SeriesMerger<'a> {
             let key_spans = self.spans_for_key(&key);
             if self.spec.filter.is_some_and(|filter| !filter(&key)) {
                 for entry in &key_spans {
-                    self.sources[entry.source].advance(self.spec.data)?;
+                    self.sources[entry.source].advance(self.spec.data_files)?;
                 }
                 continue;
             }
@@ -174,10 +174,10 @@ impl<'a> SeriesMerger<'a> {
                 break;
             }
             for entry in &key_spans {
-                self.sources[entry.source].advance(self.spec.data)?;
+                self.sources[entry.source].advance(self.spec.data_files)?;
             }
             if series_rows > self.spec.max_rows {
-                let slices = self.slices(&key_spans);
+                let slices = self.time_slices(&key_spans);
                 self.split = Some(SplitSeries {
                     key,
                     spans: key_spans,
@@ -209,7 +209,7 @@ impl<'a> SeriesMerger<'a> {
     }
 
     /// Splits the time range of a series at page boundaries, into slices of about `max_rows` rows.
-    fn slices(&self, spans: &[SourceSpan]) -> Vec<TimeSpan> {
+    fn time_slices(&self, spans: &[SourceSpan]) -> Vec<TimeSpan> {
         let mut pages: Vec<(i64, u64)> = Vec::new();
         for entry in spans {
             self.sources[entry.source].add_pages(entry.span, &mut pages);
@@ -242,7 +242,7 @@ impl<'a> SeriesMerger<'a> {
         let mut inputs = Vec::new();
         for (source, series) in self.sources.iter().zip(by_source) {
             if !series.is_empty() {
-                inputs.push(source.read(self.spec.data, &series, time)?);
+                inputs.push(source.read(self.spec.data_files, &series, time)?);
             }
         }
         let sources: Vec<&Rows> = inputs.iter().filter(|rows| !rows.is_empty()).collect();
@@ -263,13 +263,13 @@ type BatchPlan = (Vec<Vec<u8>>, Vec<(SeriesId, SourceSpan)>, TimeSpan);
 
 impl<'a> MergeSource<'a> {
     fn from_file(spec: &SeriesMergeSpec<'a>, file: &'a FileEntry) -> Result<Self> {
-        let footer = spec.data.footer_uncached(file)?;
+        let footer = spec.data_files.footer_uncached(file)?;
         let has_column = file.column_lookup(spec.columns.len());
         let columns = (0..)
             .zip(spec.columns)
             .filter(|(_, column)| has_column(&column.physical));
         let columns = columns.map(|(id, column)| (id, column.physical.clone()));
-        let mut reader = spec.data.series_reader(file, &footer)?;
+        let mut reader = spec.data_files.series_reader(file, &footer)?;
         let series = if footer.is_sorted() {
             FileSeries::Sorted(Box::new(reader))
         } else {
@@ -277,7 +277,7 @@ impl<'a> MergeSource<'a> {
             while let Some((key, span)) = reader.current() {
                 entries.push((key.to_vec(), span));
                 let advanced = reader.advance();
-                advanced.ok_or_else(|| spec.data.corrupt_series_error(file))?;
+                advanced.ok_or_else(|| spec.data_files.corrupt_series_error(file))?;
             }
             entries.sort_unstable_by(|a, b| b.0.cmp(&a.0));
             FileSeries::Buffered(entries)
@@ -333,12 +333,12 @@ impl<'a> MergeSource<'a> {
     }
 
     /// Moves on to the following series.
-    fn advance(&mut self, data: &DataFiles) -> Result<()> {
+    fn advance(&mut self, data_files: &DataFiles) -> Result<()> {
         match self {
             MergeSource::File { file, series, .. } => match series {
                 FileSeries::Sorted(reader) => {
                     let advanced = reader.advance();
-                    return advanced.ok_or_else(|| data.corrupt_series_error(file));
+                    return advanced.ok_or_else(|| data_files.corrupt_series_error(file));
                 }
                 FileSeries::Buffered(entries) => drop(entries.pop()),
             },
@@ -373,7 +373,7 @@ impl<'a> MergeSource<'a> {
     /// Reads the rows of some series, under the given ids.
     fn read(
         &self,
-        data: &DataFiles,
+        data_files: &DataFiles,
         series: &[(SeriesId, SeriesSpan)],
         time: TimeSpan,
     ) -> Result<Rows> {
@@ -391,7 +391,7 @@ impl<'a> MergeSource<'a> {
                 for (id, span) in spans {
                     select_series_rows(footer, (span, id), time, &mut ranges);
                 }
-                data.read(file, footer, columns, (&ranges, time), ReadMode::Uncached)
+                data_files.read(file, footer, columns, (&ranges, time), ReadMode::Uncached)
             }
             MergeSource::Run { rows, .. } => {
                 let rows_in_time = |(_, span): &(SeriesId, SeriesSpan)| {
@@ -456,7 +456,7 @@ impl TombstoneFilter for BatchTombstones<'_> {
         let mut tombstones = self.tombstones.iter();
         tombstones.any(|(tombstone, matched)| {
             tombstone.hides_at(time, version)
-                && tombstone.has_field(&self.columns[column as usize].name)
+                && tombstone.applies_to_field(&self.columns[column as usize].name)
                 && matched.contains(series)
         })
     }

@@ -31,7 +31,7 @@ pub(crate) struct PointSources<'a> {
     pub runs: &'a [SortedRun],
     pub files: &'a [Arc<FileHandle>],
     pub tombstones: &'a Tombstones,
-    pub data: &'a DataFiles,
+    pub data_files: &'a DataFiles,
     /// Nanoseconds, both ends included.
     pub time: TimeSpan,
 }
@@ -110,7 +110,7 @@ impl PointSources<'_> {
     }
 
     /// For a file with a dropped field, adds the candidate series that have a value in another field.
-    fn add_values(
+    fn add_by_values(
         &self,
         file: &Arc<FileHandle>,
         candidates: &SeriesSet,
@@ -127,7 +127,7 @@ impl PointSources<'_> {
         let find_id = |key: &[u8]| self.table.read().series.find(key);
         let is_candidate = |key: &[u8]| find_id(key).is_some_and(|id| candidates.contains(id));
         let mut merger = SeriesMerger::new(SeriesMergeSpec {
-            data: self.data,
+            data_files: self.data_files,
             files: std::slice::from_ref(file),
             runs: &[],
             filter: Some(&is_candidate),
@@ -151,7 +151,7 @@ impl PointSources<'_> {
         candidates: &SeriesSet,
         result: &mut SeriesSet,
     ) -> Result<()> {
-        let footer = self.data.footer(file)?;
+        let footer = self.data_files.footer(file)?;
         let dropped = self.tombstones.iter().map(|resolved| &resolved.definition);
         let dropped = dropped
             .filter(|tombstone| tombstone.fields().is_some() && tombstone.applies_to_file(file));
@@ -160,11 +160,11 @@ impl PointSources<'_> {
         let has_dense_field = file.columns.iter().any(|column| {
             !dropped
                 .iter()
-                .any(|tombstone| tombstone.has_field(&column.name))
+                .any(|tombstone| tombstone.applies_to_field(&column.name))
                 && has_no_nulls(&footer, &column.physical) == Some(true)
         });
         let undecided = if dropped.is_empty() || has_dense_field {
-            self.add_ranges(file, &footer, candidates, result)
+            self.add_by_bounds(file, &footer, candidates, result)
         } else {
             candidates.clone()
         };
@@ -172,7 +172,7 @@ impl PointSources<'_> {
             return Ok(());
         }
         if !dropped.is_empty() {
-            return self.add_values(file, &undecided, result);
+            return self.add_by_values(file, &undecided, result);
         }
         let ranges = select_rows(
             &footer,
@@ -180,9 +180,9 @@ impl PointSources<'_> {
             &self.table.read().series,
             Some(&undecided),
         );
-        let rows = self
-            .data
-            .read(file, &footer, &[], (&ranges, self.time), ReadMode::Uncached)?;
+        let rows =
+            self.data_files
+                .read(file, &footer, &[], (&ranges, self.time), ReadMode::Uncached)?;
         // In the order of the file, where ids need not be ascending.
         for (id, range) in rows.by_series() {
             if self.has_visible_row(&rows, id, range.start, range.end) {
@@ -193,7 +193,7 @@ impl PointSources<'_> {
     }
 
     /// Adds the series whose first or last row in a file is visible, and returns those whose rows must be read.
-    fn add_ranges(
+    fn add_by_bounds(
         &self,
         file: &FileHandle,
         footer: &Footer,
@@ -214,15 +214,15 @@ impl PointSources<'_> {
         let mut present = Vec::new();
         let mut undecided = SeriesSet::new();
         let inner = self.table.read();
-        footer.visit_ranges(&inner.series, Some(candidates), &mut |range, id| {
-            if !self.overlaps(range.min_time, range.max_time) {
+        footer.visit_spans(&inner.series, Some(candidates), &mut |span, id| {
+            if !self.overlaps(span.min_time, span.max_time) {
                 return;
             }
             let is_visible_at = |time: i64| {
                 self.overlaps(time, time)
                     && !(has_tombstones && self.tombstones.hides(id, time, version))
             };
-            if is_visible_at(range.min_time) || is_visible_at(range.max_time) {
+            if is_visible_at(span.min_time) || is_visible_at(span.max_time) {
                 present.push(id);
             } else {
                 undecided.insert(id);

@@ -39,7 +39,7 @@ pub struct ReadView {
     /// The column ids, sorted by name and type when first needed.
     columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
     dropped_columns: BTreeSet<ColumnId>,
-    pub(crate) retyped: MultiTypeFields,
+    pub(crate) multi_type_fields: MultiTypeFields,
     pub tag_keys: Vec<String>,
     /// Both ends included; no point outside may be returned.
     pub time: TimeSpan,
@@ -52,11 +52,11 @@ pub struct ReadView {
     pub(crate) overlaps: Vec<TimeSpan>,
     pub(crate) tombstones: Tombstones,
     selection: Option<SeriesSet>,
-    pub(crate) data: Arc<DataFiles>,
+    pub(crate) data_files: Arc<DataFiles>,
 }
 
 impl ReadView {
-    pub(crate) fn new(table: Arc<Table>, time: TimeSpan, data: Arc<DataFiles>) -> Self {
+    pub(crate) fn new(table: Arc<Table>, time: TimeSpan, data_files: Arc<DataFiles>) -> Self {
         let inner = table.read();
         let files: Vec<Arc<FileHandle>> = inner
             .files
@@ -72,10 +72,10 @@ impl ReadView {
             .filter(|run| run.time_span().overlaps(time))
             .cloned()
             .collect();
-        let (columns, retyped) = inner.read_columns();
+        let (columns, multi_type_fields) = inner.read_columns();
         let mut view = Self {
             columns,
-            retyped,
+            multi_type_fields,
             columns_by_name: Arc::default(),
             dropped_columns: inner.dropped_columns.clone(),
             tag_keys: inner
@@ -90,7 +90,7 @@ impl ReadView {
             runs,
             overlaps: Vec::new(),
             windows: Vec::new(),
-            data,
+            data_files,
             table: table.clone(),
         };
         drop(inner);
@@ -117,7 +117,7 @@ impl ReadView {
             .iter()
             .take_while(|id| key(id) == (field, field_type));
         matching
-            .find(|id| !self.dropped_columns.contains(id) && !self.retyped.is_cast(**id))
+            .find(|id| !self.dropped_columns.contains(id) && !self.multi_type_fields.is_cast(**id))
             .copied()
     }
 
@@ -156,14 +156,14 @@ impl ReadView {
 
     /// Splits a window so that no slice has too many rows, as estimated from the sources' bounds.
     fn split_window(&self, window: TimeSpan) -> Vec<TimeSpan> {
-        let (bounds, rows) = self.extent(window);
+        let (bounds, rows) = self.estimate_extent(window);
         bounds.map_or(Vec::new(), |bounds| {
             even_slices(bounds, rows / MERGE_ROWS + 1)
         })
     }
 
     /// The time range in which a window has rows, and their number, as estimated from the sources' bounds.
-    pub(crate) fn extent(&self, window: TimeSpan) -> (Option<TimeSpan>, u64) {
+    pub(crate) fn estimate_extent(&self, window: TimeSpan) -> (Option<TimeSpan>, u64) {
         let files = self.files.iter().map(|file| (file.time_span(), file.rows));
         let runs = self
             .runs
@@ -187,13 +187,13 @@ impl ReadView {
     /// The number of rows of all series in the view, as estimated from the sources' bounds.
     #[must_use]
     pub fn estimated_rows(&self) -> u64 {
-        self.extent(self.time).1
+        self.estimate_extent(self.time).1
     }
 
     /// The times at which the view has rows, split into `count` slices of equal length.
     #[must_use]
     pub fn split_time_range(&self, count: u64) -> Vec<TimeSpan> {
-        let (bounds, _) = self.extent(self.time);
+        let (bounds, _) = self.estimate_extent(self.time);
         bounds.map_or(Vec::new(), |bounds| even_slices(bounds, count))
     }
 
@@ -202,8 +202,8 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn merge_slice(&self, slice: TimeSpan, columns: &[ColumnId]) -> Result<Rows> {
-        let requested = columns;
-        let columns = &self.retyped.source_columns(requested);
+        let requested_columns = columns;
+        let columns = &self.multi_type_fields.source_columns(requested_columns);
         let mut owned = self.read_files(slice, columns, ReadMode::WithVersions)?;
         let mut borrowed: Vec<&Rows> = Vec::new();
         for run in self.runs_within(slice) {
@@ -219,7 +219,9 @@ impl ReadView {
             time: slice,
             tombstones: &self.tombstones,
         };
-        Ok(self.retyped.resolve(merge(&sources, &options), requested))
+        Ok(self
+            .multi_type_fields
+            .resolve(merge(&sources, &options), requested_columns))
     }
 
     /// The rows of each file within a slice, with some stored columns.
@@ -232,7 +234,7 @@ impl ReadView {
         let results = self.files_within(slice).map(|file| {
             let projection = self.file_projection(file, columns);
             let (footer, ranges) = self.rows_in_file(file, slice)?;
-            self.data
+            self.data_files
                 .read(file, &footer, &projection, (&ranges, slice), mode)
         });
         results.collect()
@@ -257,7 +259,7 @@ impl ReadView {
         file: &FileEntry,
         time: TimeSpan,
     ) -> Result<(Arc<Footer>, Vec<RowRange>)> {
-        let footer = self.data.footer(file)?;
+        let footer = self.data_files.footer(file)?;
         let rows = select_rows(&footer, time, &self.table.read().series, self.selection());
         Ok((footer, rows))
     }
@@ -307,7 +309,7 @@ impl ReadView {
             runs: &self.runs,
             files: &self.files,
             tombstones: &self.tombstones,
-            data: &self.data,
+            data_files: &self.data_files,
             time: self.time,
         };
         sources.series_with_points(series)
@@ -353,18 +355,21 @@ impl ReadView {
 
     /// Returns true if a file stores one of the columns in a type other than the declared one, or in several types.
     pub(crate) fn needs_cast(&self, file: &FileEntry, columns: &[ColumnId]) -> bool {
-        if self.retyped.is_empty() {
+        if self.multi_type_fields.is_empty() {
             return false;
         }
-        let present = self.file_projection(file, &self.retyped.competing_columns(columns));
+        let present =
+            self.file_projection(file, &self.multi_type_fields.competing_columns(columns));
         let is_present = |column| present.iter().any(|(id, _)| *id == column);
-        present.iter().any(|(id, _)| self.retyped.is_cast(*id))
-            || self.retyped.has_competing_columns(is_present)
+        present
+            .iter()
+            .any(|(id, _)| self.multi_type_fields.is_cast(*id))
+            || self.multi_type_fields.has_competing_columns(is_present)
     }
 
     /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values need a
-    /// cast. Casts count for all columns of runs, but in files only for the columns `cast_in_files`.
-    fn find_windows(&self, cast_in_files: &[ColumnId]) -> Vec<TimeSpan> {
+    /// cast. Casts count for all columns of runs, but in files only for the columns `file_cast_columns`.
+    fn find_windows(&self, file_cast_columns: &[ColumnId]) -> Vec<TimeSpan> {
         let selection = self.selection.as_ref();
         let is_selected =
             |matched: &SeriesSet| selection.is_none_or(|series| !matched.is_disjoint(series));
@@ -374,9 +379,9 @@ impl ReadView {
             .filter(|tombstone| is_selected(tombstone.matched_series()));
         let needs_cast = |run: &&SortedRun| {
             let mut columns = run.rows.columns.iter();
-            columns.any(|column| self.retyped.is_cast(column.id))
+            columns.any(|column| self.multi_type_fields.is_cast(column.id))
                 || self
-                    .retyped
+                    .multi_type_fields
                     .has_competing_columns(|id| run.rows.column(id).is_some())
         };
         let runs = self
@@ -387,13 +392,13 @@ impl ReadView {
         let files = self
             .files
             .iter()
-            .filter(|file| self.needs_cast(file, cast_in_files));
-        let cast = runs.chain(files.map(|file| file.time_span()));
+            .filter(|file| self.needs_cast(file, file_cast_columns));
+        let cast_ranges = runs.chain(files.map(|file| file.time_span()));
         merge_windows(
             tombstones,
             &self.files,
             &self.runs,
-            cast.chain(self.overlaps.iter().copied()),
+            cast_ranges.chain(self.overlaps.iter().copied()),
             self.time,
         )
     }
@@ -455,7 +460,7 @@ impl ReadView {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
             _ => file.rows,
         };
-        self.files_within(slice).map(file_rows).sum::<u64>() + self.estimate_runs_rows(slice)
+        self.files_within(slice).map(file_rows).sum::<u64>() + self.estimate_memory_rows(slice)
     }
 
     /// The approximate number of rows of a run within a slice of time.
@@ -495,25 +500,27 @@ impl ReadView {
     /// # Errors
     /// When the file does not exist or cannot be fetched; the message names it.
     pub fn ensure_local(&self, file: &FileEntry) -> Result<()> {
-        self.data.ensure_local(file)
+        self.data_files.ensure_local(file)
     }
 
     /// Returns true if some of the data must first be fetched from a bucket.
     #[must_use]
     pub fn has_evicted_files(&self) -> bool {
-        self.files.iter().any(|file| self.data.is_evicted(file))
+        self.files
+            .iter()
+            .any(|file| self.data_files.is_evicted(file))
     }
 
     /// The data directory.
     #[must_use]
-    pub fn root(&self) -> std::path::PathBuf {
-        self.data.store().path("")
+    pub fn data_dir(&self) -> std::path::PathBuf {
+        self.data_files.store().path("")
     }
 
     /// The local path of a file.
     #[must_use]
-    pub fn path(&self, file: &FileEntry) -> std::path::PathBuf {
-        self.data.local_path(file)
+    pub fn local_path(&self, file: &FileEntry) -> std::path::PathBuf {
+        self.data_files.local_path(file)
     }
 }
 /// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly.

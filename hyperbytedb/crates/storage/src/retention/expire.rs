@@ -50,16 +50,17 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
         Err(error) => return (ExpiryOutcome::default(), Err(error)),
     };
     retry_blocked_deletes(state, &tables);
-    let mut outcome = Ok(());
+    let mut combined_result = Ok(());
     for table in &tables {
         let policy = state.policy_for(&table.stored_name);
-        let expires = policy.is_some_and(|policy| policy.duration_ns > 0);
-        if expires && table.take_rows_expired() {
-            let result = forget_series(state, table).inspect_err(|_| table.mark_rows_expired());
-            outcome = outcome.and(result);
+        let has_retention = policy.is_some_and(|policy| policy.duration_ns > 0);
+        if has_retention && table.take_rows_expired() {
+            let result =
+                remove_expired_series(state, table).inspect_err(|_| table.mark_rows_expired());
+            combined_result = combined_result.and(result);
         }
     }
-    (expired, outcome)
+    (expired, combined_result)
 }
 
 type FileHandles = Vec<Arc<FileHandle>>;
@@ -107,7 +108,9 @@ fn remove_files(
     let files: FileHandles = removed.into_iter().flat_map(|(_, files)| files).collect();
     expired.files = files.len() as u64;
     expired.bytes = files.iter().map(|file| file.bytes).sum();
-    state.work.record_expired(expired.files, expired.bytes);
+    state
+        .background_counters
+        .record_expired(expired.files, expired.bytes);
     Ok((expired, files))
 }
 
@@ -178,7 +181,7 @@ fn retry_blocked_deletes(state: &EngineState, tables: &[Arc<Table>]) {
                 watch_tables(&tombstone, affected)
             };
             // Nobody waits for the result; an error is logged.
-            let _later = state
+            let _completion = state
                 .deletes
                 .schedule_cleanup(tombstone, tables, Duration::ZERO);
         }
@@ -187,7 +190,7 @@ fn retry_blocked_deletes(state: &EngineState, tables: &[Arc<Table>]) {
 
 /// Removes the series of a table without any point from the index. Series with expired points in a remaining file stay
 /// as long as the file, since a longer policy makes these points visible again.
-fn forget_series(state: &EngineState, table: &Table) -> Result<()> {
+fn remove_expired_series(state: &EngineState, table: &Table) -> Result<()> {
     let watch = table.write().watch(Version::ZERO);
     let live_series = table.read().series.live().clone();
     remove_empty_series(state, table, &watch, live_series)

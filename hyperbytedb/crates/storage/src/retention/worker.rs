@@ -19,12 +19,12 @@ pub(crate) fn retention_loop(state: &EngineState) {
         RemovalScope::Deleted
     };
     while !signal.is_stopped() {
-        let calls = signal.generation();
+        let generation = signal.generation();
         let interval = state.config.retention.interval;
         // Runs even if nothing can expire, because the next start needs a recent clock reading to compare with.
         state.check_clock();
-        let (expired, outcome) = expire(state, scope);
-        if let Err(error) = outcome {
+        let (expired, result) = expire(state, scope);
+        if let Err(error) = result {
             tracing::error!(%error,
                 "cannot remove all expired or deleted data; will retry");
         }
@@ -39,6 +39,6 @@ pub(crate) fn retention_loop(state: &EngineState) {
             let delay = Duration::from_nanos(u64::try_from(ns).unwrap_or(0));
             delay.clamp(MIN_CHECK_INTERVAL, interval.max(MIN_CHECK_INTERVAL))
         });
-        signal.wait(calls, wait);
+        signal.wait(generation, wait);
     }
 }

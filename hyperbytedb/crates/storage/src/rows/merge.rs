@@ -150,7 +150,7 @@ fn column_ids(sources: &[&Rows], projection: Option<&[ColumnId]>) -> Vec<ColumnI
 }
 
 /// The arrays of one column, one for each source, with nulls if a source lacks the column.
-fn arrays(sources: &[&Rows], id: ColumnId) -> Option<Vec<ArrayRef>> {
+fn column_arrays(sources: &[&Rows], id: ColumnId) -> Option<Vec<ArrayRef>> {
     let data_type: DataType = sources
         .iter()
         .find_map(|rows| rows.column(id))?
@@ -180,18 +180,18 @@ fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
     let mut columns = Vec::with_capacity(ids.len());
     for id in ids {
         long_work::yield_if_due();
-        let Some(arrays) = arrays(sources, *id) else {
+        let Some(arrays) = column_arrays(sources, *id) else {
             continue;
         };
         let values = interleave_arrays(&arrays, &indices);
         if values.null_count() == values.len() {
             continue;
         }
-        let any_value_versions = sources.iter().any(|rows| {
+        let has_value_versions = sources.iter().any(|rows| {
             rows.column(*id)
                 .is_some_and(|column| column.value_versions.is_some())
         });
-        let value_versions = any_value_versions.then(|| {
+        let value_versions = has_value_versions.then(|| {
             indices
                 .iter()
                 .map(|(source, row)| {
@@ -235,18 +235,18 @@ fn resolve(
     ids: &[ColumnId],
     tombstones: &dyn TombstoneFilter,
 ) -> Rows {
-    let rows = starts.len() - 1;
-    let mut row_versions = vec![Version::ZERO; rows];
+    let row_count = starts.len() - 1;
+    let mut row_versions = vec![Version::ZERO; row_count];
     // The winners of each column: their positions and versions.
     let mut winners: Vec<Vec<Option<(usize, usize, Version)>>> = vec![Vec::new(); ids.len()];
     for (index, id) in ids.iter().enumerate() {
         long_work::yield_if_due();
         let source_columns: Vec<Option<&Column>> =
             sources.iter().map(|rows| rows.column(*id)).collect();
-        winners[index] = (0..rows)
+        winners[index] = (0..row_count)
             .map(|row| {
                 let group = &row_refs[starts[row]..starts[row + 1]];
-                let winner = winner(sources, &source_columns, group, tombstones);
+                let winner = find_winner(sources, &source_columns, group, tombstones);
                 if let Some((_, _, version)) = winner {
                     row_versions[row] = row_versions[row].max(version);
                 }
@@ -254,7 +254,7 @@ fn resolve(
             })
             .collect();
     }
-    let live_rows: Vec<usize> = (0..rows)
+    let live_rows: Vec<usize> = (0..row_count)
         .filter(|row| winners.iter().any(|winners| winners[*row].is_some()))
         .collect();
     let columns = ids
@@ -275,7 +275,7 @@ fn resolve(
 }
 
 /// The latest value of one column among rows with the same key, in the order of positions.
-fn winner(
+fn find_winner(
     sources: &[&Rows],
     columns: &[Option<&Column>],
     group: &[RowRef],
@@ -312,31 +312,31 @@ fn winner(
 }
 
 /// Returns true if a value is larger than another one of its type, compared by bits.
-fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other: usize) -> bool {
+fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other_row: usize) -> bool {
     fn value_at<T: ArrowPrimitiveType>(values: &ArrayRef, row: usize) -> Option<T::Native> {
         Some(values.as_primitive_opt::<T>()?.value(row))
     }
     match values.data_type() {
         DataType::Float64 => {
             let bits = |values, row| value_at::<Float64Type>(values, row).map(f64::to_bits);
-            bits(values, row) > bits(others, other)
+            bits(values, row) > bits(others, other_row)
         }
         DataType::Int64 => {
-            value_at::<Int64Type>(values, row) > value_at::<Int64Type>(others, other)
+            value_at::<Int64Type>(values, row) > value_at::<Int64Type>(others, other_row)
         }
         DataType::UInt64 => {
-            value_at::<UInt64Type>(values, row) > value_at::<UInt64Type>(others, other)
+            value_at::<UInt64Type>(values, row) > value_at::<UInt64Type>(others, other_row)
         }
         DataType::Boolean => {
             let value = |values: &ArrayRef, row| Some(values.as_boolean_opt()?.value(row));
-            value(values, row) > value(others, other)
+            value(values, row) > value(others, other_row)
         }
         _ => {
             let text = |values: &ArrayRef, row| {
                 let text = values.as_string_opt::<i32>()?.value(row);
                 Some(text.to_owned())
             };
-            text(values, row) > text(others, other)
+            text(values, row) > text(others, other_row)
         }
     }
 }
@@ -351,7 +351,7 @@ fn build_column(
     if live_rows.iter().all(|row| winners[*row].is_none()) {
         return None;
     }
-    let mut arrays = arrays(sources, id)?;
+    let mut arrays = column_arrays(sources, id)?;
     // An additional array with a single null, for rows without a value.
     let null_source = arrays.len();
     arrays.push(new_null_array(arrays[0].data_type(), 1));
@@ -366,12 +366,12 @@ fn build_column(
             _ => Version::ZERO,
         })
         .collect();
-    let any_value_versions = value_versions
+    let has_value_versions = value_versions
         .iter()
         .any(|version| *version != Version::ZERO);
     Some(Column {
         id,
         values: interleave_arrays(&arrays, &indices),
-        value_versions: any_value_versions.then_some(value_versions),
+        value_versions: has_value_versions.then_some(value_versions),
     })
 }

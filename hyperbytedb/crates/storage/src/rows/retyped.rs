@@ -47,7 +47,7 @@ fn without_overwritten(column: &Column, is_overwritten: impl Fn(usize) -> bool) 
     }
 }
 
-fn replace(rows: &mut Rows, old: &[ColumnId], new: impl IntoIterator<Item = Column>) {
+fn replace_columns(rows: &mut Rows, old: &[ColumnId], new: impl IntoIterator<Item = Column>) {
     rows.columns.retain(|column| !old.contains(&column.id));
     rows.columns.extend(new);
     rows.columns.sort_by_key(|column| column.id);
@@ -73,7 +73,7 @@ impl MixedField {
         });
         let latest = latest.filter(|column| column.values.null_count() < rows.len());
         let latest: Vec<Column> = latest.collect();
-        replace(rows, &self.0, latest);
+        replace_columns(rows, &self.0, latest);
     }
 }
 
@@ -173,7 +173,7 @@ impl MultiTypeFields {
                 values,
                 value_versions: None,
             });
-            replace(&mut rows, &field.sources, column);
+            replace_columns(&mut rows, &field.sources, column);
         }
         for field in &self.mixed {
             field.remove_overwritten(&mut rows);
@@ -187,7 +187,7 @@ impl MultiTypeFields {
         for field in &self.declared {
             let mut latest = field.latest_columns(rows);
             latest.retain(|column| column.values.null_count() < rows.len());
-            replace(rows, &field.sources, latest);
+            replace_columns(rows, &field.sources, latest);
         }
         for field in &self.mixed {
             field.remove_overwritten(rows);

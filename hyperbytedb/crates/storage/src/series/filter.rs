@@ -117,18 +117,18 @@ impl SeriesFilter {
     }
 
     /// Returns true if a series with these tags matches. `tag_value` returns an empty string for a missing tag.
-    pub fn matches<'v>(&self, value: &dyn Fn(&str) -> &'v str) -> bool {
+    pub fn matches<'v>(&self, tag_value: &dyn Fn(&str) -> &'v str) -> bool {
         match self {
             SeriesFilter::Const(result) => *result,
             SeriesFilter::Equal {
                 key,
                 value: expected,
-            } => value(key) == expected,
-            SeriesFilter::Match { key, pattern } => pattern.is_match(value(key)),
-            SeriesFilter::EqualKeys(left, right) => value(left) == value(right),
-            SeriesFilter::Not(inner) => !inner.matches(value),
-            SeriesFilter::And(parts) => parts.iter().all(|part| part.matches(value)),
-            SeriesFilter::Or(parts) => parts.iter().any(|part| part.matches(value)),
+            } => tag_value(key) == expected,
+            SeriesFilter::Match { key, pattern } => pattern.is_match(tag_value(key)),
+            SeriesFilter::EqualKeys(left, right) => tag_value(left) == tag_value(right),
+            SeriesFilter::Not(inner) => !inner.matches(tag_value),
+            SeriesFilter::And(parts) => parts.iter().all(|part| part.matches(tag_value)),
+            SeriesFilter::Or(parts) => parts.iter().any(|part| part.matches(tag_value)),
         }
     }
 
@@ -167,7 +167,7 @@ impl SeriesIndex {
             SeriesFilter::Match { key, pattern } => self.select_matching(key, pattern),
             SeriesFilter::EqualKeys(left, right) => self.select_equal_keys(left, right),
             SeriesFilter::Not(inner) => self.live() - self.select(inner),
-            SeriesFilter::And(parts) => self.select_all(parts),
+            SeriesFilter::And(parts) => self.select_matching_all(parts),
             SeriesFilter::Or(parts) => {
                 let mut matched = SeriesSet::new();
                 for part in parts {
@@ -178,7 +178,7 @@ impl SeriesIndex {
         }
     }
 
-    fn select_all(&self, parts: &[SeriesFilter]) -> SeriesSet {
+    fn select_matching_all(&self, parts: &[SeriesFilter]) -> SeriesSet {
         let mut parts: Vec<&SeriesFilter> = parts.iter().collect();
         parts.sort_by_key(|part| part.cost());
         let mut parts = parts.into_iter();
@@ -201,7 +201,7 @@ impl SeriesIndex {
 
     /// The series that lack a tag.
     fn select_without_tag(&self, key: &str) -> SeriesSet {
-        match self.index().values(key) {
+        match self.tag_index().values(key) {
             None => self.live().clone(),
             Some(values) => self.live() - values.series(),
         }
@@ -213,7 +213,7 @@ impl SeriesIndex {
         } else {
             SeriesSet::new()
         };
-        if let Some(values) = self.index().values(key)
+        if let Some(values) = self.tag_index().values(key)
             && let Some(postings) = values.get(value)
         {
             postings.add_to(&mut matched);
@@ -227,7 +227,7 @@ impl SeriesIndex {
         } else {
             SeriesSet::new()
         };
-        let Some(values) = self.index().values(key) else {
+        let Some(values) = self.tag_index().values(key) else {
             return matched;
         };
         // Single series are sorted together first: a set is built faster from ascending ids.
@@ -246,8 +246,10 @@ impl SeriesIndex {
             return self.live().clone();
         }
         let mut matched = self.select_without_tag(left) & self.select_without_tag(right);
-        let (Some(left), Some(right)) = (self.index().values(left), self.index().values(right))
-        else {
+        let (Some(left), Some(right)) = (
+            self.tag_index().values(left),
+            self.tag_index().values(right),
+        ) else {
             return matched;
         };
         for (value, postings) in left.iter() {
@@ -286,7 +288,7 @@ mod tests {
             index.insert(&crate::series::encode_key(&tags));
         }
         let pattern = ValuePattern::new(Regex::new("^(host00017|host1999.)$").unwrap());
-        let values = index.index().values("host").unwrap();
+        let values = index.tag_index().values("host").unwrap();
         let mut tested_count = 0;
         for prefix in pattern.prefixes.as_ref().unwrap() {
             tested_count += values.with_prefix(prefix).count();

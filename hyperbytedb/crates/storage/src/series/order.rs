@@ -29,15 +29,15 @@ impl SeriesIndex {
         if series.len() <= MAX_DIRECT_SORT {
             return self.sort_and_visit(&series, visit);
         }
-        let keys = self.index().keys_after(after);
-        let mut shortest = series.clone();
+        let keys = self.tag_index().keys_after(after);
+        let mut without_more_tags = series.clone();
         for (_, values) in keys.clone() {
-            shortest -= values.series();
+            without_more_tags -= values.series();
         }
-        if !self.sort_and_visit(&shortest, visit) {
+        if !self.sort_and_visit(&without_more_tags, visit) {
             return false;
         }
-        let mut rest = series - shortest;
+        let mut rest = series - without_more_tags;
         for (key, values) in keys {
             let with_tag = &rest & values.series();
             rest -= &with_tag;
@@ -90,7 +90,7 @@ impl SeriesIndex {
         series: Option<&SeriesSet>,
         visit: &mut dyn FnMut(&str) -> bool,
     ) {
-        let Some(values) = self.index().values(key) else {
+        let Some(values) = self.tag_index().values(key) else {
             return;
         };
         let Some(series) = series else {
@@ -113,7 +113,7 @@ impl SeriesIndex {
     /// The number of values of a tag.
     #[must_use]
     pub fn value_count(&self, key: &str) -> usize {
-        self.index().values(key).map_or(0, TagValues::len)
+        self.tag_index().values(key).map_or(0, TagValues::len)
     }
 
     /// The sorted tag keys that pass `filter` and, if a set is given, occur in one of its series.
@@ -122,7 +122,7 @@ impl SeriesIndex {
         series: Option<&SeriesSet>,
         filter: impl Fn(&str) -> bool,
     ) -> impl Iterator<Item = &str> {
-        self.index()
+        self.tag_index()
             .keys()
             .filter(move |(key, _)| filter(key))
             .filter(move |(_, values)| series.is_none_or(|set| !set.is_disjoint(values.series())))
@@ -134,11 +134,11 @@ impl SeriesIndex {
     #[must_use]
     pub fn groups(&self, series: &SeriesSet, keys: &[String]) -> Vec<(Vec<String>, Vec<SeriesId>)> {
         let mut groups = Vec::new();
-        self.split(series, keys, &mut Vec::new(), &mut groups);
+        self.split_into_groups(series, keys, &mut Vec::new(), &mut groups);
         groups
     }
 
-    fn split(
+    fn split_into_groups(
         &self,
         series: &SeriesSet,
         keys: &[String],
@@ -149,7 +149,7 @@ impl SeriesIndex {
             groups.push((prefix.clone(), series.iter().collect()));
             return;
         };
-        let values = self.index().values(key);
+        let values = self.tag_index().values(key);
         if series.len() < 4 * values.map_or(0, TagValues::len) as u64 {
             let mut members: BTreeMap<Vec<String>, Vec<SeriesId>> = BTreeMap::new();
             for id in series {
@@ -164,7 +164,7 @@ impl SeriesIndex {
         let mut descend = |value: &str, part: &SeriesSet| {
             if !part.is_empty() {
                 prefix.push(value.to_owned());
-                self.split(part, remaining_keys, prefix, groups);
+                self.split_into_groups(part, remaining_keys, prefix, groups);
                 prefix.pop();
             }
         };

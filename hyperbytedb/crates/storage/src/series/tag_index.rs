@@ -230,11 +230,11 @@ impl Postings {
     /// The series that are also in a set.
     #[must_use]
     pub fn intersection(&self, series: &SeriesSet) -> SeriesSet {
-        let within = |id: &&SeriesId| series.contains(**id);
+        let is_in_set = |id: &&SeriesId| series.contains(**id);
         match self {
-            Postings::One(id) => [id].into_iter().filter(within).collect(),
+            Postings::One(id) => [id].into_iter().filter(is_in_set).collect(),
             Postings::Many(ids) => match &**ids {
-                PostingList::List(list) => list.iter().filter(within).collect(),
+                PostingList::List(list) => list.iter().filter(is_in_set).collect(),
                 PostingList::Set(set) => set & series,
             },
         }

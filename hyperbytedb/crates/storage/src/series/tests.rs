@@ -92,13 +92,13 @@ fn model_matches(filter: &SeriesFilter, tags: &Tags) -> bool {
     }
 }
 
-fn apply(steps: &[(bool, Tags)]) -> (SeriesIndex, Model) {
+fn apply_steps(steps: &[(bool, Tags)]) -> (SeriesIndex, Model) {
     let mut index = SeriesIndex::default();
     let mut model = Model(BTreeSet::new());
-    for (write, tags) in steps {
+    for (is_write, tags) in steps {
         let list: Vec<_> = tags.clone().into_iter().collect();
         let key = encode_key(&TagSet(list.clone()));
-        if *write {
+        if *is_write {
             let (_, is_new) = index.insert(&key);
             assert_eq!(is_new, model.0.insert(list));
         } else {
@@ -116,7 +116,7 @@ fn series_tags(index: &SeriesIndex, id: SeriesId) -> Tags {
     index.tags(id).0.into_iter().collect()
 }
 
-fn sorted(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
+fn sorted_tags(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
     let mut result = Vec::new();
     index.visit_sorted(series, &mut |id| {
         result.push(series_tags(index, id));
@@ -128,12 +128,12 @@ fn sorted(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
 proptest! {
     #[test]
     fn index_matches_list_model(steps in steps(), filter in filter()) {
-        let (index, model) = apply(&steps);
+        let (index, model) = apply_steps(&steps);
         let series = index.select(&filter);
         // The model sorts like keys: lists of tags compared as lists.
         let mut expected = model.selected(&filter);
         expected.sort_by_key(|tags| tags.clone().into_iter().collect::<Vec<_>>());
-        prop_assert_eq!(sorted(&index, &series), expected.clone());
+        prop_assert_eq!(sorted_tags(&index, &series), expected.clone());
         let keys: BTreeSet<String> = expected.iter().flat_map(|tags| tags.keys().cloned()).collect();
         let actual: Vec<&str> = index.tag_keys(Some(&series), |_| true).collect();
         prop_assert_eq!(actual, keys.iter().collect::<Vec<_>>());
@@ -154,18 +154,18 @@ proptest! {
         }
         let actual: Vec<_> = index.groups(&series, &dimensions).into_iter().map(|(values, ids)| {
             let set: SeriesSet = ids.into_iter().collect();
-            (values, sorted(&index, &set))
+            (values, sorted_tags(&index, &set))
         }).collect();
         prop_assert_eq!(actual, groups.into_iter().collect::<Vec<_>>());
     }
 
     #[test]
     fn index_holds_only_tags_of_live_series(steps in steps()) {
-        let (index, model) = apply(&steps);
+        let (index, model) = apply_steps(&steps);
         prop_assert_eq!(index.len(), model.0.len());
         let pairs: BTreeSet<(String, String)> = model.0.iter().flatten().cloned().collect();
         let mut actual = BTreeSet::new();
-        for (key, values) in index.index().keys() {
+        for (key, values) in index.tag_index().keys() {
             for (value, postings) in values.iter() {
                 prop_assert!(postings.len() > 0);
                 actual.insert((key.to_owned(), value.to_owned()));
@@ -221,14 +221,14 @@ fn filters_do_not_scan_series_keys() {
 fn visiting_first_values_reads_few_keys() {
     let index = large_index();
     for series in [None, Some(index.select(&equal("region", "r03")))] {
-        let mut seen = 0;
+        let mut visit_count = 0;
         let key_reads = keys_read(|| {
             index.visit_values("host", series.as_ref(), &mut |_| {
-                seen += 1;
-                seen < 5
+                visit_count += 1;
+                visit_count < 5
             });
         });
-        assert_eq!((seen, key_reads), (5, 0));
+        assert_eq!((visit_count, key_reads), (5, 0));
     }
     // The values of a few series are read from their keys.
     let single_host = index.select(&equal("host", "host00003"));

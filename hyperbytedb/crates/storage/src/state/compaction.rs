@@ -105,7 +105,9 @@ impl CompactionState {
     /// Skips a table for a while, longer after each consecutive failure.
     pub fn back_off(&self, table: &TableName, now: Instant) {
         let mut backoffs = self.backoffs.lock();
-        let doubled = backoffs.get(table).map(|(_, wait)| wait.saturating_mul(2));
+        let doubled = backoffs
+            .get(table)
+            .map(|(_, delay)| delay.saturating_mul(2));
         let delay = doubled.unwrap_or(BACKOFF_RANGE.0).min(BACKOFF_RANGE.1);
         backoffs.insert(table.clone(), (now, delay));
     }
@@ -118,7 +120,7 @@ impl CompactionState {
     pub fn is_backing_off(&self, table: &TableName, now: Instant) -> bool {
         let backoffs = self.backoffs.lock();
         let backoff = backoffs.get(table);
-        backoff.is_some_and(|(since, wait)| now.saturating_duration_since(*since) < *wait)
+        backoff.is_some_and(|(since, delay)| now.saturating_duration_since(*since) < *delay)
     }
 
     /// The time after which more bytes may be read or written, if all compactions together are limited to
@@ -127,9 +129,9 @@ impl CompactionState {
         if bytes_per_second == 0 {
             return now;
         }
-        let time = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
+        let duration = Duration::from_secs_f64(bytes as f64 / bytes_per_second as f64);
         let mut free_at = self.throttle.lock();
-        let next = free_at.map_or(now, |instant| instant.max(now)) + time;
+        let next = free_at.map_or(now, |instant| instant.max(now)) + duration;
         *free_at = Some(next);
         next
     }

@@ -20,7 +20,7 @@ pub(crate) type WatchedTable = (Arc<Table>, Arc<WriteWatch>);
 pub(crate) struct PendingDelete {
     pub tombstone: Arc<DatabaseTombstone>,
     pub tables: Vec<WatchedTable>,
-    ticket: u64,
+    sequence: u64,
     /// Receives the result, if anybody waits for it.
     reply: Sender<Result<()>>,
 }
@@ -57,28 +57,28 @@ impl DeleteQueue {
         timeout: Duration,
     ) -> Result<()> {
         let (reply, outcome) = bounded(1);
-        let ticket = {
+        let sequence = {
             let mut pending = self.pending.lock();
             // It only has to be higher than all pending ones.
-            let ticket = pending.last().map_or(0, |last| last + 1);
-            pending.insert(ticket);
-            ticket
+            let sequence = pending.last().map_or(0, |last| last + 1);
+            pending.insert(sequence);
+            sequence
         };
         let delete = PendingDelete {
             tombstone,
             tables,
-            ticket,
+            sequence,
             reply,
         };
         // If the thread has exited, the engine is stopping; the cleanup then runs at the next startup.
-        let _stopped = self.queue.send(Some(delete));
+        let _ignored = self.queue.send(Some(delete));
         outcome.recv_timeout(timeout).unwrap_or(Ok(()))
     }
 
     /// Ends the thread after the current delete.
     pub fn stop(&self) {
         self.stopped.store(true, Ordering::Release);
-        let _ended = self.queue.send(None);
+        let _ignored = self.queue.send(None);
     }
 
     pub fn is_stopped(&self) -> bool {
@@ -87,7 +87,7 @@ impl DeleteQueue {
 
     /// Records the result of a delete.
     pub fn complete(&self, delete: PendingDelete, outcome: Result<()>) {
-        self.pending.lock().remove(&delete.ticket);
+        self.pending.lock().remove(&delete.sequence);
         self.completed.notify_all();
         // The caller may have stopped waiting; any error has been logged.
         let _ignored = delete.reply.send(outcome);

@@ -23,7 +23,7 @@ pub(crate) struct FlushState {
     pub request: Mutex<FlushRequest>,
     pub wakeup: Condvar,
     /// The last time a delete requested a flush.
-    pub last_for_delete: Mutex<Option<Instant>>,
+    pub last_delete_request: Mutex<Option<Instant>>,
     /// Woken after each flush.
     pub done: tokio::sync::Notify,
     /// The error that stopped the last flush, until one succeeds.

@@ -42,7 +42,7 @@ impl EngineState {
             let tables = self.tables();
             let versions = tables.iter().map(|table| table.read().max_version());
             // The versions of migrated points are not timestamps.
-            let migration = self
+            let migration_version = self
                 .schema
                 .read()
                 .migration
@@ -50,7 +50,7 @@ impl EngineState {
                 .map(|migration| migration.opened);
             let versions = versions
                 .filter(|version| !version.is_migrated())
-                .chain(migration);
+                .chain(migration_version);
             ClockRecord {
                 trusted_ns: versions.max().unwrap_or_default().time_ns(),
                 suspect: None,
@@ -106,7 +106,7 @@ impl EngineState {
             && clock.stored.is_none_or(|stored| record.supersedes(&stored))
         {
             let mut changes = CatalogTransaction::default();
-            changes.clock(&record);
+            changes.put_clock(&record);
             // A node with a full disk must still start and expire files. It keeps the older reference on disk, and
             // tries again when the record changes again.
             if let Err(error) = self.catalog.commit(changes) {

@@ -122,10 +122,10 @@ impl Table {
     /// The fields that may have a value in a time range (both ends included), each with the type in which it is read
     /// there; sorted.
     #[must_use]
-    pub fn fields_in(&self, time: TimeSpan) -> Vec<(String, FieldType)> {
+    pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();
         let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
-        for column in inner.columns_within(time) {
+        for column in inner.columns_within(time_range) {
             let read_type = inner.read_type(column);
             let resolved = fields.entry(column.name.clone()).or_insert(read_type);
             *resolved = (*resolved).min(read_type);
@@ -139,7 +139,7 @@ impl Table {
         let group_at = |time| shard_group(time, duration);
         let mut starts = BTreeSet::new();
         let inner = self.read();
-        for span in inner.files.iter().flat_map(|file| file.times()) {
+        for span in inner.files.iter().flat_map(|file| file.time_ranges()) {
             let mut time = span.first;
             for _ in 0..MAX_GROUPS_PER_SPAN {
                 let group = group_at(time);
@@ -166,7 +166,7 @@ impl Table {
     #[must_use]
     pub fn next_time(&self, time: i64) -> Option<i64> {
         let inner = self.read();
-        let in_files = inner.files.iter().flat_map(|file| file.times());
+        let in_files = inner.files.iter().flat_map(|file| file.time_ranges());
         let runs = inner.memtable.runs().iter().chain(&inner.frozen);
         let in_memory = runs.map(|run| run.time_span());
         let later = in_files.chain(in_memory).filter(|span| span.last >= time);

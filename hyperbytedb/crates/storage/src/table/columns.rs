@@ -22,7 +22,7 @@ impl TableInner {
     /// The columns of a field, one for each type in which it was written.
     #[must_use]
     pub fn field_columns(&self, field: &str) -> &[ColumnId] {
-        self.by_name.get(field).map_or(&[], Vec::as_slice)
+        self.columns_by_field.get(field).map_or(&[], Vec::as_slice)
     }
 
     /// The column of a field in one type.
@@ -46,21 +46,24 @@ impl TableInner {
         };
         if let Some(id) = self.dropped_columns.iter().copied().find(is_same) {
             self.dropped_columns.remove(&id);
-            self.by_name.entry(field.to_string()).or_default().push(id);
+            self.columns_by_field
+                .entry(field.to_string())
+                .or_default()
+                .push(id);
             return id;
         }
-        let physical = self.unused_physical_name(field, field_type);
+        let physical_name = self.unused_physical_name(field, field_type);
         self.restore_column(ColumnDef {
             name: field.to_string(),
             field_type,
-            physical,
+            physical: physical_name,
         })
     }
 
     /// Restores a column from its catalog record.
     pub(crate) fn restore_column(&mut self, column: ColumnDef) -> ColumnId {
         let id = self.columns.len() as ColumnId;
-        self.by_name
+        self.columns_by_field
             .entry(column.name.clone())
             .or_default()
             .push(id);
@@ -69,20 +72,20 @@ impl TableInner {
         id
     }
 
-    /// Drops the columns of a delete's fields, except those with a later value. `older` lists (column, file id) pairs
+    /// Drops the columns of a delete's fields, except those with a later value. `stale_files` lists (column, file id) pairs
     /// where the file has later values only in other columns.
     pub(crate) fn drop_columns(
         &mut self,
         tombstone: &DatabaseTombstone,
-        older: &[(ColumnId, u64)],
+        stale_files: &[(ColumnId, u64)],
     ) {
         for field in tombstone.fields().unwrap_or_default() {
-            let ids = self.by_name.remove(field).unwrap_or_default();
+            let ids = self.columns_by_field.remove(field).unwrap_or_default();
             let (retained, dropped): (Vec<_>, Vec<_>) = ids
                 .into_iter()
-                .partition(|id| self.has_later_values(*id, tombstone, older));
+                .partition(|id| self.has_later_values(*id, tombstone, stale_files));
             if !retained.is_empty() {
-                self.by_name.insert(field.clone(), retained);
+                self.columns_by_field.insert(field.clone(), retained);
             }
             self.schema_changed |= !dropped.is_empty();
             self.dropped_columns.extend(dropped);
@@ -92,31 +95,31 @@ impl TableInner {
     /// Drops a column that has no visible value.
     pub(crate) fn drop_column(&mut self, column: ColumnId) {
         let field = &self.columns[column as usize].name;
-        if let Some(ids) = self.by_name.get_mut(field) {
+        if let Some(ids) = self.columns_by_field.get_mut(field) {
             ids.retain(|id| *id != column);
             if ids.is_empty() {
-                self.by_name.remove(field);
+                self.columns_by_field.remove(field);
             }
         }
         self.dropped_columns.insert(column);
         self.schema_changed = true;
     }
 
-    /// Returns true if memory or a file, except the `older` ones, may have a value of a column that a delete does not
+    /// Returns true if memory or a file, except the `stale_files` ones, may have a value of a column that a delete does not
     /// hide.
     fn has_later_values(
         &self,
         column: ColumnId,
         tombstone: &DatabaseTombstone,
-        older: &[(ColumnId, u64)],
+        stale_files: &[(ColumnId, u64)],
     ) -> bool {
         let version = tombstone.tombstone.version;
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
         let mut files = self.files_with_later_values(column, tombstone);
-        files.any(|file| !older.contains(&(column, file.id)))
+        files.any(|file| !stale_files.contains(&(column, file.id)))
             || runs.any(|run| {
-                let is_spared = !tombstone.tombstone.hides_version(run.min_version);
-                run.has_later_values(column, if is_spared { Version::ZERO } else { version })
+                let is_exempt = !tombstone.tombstone.hides_version(run.min_version);
+                run.has_later_values(column, if is_exempt { Version::ZERO } else { version })
             })
     }
 
@@ -155,7 +158,7 @@ impl TableInner {
                 || name.starts_with(VERSION_COLUMN)
                 || name.starts_with("__tag__")
                 || self.has_tag(name)
-                || self.has_physical(name)
+                || self.has_physical_name(name)
         };
         let mut name = field.to_string();
         if is_taken(&name) {
@@ -168,7 +171,7 @@ impl TableInner {
     }
 
     /// Returns true if a column has this name in files.
-    fn has_physical(&self, name: &str) -> bool {
+    fn has_physical_name(&self, name: &str) -> bool {
         let has_name = |column: &ColumnDef| column.physical == name;
         if name.contains("::") {
             return self.columns.iter().any(has_name);
@@ -181,7 +184,7 @@ impl TableInner {
     /// Returns true if a tag with this key is in memory or in a file.
     fn has_tag(&self, key: &str) -> bool {
         let in_file = |file: &Arc<FileHandle>| file.tag_keys.iter().any(|other| other == key);
-        self.series.index().values(key).is_some() || self.files.iter().any(in_file)
+        self.series.tag_index().values(key).is_some() || self.files.iter().any(in_file)
     }
 
     /// The type that `ALTER FIELD` gave a field.
@@ -201,7 +204,7 @@ impl TableInner {
     /// written gets a column after the stored ones.
     #[must_use]
     pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
-        let (mut columns, mut retyped) = (self.columns.clone(), MultiTypeFields::default());
+        let (mut columns, mut multi_type) = (self.columns.clone(), MultiTypeFields::default());
         for (field, &DeclaredType(field_type)) in &self.declared_types {
             let mut sources = self.field_columns(field).to_vec();
             let column_type = |id: &ColumnId| self.columns[*id as usize].field_type;
@@ -217,19 +220,19 @@ impl TableInner {
                 });
                 columns.len() as ColumnId - 1
             });
-            retyped.declared.push(RetypedField {
+            multi_type.declared.push(RetypedField {
                 field_type,
                 target,
                 sources,
             });
         }
-        if self.by_name.len() < self.columns.len() {
-            let fields = self.by_name.iter();
+        if self.columns_by_field.len() < self.columns.len() {
+            let fields = self.columns_by_field.iter();
             let mixed =
                 fields.filter(|(name, ids)| ids.len() > 1 && self.declared_type(name).is_none());
-            retyped.mixed = mixed.map(|(_, ids)| MixedField(ids.clone())).collect();
+            multi_type.mixed = mixed.map(|(_, ids)| MixedField(ids.clone())).collect();
         }
-        (columns, retyped)
+        (columns, multi_type)
     }
 
     /// All fields with the type in which they are read. Of several types, the first in the order float, integer,
@@ -237,7 +240,7 @@ impl TableInner {
     #[must_use]
     pub fn resolved_fields(&self) -> Vec<(String, FieldType)> {
         let mut fields: Vec<(String, FieldType)> = self
-            .by_name
+            .columns_by_field
             .iter()
             .filter_map(|(name, ids)| {
                 let types = ids
@@ -254,7 +257,7 @@ impl TableInner {
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
         let multi_type_fields = self
-            .by_name
+            .columns_by_field
             .iter()
             .filter(|(name, ids)| ids.len() > 1 && self.declared_type(name).is_none());
         let others = multi_type_fields.flat_map(|(name, ids)| {
@@ -271,25 +274,25 @@ impl TableInner {
 
     /// Returns true if memory or a file may have a value of a column in a time range (both ends included).
     #[must_use]
-    pub fn has_values(&self, column: ColumnId, time: TimeSpan) -> bool {
+    pub fn has_values(&self, column: ColumnId, time_range: TimeSpan) -> bool {
         let ColumnDef { name, physical, .. } = &self.columns[column as usize];
         let is_dropped = |versions| self.tombstones.is_field_dropped(name, versions);
         let in_file = |file: &Arc<FileHandle>| {
-            file.has_values(physical, time) && !is_dropped(file.versions())
+            file.has_values(physical, time_range) && !is_dropped(file.versions())
         };
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
         self.files.iter().any(in_file)
-            || runs.any(|run| run.has_values(column, time) && !is_dropped(run.versions()))
+            || runs.any(|run| run.has_values(column, time_range) && !is_dropped(run.versions()))
     }
 
     /// The columns that may have a value in a time range (both ends included).
     #[must_use]
-    pub fn columns_within(&self, time: TimeSpan) -> Vec<&ColumnDef> {
-        let files = self.files.iter().filter(|file| file.has_rows(time));
+    pub fn columns_within(&self, time_range: TimeSpan) -> Vec<&ColumnDef> {
+        let files = self.files.iter().filter(|file| file.has_rows(time_range));
         let mut in_files: HashSet<&str> = HashSet::new();
         for file in files {
             let columns = file.columns.iter().filter(|column| {
-                file.column_spans_overlap(&column.physical, time)
+                file.column_spans_overlap(&column.physical, time_range)
                     && !self
                         .tombstones
                         .is_field_dropped(&column.name, file.versions())
@@ -301,7 +304,7 @@ impl TableInner {
             let mut runs = self.memtable.runs().iter().chain(&self.frozen);
             !self.dropped_columns.contains(id)
                 && (in_files.contains(column.physical.as_str())
-                    || runs.any(|run| run.has_values(*id, time)))
+                    || runs.any(|run| run.has_values(*id, time_range)))
         });
         overlapping.map(|(_, column)| column).collect()
     }

@@ -35,7 +35,7 @@ pub struct Schema {
     /// The time of the last rename to or from each name.
     renamed_at: HashMap<Arc<TableName>, Instant>,
     /// The size of `renamed_at` when old entries were last removed.
-    renamed_at_pruned: usize,
+    len_after_prune: usize,
 }
 
 impl Schema {
@@ -49,13 +49,13 @@ impl Schema {
 
     /// The database with a stored name.
     #[must_use]
-    pub fn stored_database(&self, stored: &str) -> Option<&Database> {
+    pub fn stored_database(&self, stored_name: &str) -> Option<&Database> {
         let mut databases = self
             .databases
-            .get(stored)
+            .get(stored_name)
             .into_iter()
             .chain(self.databases.values());
-        databases.find(|database| database.stored_name() == stored)
+        databases.find(|database| database.stored_name() == stored_name)
     }
 
     /// The database that receives writes to a name: the one with that name, or one recently renamed from it.
@@ -79,7 +79,7 @@ impl Schema {
     ///
     /// # Errors
     /// When a table has been renamed to or from the name since then.
-    pub fn check_name(&self, name: &TableName, since: Instant) -> Result<()> {
+    pub fn check_not_renamed(&self, name: &TableName, since: Instant) -> Result<()> {
         match self.renamed_at.get(name) {
             Some(renamed_at) if *renamed_at > since => {
                 Err(StorageError::ConcurrentRename(name.measurement.clone()))
@@ -115,10 +115,10 @@ impl Schema {
                     .extend([(old_name, now), (table.name(), now)]);
             }
         }
-        if self.renamed_at.len() > 2 * self.renamed_at_pruned {
+        if self.renamed_at.len() > 2 * self.len_after_prune {
             self.renamed_at
                 .retain(|_, renamed_at| now - *renamed_at < RENAME_RETENTION);
-            self.renamed_at_pruned = self.renamed_at.len();
+            self.len_after_prune = self.renamed_at.len();
         }
         self.databases.insert(database.name.clone(), database);
     }
@@ -152,22 +152,25 @@ impl Schema {
         (database, policy): (&str, &str),
         measurement: &str,
     ) -> Option<&Arc<Table>> {
-        self.by_policy(database, measurement)?.get(policy)
+        self.tables_by_policy(database, measurement)?.get(policy)
     }
 
     /// A stand-in for a table that does not exist yet, with the types that are declared for its stored name.
-    pub(crate) fn empty_table(&self, stored: TableName) -> Table {
-        let record = self.stored_database(&stored.database);
-        let table = Table::dropped(stored);
-        if let Some(record) = record {
-            table.sync_with_database(record);
+    pub(crate) fn empty_table(&self, stored_name: TableName) -> Table {
+        let database = self.stored_database(&stored_name.database);
+        let table = Table::dropped(stored_name);
+        if let Some(database) = database {
+            table.sync_with_database(database);
         }
         table
     }
 
     /// The table with a stored name.
-    pub(crate) fn stored_table(&self, stored: &TableName) -> Option<&Arc<Table>> {
-        self.find_stored_table((&stored.database, &stored.policy), &stored.measurement)
+    pub(crate) fn stored_table(&self, stored_name: &TableName) -> Option<&Arc<Table>> {
+        self.find_stored_table(
+            (&stored_name.database, &stored_name.policy),
+            &stored_name.measurement,
+        )
     }
 
     /// As [`Schema::stored_table`], by database, policy and measurement.
@@ -179,7 +182,7 @@ impl Schema {
         self.tables.get(database)?.get(measurement)?.get(policy)
     }
 
-    fn by_policy(
+    fn tables_by_policy(
         &self,
         database: &str,
         measurement: &str,
@@ -239,28 +242,30 @@ impl Schema {
     }
 
     /// Forgets the last runs of queries that no longer exist.
-    pub fn forget_last_runs(&mut self) {
+    pub fn prune_last_runs(&mut self) {
         let mut runs = std::mem::take(&mut self.last_runs);
         runs.retain(|(database, name), _| self.has_continuous_query(database, name));
         self.last_runs = runs;
     }
 
     /// The table with a stored name, created if necessary. A new table gets the tombstones of its database.
-    pub(crate) fn get_or_create_table(&mut self, stored: &TableName) -> Arc<Table> {
-        if let Some(table) = self.stored_table(stored) {
+    pub(crate) fn get_or_create_table(&mut self, stored_name: &TableName) -> Arc<Table> {
+        if let Some(table) = self.stored_table(stored_name) {
             return table.clone();
         }
-        let table = Arc::new(Table::new(stored.clone()));
-        if let Some(database) = self.stored_database(&stored.database) {
+        let table = Arc::new(Table::new(stored_name.clone()));
+        if let Some(database) = self.stored_database(&stored_name.database) {
             table.sync_with_database(database);
         }
-        let tombstones = self.tombstones(&stored.database).iter();
-        for tombstone in tombstones.filter(|tombstone| tombstone.applies_to_table(stored)) {
+        let tombstones = self.tombstones(&stored_name.database).iter();
+        for tombstone in tombstones.filter(|tombstone| tombstone.applies_to_table(stored_name)) {
             table.write().push_tombstone(tombstone.clone(), None);
         }
-        let measurements = self.tables.entry(stored.database.clone()).or_default();
-        let by_policy = measurements.entry(stored.measurement.clone()).or_default();
-        by_policy.insert(stored.policy.clone(), table.clone());
+        let measurements = self.tables.entry(stored_name.database.clone()).or_default();
+        let by_policy = measurements
+            .entry(stored_name.measurement.clone())
+            .or_default();
+        by_policy.insert(stored_name.policy.clone(), table.clone());
         table
     }
 
@@ -301,7 +306,7 @@ impl Schema {
     /// The sequence numbers of a database's tombstones that a later one covers completely. An hourly delete of
     /// all older points therefore leaves one tombstone, not many.
     #[must_use]
-    pub fn covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
+    pub fn tombstones_covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
         let later = &later.tombstone;
         let is_covered = |tombstone: &&Arc<DatabaseTombstone>| {
             let tombstone = &tombstone.tombstone;
@@ -336,10 +341,10 @@ impl Schema {
     /// Forgets all tombstones of a database or of one of its policies, after the points that they hide are gone.
     pub fn drop_tombstones(&mut self, database: &str, policy: Option<&str>) {
         if let Some(tombstones) = self.tombstones.get_mut(database) {
-            let is_other = |tombstone: &Arc<DatabaseTombstone>| {
+            let is_other_policy = |tombstone: &Arc<DatabaseTombstone>| {
                 policy.is_some() && tombstone.tombstone.policy.as_deref() != policy
             };
-            tombstones.retain(is_other);
+            tombstones.retain(is_other_policy);
         }
     }
 
@@ -374,7 +379,7 @@ impl Schema {
     /// The tables of one measurement, sorted by policy.
     #[must_use]
     pub fn measurement_tables(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
-        let tables = self.by_policy(database, measurement);
+        let tables = self.tables_by_policy(database, measurement);
         tables.map_or_else(Vec::new, |tables| tables.values().cloned().collect())
     }
 

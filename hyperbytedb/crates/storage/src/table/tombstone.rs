@@ -83,23 +83,23 @@ impl DatabaseTombstone {
 
     /// Binds the scope to the measurements that it matches now, so that later renames do not affect it.
     pub fn bind(&mut self, names: &MeasurementNames) {
-        let renamed = names
-            .renamed()
-            .filter(|(stored, name)| self.has_name(stored) != self.has_name(name));
+        let renamed = names.renamed().filter(|(stored, name)| {
+            self.matches_measurement(stored) != self.matches_measurement(name)
+        });
         let renamed = renamed.map(|(stored, name)| (stored.clone(), name.clone()));
         self.tombstone.renamed = renamed.collect();
     }
 
     /// Returns true if it may hide points of a table.
     #[must_use]
-    pub fn applies_to_table(&self, stored: &TableName) -> bool {
+    pub fn applies_to_table(&self, stored_name: &TableName) -> bool {
         let policy = self.tombstone.policy.as_ref();
-        let name = self.tombstone.renamed.get(&stored.measurement);
-        policy.is_none_or(|policy| *policy == stored.policy)
-            && self.has_name(name.unwrap_or(&stored.measurement))
+        let name = self.tombstone.renamed.get(&stored_name.measurement);
+        policy.is_none_or(|policy| *policy == stored_name.policy)
+            && self.matches_measurement(name.unwrap_or(&stored_name.measurement))
     }
 
-    fn has_name(&self, measurement: &str) -> bool {
+    fn matches_measurement(&self, measurement: &str) -> bool {
         match &self.tombstone.measurements {
             MeasurementScope::All => true,
             MeasurementScope::One(name) | MeasurementScope::Fields(name, _) => name == measurement,
@@ -129,7 +129,7 @@ impl DatabaseTombstone {
                 || file
                     .columns
                     .iter()
-                    .any(|column| self.has_field(&column.name)))
+                    .any(|column| self.applies_to_field(&column.name)))
     }
 
     /// The dropped fields; `None` if it hides whole points.
@@ -140,7 +140,7 @@ impl DatabaseTombstone {
 
     /// Returns true if it may hide values of a field.
     #[must_use]
-    pub fn has_field(&self, field: &str) -> bool {
+    pub fn applies_to_field(&self, field: &str) -> bool {
         let fields = self.fields();
         fields.is_none_or(|fields| fields.iter().any(|name| name == field))
     }
@@ -148,7 +148,7 @@ impl DatabaseTombstone {
     /// Returns true if it drops all values of a field in a version range, regardless of series and time.
     #[must_use]
     pub fn drops_field(&self, field: &str, versions: (Version, Version)) -> bool {
-        self.fields().is_some() && self.hides_versions(versions) && self.has_field(field)
+        self.fields().is_some() && self.hides_versions(versions) && self.applies_to_field(field)
     }
 
     /// Returns true if it hides all versions from the oldest to the newest.
@@ -199,7 +199,7 @@ impl DatabaseTombstone {
             && file
                 .columns
                 .iter()
-                .all(|column| self.has_field(&column.name));
+                .all(|column| self.applies_to_field(&column.name));
         (covers_all && self.hides_versions(file.versions()) && self.applies_to_file(file))
             .then_some(tombstone.time_span())
     }
@@ -294,10 +294,10 @@ impl ResolvedTombstone {
         run.min_version < tombstone.version
             && run.min_time <= tombstone.max_time
             && run.max_time >= tombstone.min_time
-            && columns.any(|column| self.has_column(column.id))
+            && columns.any(|column| self.applies_to_column(column.id))
     }
 
-    fn has_column(&self, column: ColumnId) -> bool {
+    fn applies_to_column(&self, column: ColumnId) -> bool {
         self.definition.fields().is_none() || self.columns.contains(&column)
     }
 
@@ -334,7 +334,7 @@ impl Tombstones {
     pub fn add_column(&mut self, id: ColumnId, column: &ColumnDef) {
         for resolved in &mut self.0 {
             let is_dropped = resolved.definition.fields().is_some()
-                && resolved.definition.has_field(&column.name);
+                && resolved.definition.applies_to_field(&column.name);
             if is_dropped && !resolved.columns.contains(&id) {
                 // A view may share the tombstone, and must not see the change.
                 Arc::make_mut(resolved).columns.push(id);
@@ -374,20 +374,20 @@ impl Tombstones {
     #[must_use]
     pub fn hides_whole_file(&self, file: &FileHandle) -> bool {
         let tombstones = self.iter().map(|resolved| &resolved.definition);
-        let mut times: Vec<TimeSpan> = tombstones
+        let mut ranges: Vec<TimeSpan> = tombstones
             .filter_map(|tombstone| tombstone.fully_hidden_range(file))
             .collect();
-        times.sort_unstable();
+        ranges.sort_unstable();
         // All points before this time are hidden.
-        let mut next = file.min_time;
-        for time in times {
-            if time.first > next {
+        let mut hidden_until = file.min_time;
+        for time in ranges {
+            if time.first > hidden_until {
                 return false;
             }
             if time.last >= file.max_time {
                 return true;
             }
-            next = next.max(time.last.saturating_add(1));
+            hidden_until = hidden_until.max(time.last.saturating_add(1));
         }
         false
     }
@@ -420,7 +420,7 @@ impl TombstoneFilter for Tombstones {
     fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
         self.0.iter().any(|resolved| {
             resolved.definition.hides_at(time, version)
-                && resolved.has_column(column)
+                && resolved.applies_to_column(column)
                 && resolved.matched_series().contains(series)
         })
     }

@@ -106,7 +106,7 @@ pub struct EntryHeader {
     /// The rows of the batch have their own versions.
     pub has_versions: bool,
     /// The version of the rows of a migrated batch.
-    pub migrated: Option<Version>,
+    pub migrated_version: Option<Version>,
     pub origin: WalPosition,
 }
 
@@ -114,7 +114,7 @@ impl EntryHeader {
     /// The version of the rows, unless each has its own.
     #[must_use]
     pub fn row_version(&self) -> Version {
-        self.migrated.unwrap_or(self.stamp.version)
+        self.migrated_version.unwrap_or(self.stamp.version)
     }
 }
 
@@ -148,7 +148,7 @@ fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
     out[KIND_OFFSET] = match (header.is_marker, header.has_versions) {
         (true, _) => KIND_MARKER,
         (false, true) => KIND_ROWS,
-        (false, false) if header.migrated.is_some() => KIND_MIGRATED,
+        (false, false) if header.migrated_version.is_some() => KIND_MIGRATED,
         (false, false) => KIND_BATCH,
     };
     let origin = header.origin;
@@ -160,13 +160,13 @@ fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
     out
 }
 
-/// Encodes the header and batch of an entry, without its stamp. `migrated` is the version of migrated rows.
+/// Encodes the header and batch of an entry, without its stamp. `migrated_version` is the version of migrated rows.
 #[must_use]
 pub fn encode_entry(
     database: &str,
     policy: &str,
     origin: WriteOrigin,
-    migrated: Option<Version>,
+    migrated_version: Option<Version>,
     batch: &Batch,
 ) -> Vec<u8> {
     let payload = batch.encode();
@@ -181,13 +181,13 @@ pub fn encode_entry(
             node,
             ..WalPosition::default()
         },
-        migrated,
+        migrated_version,
         ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, flags);
     out.reserve(payload.len() + database.len() + policy.len() + 16);
     push_names(&mut out, database, policy);
-    if let Some(version) = migrated {
+    if let Some(version) = migrated_version {
         out.extend_from_slice(&version.0.to_le_bytes());
     }
     out.extend_from_slice(&payload);
@@ -204,7 +204,7 @@ fn push_names(out: &mut Vec<u8>, database: &str, policy: &str) {
 /// Converts an entry of another node's WAL to the form that is stored here; version, schema index and batch stay as
 /// they are. Returns `None` if it is corrupt.
 #[must_use]
-pub fn as_replicated(entry: &[u8], origin: WalPosition) -> Option<Vec<u8>> {
+pub fn to_replicated(entry: &[u8], origin: WalPosition) -> Option<Vec<u8>> {
     let mut header = decode_header(entry)?;
     header.origin = origin;
     let mut out = header_bytes(&header, FLAG_REPLICATED);
@@ -305,18 +305,18 @@ fn decode_rows(payload: &[u8]) -> std::result::Result<(Batch, RowVersions), Entr
 }
 
 /// Sets the stamp of an encoded entry.
-pub fn set_stamp(entry: &mut [u8], set_stamp: EntryStamp) {
+pub fn set_stamp(entry: &mut [u8], stamp: EntryStamp) {
     let numbers = [
-        (VERSION_OFFSET, set_stamp.version.0),
-        (PREVIOUS_POSITION_OFFSET, set_stamp.previous_position),
-        (SCHEMA_INDEX_OFFSET, set_stamp.schema_index),
+        (VERSION_OFFSET, stamp.version.0),
+        (PREVIOUS_POSITION_OFFSET, stamp.previous_position),
+        (SCHEMA_INDEX_OFFSET, stamp.schema_index),
     ];
     for (offset, number) in numbers {
         entry[offset..offset + 8].copy_from_slice(&number.to_le_bytes());
     }
 }
 
-fn number_at(entry: &[u8], offset: usize) -> Option<u64> {
+fn read_u64(entry: &[u8], offset: usize) -> Option<u64> {
     let bytes = entry.get(offset..)?.first_chunk::<8>()?;
     Some(u64::from_le_bytes(*bytes))
 }
@@ -332,10 +332,10 @@ fn names_offset(entry: &[u8]) -> Option<usize> {
 /// The fixed part of an encoded entry; `None` when it is corrupt or of another format.
 #[must_use]
 pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
-    let version = Version(number_at(entry, VERSION_OFFSET)?);
+    let version = Version(read_u64(entry, VERSION_OFFSET)?);
     let replicated = entry.get(FLAGS_OFFSET)? & FLAG_REPLICATED != 0;
     if *entry.first()? == LEGACY_FORMAT {
-        let node = number_at(entry, FLAGS_OFFSET + 1)?;
+        let node = read_u64(entry, FLAGS_OFFSET + 1)?;
         return Some(EntryHeader {
             stamp: EntryStamp {
                 version,
@@ -344,7 +344,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
             replicated,
             is_marker: false,
             has_versions: false,
-            migrated: None,
+            migrated_version: None,
             origin: WalPosition {
                 node,
                 ..WalPosition::default()
@@ -355,24 +355,24 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
     if !(KIND_BATCH..=KIND_MIGRATED).contains(&kind) {
         return None;
     }
-    let migrated = match kind {
-        KIND_MIGRATED => Some(Version(number_at(split_names(entry)?.2, 0)?)),
+    let migrated_version = match kind {
+        KIND_MIGRATED => Some(Version(read_u64(split_names(entry)?.2, 0)?)),
         _ => None,
     };
     Some(EntryHeader {
         stamp: EntryStamp {
             version,
-            previous_position: number_at(entry, PREVIOUS_POSITION_OFFSET)?,
-            schema_index: number_at(entry, SCHEMA_INDEX_OFFSET)?,
+            previous_position: read_u64(entry, PREVIOUS_POSITION_OFFSET)?,
+            schema_index: read_u64(entry, SCHEMA_INDEX_OFFSET)?,
         },
         replicated,
         is_marker: kind == KIND_MARKER,
         has_versions: kind == KIND_ROWS,
-        migrated,
+        migrated_version,
         origin: WalPosition {
-            node: number_at(entry, ORIGIN_OFFSET)?,
-            wal_id: number_at(entry, ORIGIN_OFFSET + 8)?,
-            position: number_at(entry, ORIGIN_OFFSET + 16)?,
+            node: read_u64(entry, ORIGIN_OFFSET)?,
+            wal_id: read_u64(entry, ORIGIN_OFFSET + 8)?,
+            position: read_u64(entry, ORIGIN_OFFSET + 16)?,
         },
     })
 }
@@ -422,13 +422,13 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeEr
             (entry.batch, entry.versions) = (batch, Some(versions));
         }
         (false, _) => {
-            let start = header.migrated.map_or(0, |_| size_of::<Version>());
+            let start = header.migrated_version.map_or(0, |_| size_of::<Version>());
             let batch = payload.get(start..).unwrap_or_default();
             entry.batch = Batch::decode(batch)?;
         }
         (true, 0) => {}
         (true, _) => {
-            let (after, through) = (number_at(payload, 0), number_at(payload, 8));
+            let (after, through) = (read_u64(payload, 0), read_u64(payload, 8));
             let (Some(after), Some(through)) = (after, through) else {
                 return Err(EntryDecodeError::TruncatedGap);
             };
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn as_replicated_keeps_stamp_and_batch_and_sets_origin() {
+    fn to_replicated_keeps_stamp_and_batch_and_sets_origin() {
         let mut local_entry = encode_entry("db", "rp", WriteOrigin::Local, None, &Batch::default());
         let entry_stamp = EntryStamp {
             version: Version(77),
@@ -504,7 +504,7 @@ mod tests {
             position: 12,
         };
         for original in [local_entry, legacy_entry("db", 0, 0)] {
-            let stored = as_replicated(&original, origin).unwrap();
+            let stored = to_replicated(&original, origin).unwrap();
             let (before, after) = (decode_entry(&original), decode_entry(&stored));
             let (before, after) = (before.unwrap(), after.unwrap());
             assert_eq!(after.header.stamp, before.header.stamp);
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_round_trip_with_and_without_a_gap() {
+    fn markers_round_trip_with_and_without_gap() {
         let origin = WalPosition {
             node: 3,
             wal_id: 4,

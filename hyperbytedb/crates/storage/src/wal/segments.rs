@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::entry::{WalEntry, decode_entry, decode_header};
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
-use crate::kv::{DEFAULT_FAMILY, Kv, KvPurpose};
+use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
 
 /// The approximate size at which a segment ends, in bytes of entries. Truncated entries stay on disk until their whole
 /// segment is truncated, so this limits the space that they take.
@@ -37,7 +37,7 @@ const CATALOG_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFcatalog";
 
 /// The write-ahead log.
 pub struct Wal {
-    kv: Kv,
+    kv: KvStore,
     segments: Mutex<Segments>,
 }
 
@@ -47,19 +47,19 @@ pub struct CatalogCheckpoint {
     /// The id of the catalog.
     pub db_id: u64,
     /// The number of its transactions.
-    pub commits: u64,
+    pub commit_count: u64,
 }
 
 impl CatalogCheckpoint {
     fn to_bytes(self) -> [u8; 16] {
-        ((u128::from(self.db_id) << 64) | u128::from(self.commits)).to_be_bytes()
+        ((u128::from(self.db_id) << 64) | u128::from(self.commit_count)).to_be_bytes()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let packed = u128::from_be_bytes(bytes.try_into().ok()?);
         Some(Self {
             db_id: (packed >> 64) as u64,
-            commits: packed as u64,
+            commit_count: packed as u64,
         })
     }
 }
@@ -68,27 +68,27 @@ struct Segments {
     /// The numbers of the segments' first entries, ascending.
     starts: Vec<u64>,
     /// Whether the last segment accepts more entries.
-    open: bool,
+    is_open: bool,
     /// The size of the entries in the open segment.
     bytes: u64,
     /// The sequence number of the last entry.
     last: Option<u64>,
     /// Whether the default column family still has entries.
-    legacy: bool,
+    has_legacy_entries: bool,
 }
 
-fn key(sequence: u64) -> [u8; 8] {
+fn entry_key(sequence: u64) -> [u8; 8] {
     sequence.to_be_bytes()
 }
 
-fn sequence(key: &[u8]) -> Option<u64> {
+fn decode_sequence(key: &[u8]) -> Option<u64> {
     key.try_into().ok().map(u64::from_be_bytes)
 }
 
 /// The last entry of a column family.
-fn last_sequence(kv: &Kv, family: &str) -> Result<Option<u64>> {
-    let last = kv.last_key(family, &key(u64::MAX))?;
-    Ok(last.as_deref().and_then(sequence))
+fn last_sequence(kv: &KvStore, family: &str) -> Result<Option<u64>> {
+    let last = kv.last_key(family, &entry_key(u64::MAX))?;
+    Ok(last.as_deref().and_then(decode_sequence))
 }
 
 /// The name of the segment that begins with an entry. Names sort like their numbers.
@@ -100,7 +100,7 @@ impl Wal {
     /// # Errors
     /// When the directory cannot be used.
     pub fn open(path: &Path, faults: Arc<dyn FaultInjector>) -> Result<Self> {
-        Self::from_kv(Kv::open(path, KvPurpose::Wal, faults)?)
+        Self::from_kv(KvStore::open(path, KvPurpose::Wal, faults)?)
     }
 
     /// Opens the WAL of an engine that may be running, for reading. `scratch` is a directory for temporary files.
@@ -108,24 +108,24 @@ impl Wal {
     /// # Errors
     /// When there is no WAL, or it cannot be read.
     pub fn open_read_only(path: &Path, scratch: &Path) -> Result<Self> {
-        Self::from_kv(Kv::open_secondary(path, scratch, KvPurpose::Wal)?)
+        Self::from_kv(KvStore::open_secondary(path, scratch, KvPurpose::Wal)?)
     }
 
-    fn from_kv(kv: Kv) -> Result<Self> {
+    fn from_kv(kv: KvStore) -> Result<Self> {
         let parse_start = |name: &String| name.strip_prefix(SEGMENT_PREFIX)?.parse::<u64>().ok();
         let mut starts: Vec<u64> = kv.families().iter().filter_map(parse_start).collect();
         starts.sort_unstable();
-        let in_default = last_sequence(&kv, DEFAULT_FAMILY)?;
-        let mut last = in_default;
+        let last_legacy = last_sequence(&kv, DEFAULT_FAMILY)?;
+        let mut last = last_legacy;
         for start in &starts {
             last = last.max(last_sequence(&kv, &segment_name(*start))?);
         }
         let segments = Mutex::new(Segments {
             starts,
-            open: false,
+            is_open: false,
             bytes: 0,
             last,
-            legacy: in_default.is_some(),
+            has_legacy_entries: last_legacy.is_some(),
         });
         Ok(Self { kv, segments })
     }
@@ -150,7 +150,7 @@ impl Wal {
         let segment = self.open_segment(&mut segments, first)?;
         let (mut bytes, mut next) = (0, first);
         let numbered = entries.map(|entry| {
-            let key = key(next);
+            let key = entry_key(next);
             bytes += entry.len() as u64;
             next += 1;
             (key, entry)
@@ -166,7 +166,7 @@ impl Wal {
     /// The segment for entries from `first` on. Creates one if there is none or the last one is full.
     fn open_segment(&self, segments: &mut Segments, first: u64) -> Result<String> {
         let current = segments.starts.last().copied();
-        if let Some(current) = current.filter(|_| segments.open) {
+        if let Some(current) = current.filter(|_| segments.is_open) {
             if segments.bytes < SEGMENT_BYTES {
                 return Ok(segment_name(current));
             }
@@ -178,7 +178,7 @@ impl Wal {
             self.kv.create_family(&segment_name(first))?;
             segments.starts.push(first);
         }
-        segments.open = true;
+        segments.is_open = true;
         segments.bytes = 0;
         Ok(segment_name(first))
     }
@@ -251,21 +251,21 @@ impl Wal {
     /// # Errors
     /// When the WAL cannot be read, or when `visit` fails.
     pub fn scan(&self, from: u64, mut visit: impl FnMut(u64, &[u8]) -> Result<bool>) -> Result<()> {
-        let (segments, legacy) = {
+        let (segments, has_legacy) = {
             let segments = self.segments.lock();
             // The segment that contains `from`, and all later ones.
             let after = segments.starts.partition_point(|first| *first <= from);
             let needed = segments.starts[after.saturating_sub(1)..].to_vec();
-            (needed, segments.legacy)
+            (needed, segments.has_legacy_entries)
         };
-        let legacy_family = legacy.then(|| DEFAULT_FAMILY.to_string());
+        let legacy_family = has_legacy.then(|| DEFAULT_FAMILY.to_string());
         for family in legacy_family
             .into_iter()
             .chain(segments.into_iter().map(segment_name))
         {
             let mut should_continue = true;
-            self.kv.scan(&family, &key(from), |key, value| {
-                let Some(sequence) = sequence(key) else {
+            self.kv.scan(&family, &entry_key(from), |key, value| {
+                let Some(sequence) = decode_sequence(key) else {
                     return Ok(false);
                 };
                 should_continue = visit(sequence, value)?;
@@ -333,21 +333,21 @@ impl Wal {
     /// # Errors
     /// When the entries cannot be removed; the next truncation removes the remaining ones.
     pub fn truncate(&self, through: u64) -> Result<()> {
-        let (truncated, legacy) = {
+        let (truncated, has_legacy) = {
             let mut segments = self.segments.lock();
             let truncated = segments.take_truncated(through);
-            (truncated, std::mem::take(&mut segments.legacy))
+            (truncated, std::mem::take(&mut segments.has_legacy_entries))
         };
-        if truncated.is_empty() && !legacy {
+        if truncated.is_empty() && !has_legacy {
             return Ok(());
         }
         let dropped = truncated
             .iter()
             .try_for_each(|first| self.kv.drop_family(&segment_name(*first)));
-        let result = dropped.and_then(|()| self.record_truncation(through, legacy));
+        let result = dropped.and_then(|()| self.record_truncation(through, has_legacy));
         if result.is_err() {
             let mut segments = self.segments.lock();
-            segments.legacy |= legacy;
+            segments.has_legacy_entries |= has_legacy;
             segments.restore(truncated);
         }
         result
@@ -355,12 +355,14 @@ impl Wal {
 
     /// Records how far the WAL is truncated. The record itself hardly matters, but flushing it makes RocksDB start a
     /// new file of its own log and remove the old ones that only dropped segments needed.
-    fn record_truncation(&self, through: u64, legacy: bool) -> Result<()> {
-        let end = key(through.saturating_add(1));
-        let entries = legacy.then_some((key(0), end));
-        self.kv.replace(TRUNCATED_KEY, &key(through), entries)?;
-        if legacy {
-            self.segments.lock().legacy = last_sequence(&self.kv, DEFAULT_FAMILY)?.is_some();
+    fn record_truncation(&self, through: u64, has_legacy: bool) -> Result<()> {
+        let end = entry_key(through.saturating_add(1));
+        let entries = has_legacy.then_some((entry_key(0), end));
+        self.kv
+            .replace(TRUNCATED_KEY, &entry_key(through), entries)?;
+        if has_legacy {
+            self.segments.lock().has_legacy_entries =
+                last_sequence(&self.kv, DEFAULT_FAMILY)?.is_some();
         }
         Ok(())
     }
@@ -374,12 +376,12 @@ impl Segments {
         let mut count = ends.take_while(|next| **next <= through + 1).count();
         // An empty segment has the name that the next entry will use, possibly while the segment is being dropped.
         let has_entries = self.last >= self.starts.last().copied();
-        let newest_is_done = has_entries
+        let can_drop_newest = has_entries
             && self.last.is_none_or(|last| last <= through)
-            && (!self.open || self.bytes > MAX_RETAINED_SEGMENT_BYTES);
-        if newest_is_done && count + 1 == self.starts.len() {
+            && (!self.is_open || self.bytes > MAX_RETAINED_SEGMENT_BYTES);
+        if can_drop_newest && count + 1 == self.starts.len() {
             count += 1;
-            self.open = false;
+            self.is_open = false;
         }
         self.starts.drain(..count).collect()
     }

@@ -107,9 +107,9 @@ impl Watermarks {
     pub fn list(&self) -> Vec<WalWatermark> {
         let entries = self.0.iter();
         entries
-            .map(|(name, watermark)| WalWatermark {
-                node: name.node,
-                wal_id: name.wal_id,
+            .map(|(key, watermark)| WalWatermark {
+                node: key.node,
+                wal_id: key.wal_id,
                 watermark: watermark.clone(),
             })
             .collect()
@@ -122,7 +122,7 @@ impl Watermarks {
 
 impl FromIterator<WalWatermark> for Watermarks {
     fn from_iter<T: IntoIterator<Item = WalWatermark>>(list: T) -> Self {
-        let named = list.into_iter().map(|record| {
+        let entries = list.into_iter().map(|record| {
             let WalWatermark {
                 node,
                 wal_id,
@@ -130,7 +130,7 @@ impl FromIterator<WalWatermark> for Watermarks {
             } = record;
             (WalKey { node, wal_id }, watermark)
         });
-        Self(named.collect())
+        Self(entries.collect())
     }
 }
 
@@ -144,27 +144,33 @@ mod tests {
 
     #[test]
     fn watermarks_only_advance_and_gaps_track_missing_entries() {
-        let mut marks = Watermarks::default();
+        let mut watermarks = Watermarks::default();
         let position_at = |position| WalPosition {
             node: 2,
             wal_id: 9,
             position,
         };
-        marks.advance(position_at(5));
-        marks.advance(position_at(3));
-        assert_eq!(marks.through(2, 9), 5);
-        marks.record_gap(2, 9, gap(3, 8));
-        marks.record_gap(2, 9, gap(8, 10));
-        marks.record_gap(2, 9, gap(2, 4));
-        marks.advance(position_at(12));
-        marks.record_gap(2, 9, gap(12, 14));
-        assert_eq!(marks.through(2, 9), 14);
-        assert_eq!(marks.list()[0].watermark.gaps, [gap(5, 10), gap(12, 14)]);
-        assert_eq!(marks.through(2, 10), 0, "another WAL");
-        assert_eq!(marks.list().into_iter().collect::<Watermarks>(), marks);
-        marks.replay(WalPosition::default(), None);
-        assert_eq!(marks.list().len(), 1);
-        marks.close_gaps(position_at(11));
-        assert_eq!(marks.list()[0].watermark.gaps, [gap(12, 14)]);
+        watermarks.advance(position_at(5));
+        watermarks.advance(position_at(3));
+        assert_eq!(watermarks.through(2, 9), 5);
+        watermarks.record_gap(2, 9, gap(3, 8));
+        watermarks.record_gap(2, 9, gap(8, 10));
+        watermarks.record_gap(2, 9, gap(2, 4));
+        watermarks.advance(position_at(12));
+        watermarks.record_gap(2, 9, gap(12, 14));
+        assert_eq!(watermarks.through(2, 9), 14);
+        assert_eq!(
+            watermarks.list()[0].watermark.gaps,
+            [gap(5, 10), gap(12, 14)]
+        );
+        assert_eq!(watermarks.through(2, 10), 0, "another WAL");
+        assert_eq!(
+            watermarks.list().into_iter().collect::<Watermarks>(),
+            watermarks
+        );
+        watermarks.replay(WalPosition::default(), None);
+        assert_eq!(watermarks.list().len(), 1);
+        watermarks.close_gaps(position_at(11));
+        assert_eq!(watermarks.list()[0].watermark.gaps, [gap(12, 14)]);
     }
 }

@@ -28,7 +28,7 @@ const MAX_ENTRY_BYTES: usize = 48 << 20;
 
 /// The accepted part of a batch, and the rejected points.
 pub(crate) enum Admission {
-    Rows {
+    Accepted {
         /// One entry, or several for a large batch that is sent to other nodes.
         pending: Vec<PendingEntry>,
         rejected: RejectedPoints,
@@ -36,7 +36,7 @@ pub(crate) enum Admission {
         stored: Option<Batch>,
     },
     /// No point was accepted.
-    Nothing(RejectedPoints),
+    Rejected(RejectedPoints),
 }
 
 /// The version at which a policy or its database was created, whichever is later. Takes stored names, as in the WAL.
@@ -55,7 +55,7 @@ pub(crate) fn policy_creation_version(
     Some(policy.created.max(database.created))
 }
 
-/// Decides which points of a batch are accepted, and prepares them. `dropped` contains the points that were rejected
+/// Decides which points of a batch are accepted, and prepares them. `rejected` contains the points that were rejected
 /// before.
 ///
 /// # Errors
@@ -63,7 +63,7 @@ pub(crate) fn policy_creation_version(
 pub(crate) fn admit(
     state: &EngineState,
     target: &WriteTarget,
-    (mut batch, mut dropped): (Batch, RejectedPoints),
+    (mut batch, mut rejected): (Batch, RejectedPoints),
     origin: WriteOrigin,
     return_stored: bool,
 ) -> Result<Admission> {
@@ -71,25 +71,25 @@ pub(crate) fn admit(
     let version = match origin {
         // The database or policy was dropped since, and created again with the same name.
         WriteOrigin::Replicated { version, .. } if version <= created => {
-            return Ok(Admission::Nothing(dropped));
+            return Ok(Admission::Rejected(rejected));
         }
         WriteOrigin::Replicated { version, .. } => Some(version),
         WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => target.migrated,
     };
     let now_ns = state.clock.now_ns();
     if matches!(origin, WriteOrigin::Local | WriteOrigin::Imported) {
-        drop_expired(&mut batch, policy.cutoff(now_ns), &mut dropped);
+        drop_expired(&mut batch, policy.cutoff(now_ns), &mut rejected);
     }
     if origin == WriteOrigin::Local {
-        drop_outside_window(&mut batch, policy, now_ns, &mut dropped);
-        limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut dropped);
-        limits::reject_excess_tables(state, target, &mut batch, &mut dropped);
-        limits::reject_excess_series(state, target, &mut batch, &mut dropped);
-        register_bare_series(state, target, &mut batch);
-        resolve_type_conflicts(state, target, &mut batch, &mut dropped);
+        drop_outside_window(&mut batch, policy, now_ns, &mut rejected);
+        limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut rejected);
+        limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
+        limits::reject_excess_series(state, target, &mut batch, &mut rejected);
+        register_empty_series(state, target, &mut batch);
+        resolve_type_conflicts(state, target, &mut batch, &mut rejected);
     }
     if batch.tables.iter().all(|table| table.times.is_empty()) {
-        return Ok(Admission::Nothing(dropped));
+        return Ok(Admission::Rejected(rejected));
     }
     let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
@@ -118,16 +118,20 @@ pub(crate) fn admit(
             created,
             rows: prepare(state, names, chunk, version),
         });
-    Ok(Admission::Rows {
+    Ok(Admission::Accepted {
         pending: pending.collect(),
-        rejected: dropped,
+        rejected,
         stored,
     })
 }
 
 /// Prepares the copy of an entry of another node's WAL. If its policy was dropped after it was written, only a marker
 /// is stored.
-pub(crate) fn admit_copy(state: &EngineState, bytes: Vec<u8>, entry: WalEntry) -> PendingEntry {
+pub(crate) fn admit_replicated(
+    state: &EngineState,
+    bytes: Vec<u8>,
+    entry: WalEntry,
+) -> PendingEntry {
     let origin = WriteOrigin::Replicated {
         node: entry.header.origin.node,
         version: entry.header.stamp.version,
@@ -189,29 +193,29 @@ pub(crate) fn marker_entry(
 
 /// InfluxDB indexes the series of a point whose only field is named `time`, although it does not store the point. In a
 /// cluster no node registers such series, since they are not in the WAL and would not be replicated.
-fn register_bare_series(state: &EngineState, target: &WriteTarget, batch: &mut Batch) {
-    let is_bare = |part: &points::Table| part.times.is_empty();
-    if !batch.tables.iter().any(is_bare) {
+fn register_empty_series(state: &EngineState, target: &WriteTarget, batch: &mut Batch) {
+    let is_empty = |part: &points::Table| part.times.is_empty();
+    if !batch.tables.iter().any(is_empty) {
         return;
     }
-    let (bare, tables) = std::mem::take(&mut batch.tables)
+    let (empty, tables) = std::mem::take(&mut batch.tables)
         .into_iter()
-        .partition(is_bare);
+        .partition(is_empty);
     batch.tables = tables;
     if state.replication.source.is_some() {
         return;
     }
-    let mut bare = Batch { tables: bare };
-    let names = target.use_stored_names(&mut bare);
+    let mut empty = Batch { tables: empty };
+    let names = target.use_stored_names(&mut empty);
     // The points are not stored, so there are no rows to keep.
-    let _no_rows = prepare(state, names, bare, None);
+    let _no_rows = prepare(state, names, empty, None);
 }
 
 fn resolve_type_conflicts(
     state: &EngineState,
     target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let mut tables = std::mem::take(&mut batch.tables);
     tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
@@ -221,7 +225,7 @@ fn resolve_type_conflicts(
             shard_duration_ns: target.policy.shard_duration_ns,
             widen_integers: target.widen_integers,
         };
-        drop_conflicts(&table.read(), rules, part, dropped);
+        drop_conflicts(&table.read(), rules, part, rejected);
     }
     tables.retain(|table| !table.times.is_empty());
     batch.tables = tables;

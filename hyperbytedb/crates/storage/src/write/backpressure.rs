@@ -10,16 +10,16 @@ use crate::state::EngineState;
 /// # Errors
 /// When a disk is nearly full, or the memtables are still full after `write_timeout`.
 pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
-    if let Some(full) = state.disks.full_disk() {
-        return Err(full.into());
+    if let Some(full_disk) = state.disks.full_disk() {
+        return Err(full_disk.into());
     }
     if wait_for_memory(state).await {
         return Ok(());
     }
-    crate::metrics::write_rejected();
+    crate::metrics::record_rejected_write();
     // The disk may have filled up since it was measured. Then it is the cause, and the flush cannot catch up.
     Err(match state.disks.check_now() {
-        Some(full) => full.into(),
+        Some(full_disk) => full_disk.into(),
         None => StorageError::WriteBufferFull {
             bytes: state.flush.unflushed_bytes.load(Ordering::Relaxed),
             limit: state.config.cache_bytes_max,

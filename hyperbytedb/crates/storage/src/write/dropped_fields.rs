@@ -6,7 +6,7 @@ use points::Table as PointTable;
 use crate::clock::Version;
 use crate::table::TableInner;
 use crate::wal::RowVersions;
-use crate::write::validate::retain;
+use crate::write::validate::retain_rows;
 
 /// Removes the fields that were dropped after `version` (the version of all rows), and the rows that become empty.
 pub(crate) fn remove_dropped_fields(inner: &TableInner, part: &mut PointTable, version: Version) {
@@ -24,7 +24,7 @@ pub(crate) fn remove_empty_rows(part: &mut PointTable) {
     let keep: Vec<bool> = (0..part.times.len())
         .map(|row| has_value(part, row))
         .collect();
-    retain(part, &keep);
+    retain_rows(part, &keep);
 }
 
 /// As [`remove_dropped_fields`], for values with their own versions. Keeps rows that become empty.
@@ -41,8 +41,11 @@ pub(crate) fn remove_dropped_values(
             .tombstones
             .is_field_dropped(&field.name, (Version::ZERO, Version::ZERO))
         {
-            let rows = versions.rows.len();
-            let mut validity = field.present.take().unwrap_or_else(|| vec![true; rows]);
+            let row_count = versions.rows.len();
+            let mut validity = field
+                .present
+                .take()
+                .unwrap_or_else(|| vec![true; row_count]);
             for (row, is_valid) in validity.iter_mut().enumerate() {
                 let value_version = value_versions.as_ref().map(|versions| versions[row]);
                 let value_version = value_version.filter(|version| *version != Version::ZERO);

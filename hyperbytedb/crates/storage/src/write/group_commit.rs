@@ -47,7 +47,7 @@ use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
-use crate::state::{EngineState, Positions};
+use crate::state::{EnginePositions, EngineState};
 use crate::table::Table;
 use crate::wal::{self, WriteOrigin};
 use crate::write::admit::{self, Admission};
@@ -71,7 +71,7 @@ pub(crate) struct CommitRequest {
     /// Makes the write durable before it is acknowledged, regardless of the `sync` setting.
     pub force_sync: bool,
     /// The rejected points of the request.
-    pub dropped: RejectedPoints,
+    pub rejected: RejectedPoints,
     pub reply: oneshot::Sender<Result<WriteReport>>,
 }
 
@@ -91,7 +91,7 @@ pub struct WriteReport {
     /// The number of stored rows.
     pub rows: usize,
     /// The points that were not stored, with the reason.
-    pub dropped: RejectedPoints,
+    pub rejected: RejectedPoints,
     /// The position in the WAL; 0 if nothing was stored.
     pub position: u64,
     /// The stored points, if requested.
@@ -202,21 +202,21 @@ fn sync_interval(state: &EngineState) -> Option<Duration> {
 fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
     let mut positions = state.positions.lock();
     let mut replies = Vec::with_capacity(group.len());
-    let mut current = Vec::with_capacity(group.len());
+    let mut commits = Vec::with_capacity(group.len());
     for commit in group {
         match revalidate(state, commit) {
-            Ok(commit) => current.push(commit),
+            Ok(commit) => commits.push(commit),
             Err(reply) => replies.push(reply),
         }
     }
-    let last_local = stamp_all(state, &positions, &mut current);
+    let last_local = stamp_all(state, &positions, &mut commits);
     let sync =
-        state.config.sync == SyncPolicy::Always || current.iter().any(|commit| commit.force_sync);
-    let result = append(state, positions.visible + 1, &current, sync);
+        state.config.sync == SyncPolicy::Always || commits.iter().any(|commit| commit.force_sync);
+    let result = append(state, positions.visible + 1, &commits, sync);
     let mut position = positions.visible;
     let mut mergeable = Vec::new();
     if result.is_ok() {
-        positions.visible += current
+        positions.visible += commits
             .iter()
             .map(|commit| commit.entries.len() as u64)
             .sum::<u64>();
@@ -225,10 +225,10 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
             positions.durable = positions.visible;
         }
     }
-    for commit in current {
+    for commit in commits {
         let mut report = WriteReport {
             rows: commit.row_count(),
-            dropped: commit.dropped,
+            rejected: commit.rejected,
             position: 0,
             stored: None,
         };
@@ -255,10 +255,14 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
 }
 
 /// Gives each entry its stamp, and returns the position of the last local entry.
-fn stamp_all(state: &EngineState, positions: &Positions, current: &mut [CommitRequest]) -> u64 {
+fn stamp_all(
+    state: &EngineState,
+    positions: &EnginePositions,
+    commits: &mut [CommitRequest],
+) -> u64 {
     let schema_index = state.applied.schema_index();
     let (mut last_local, mut position) = (positions.local, positions.visible);
-    for pending in current.iter_mut().flat_map(|commit| &mut commit.entries) {
+    for pending in commits.iter_mut().flat_map(|commit| &mut commit.entries) {
         position += 1;
         let stamp = match pending.origin {
             WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => {
@@ -294,7 +298,7 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
     };
     let mut mergeable = Vec::new();
     for prepared in pending.rows {
-        if apply(state, &prepared.table, prepared.rows, header.row_version()) {
+        if apply_rows(state, &prepared.table, prepared.rows, header.row_version()) {
             mergeable.push(prepared.table);
         }
     }
@@ -336,31 +340,31 @@ fn revalidate(
     let CommitRequest {
         entries,
         force_sync,
-        mut dropped,
+        mut rejected,
         reply,
     } = commit;
-    let mut current = Vec::with_capacity(entries.len());
+    let mut valid_entries = Vec::with_capacity(entries.len());
     for pending in entries {
         if is_current(state, &pending) {
-            current.push(pending);
+            valid_entries.push(pending);
             continue;
         }
-        match prepare_again(state, pending, &mut dropped) {
-            Ok(prepared) => current.extend(prepared),
+        match prepare_again(state, pending, &mut rejected) {
+            Ok(prepared) => valid_entries.extend(prepared),
             Err(error) => return Err((reply, Err(error))),
         }
     }
-    if current.is_empty() {
+    if valid_entries.is_empty() {
         let report = WriteReport {
-            dropped,
+            rejected,
             ..WriteReport::default()
         };
         return Err((reply, Ok(report)));
     }
     Ok(CommitRequest {
-        entries: current,
+        entries: valid_entries,
         force_sync,
-        dropped,
+        rejected,
         reply,
     })
 }
@@ -378,12 +382,12 @@ fn is_current(state: &EngineState, pending: &PendingEntry) -> bool {
 fn prepare_again(
     state: &EngineState,
     pending: PendingEntry,
-    dropped: &mut RejectedPoints,
+    all_rejected: &mut RejectedPoints,
 ) -> Result<Vec<PendingEntry>> {
     let mut entry = wal::decode_entry(&pending.entry)
         .map_err(|error| StorageError::io("cannot decode", "a pending WAL entry", error))?;
     if entry.header.origin.wal_id != 0 {
-        return Ok(vec![admit::admit_copy(state, pending.entry, entry)]);
+        return Ok(vec![admit::admit_replicated(state, pending.entry, entry)]);
     }
     if entry.versions.is_some() {
         return Ok(Vec::from_iter(admit::admit_rows(
@@ -393,16 +397,16 @@ fn prepare_again(
         )));
     }
     let target = WriteTarget::for_entry(state, &mut entry)?;
-    let batch = (entry.batch, std::mem::take(dropped));
+    let batch = (entry.batch, std::mem::take(all_rejected));
     match admit::admit(state, &target, batch, pending.origin, false)? {
-        Admission::Nothing(rejected) => {
-            *dropped = rejected;
+        Admission::Rejected(rejected) => {
+            *all_rejected = rejected;
             Ok(Vec::new())
         }
-        Admission::Rows {
+        Admission::Accepted {
             pending, rejected, ..
         } => {
-            *dropped = rejected;
+            *all_rejected = rejected;
             Ok(pending)
         }
     }
@@ -425,15 +429,15 @@ fn append(state: &EngineState, first: u64, group: &[CommitRequest], sync: bool) 
     .entered();
     let started = Instant::now();
     let result = state.wal.append(first, encoded, sync);
-    crate::metrics::wal_commit(count, bytes, started.elapsed(), result.is_ok());
+    crate::metrics::record_wal_commit(count, bytes, started.elapsed(), result.is_ok());
     result
 }
 
 /// Gives rows their version, unless each has its own, and makes them visible. Returns true if the table has runs to
 /// merge.
-fn apply(state: &EngineState, table: &Arc<Table>, mut rows: Rows, version: Version) -> bool {
+fn apply_rows(state: &EngineState, table: &Arc<Table>, mut rows: Rows, version: Version) -> bool {
     if rows.versions == Versions::Uniform(Version::ZERO) {
         rows.versions = Versions::Uniform(version);
     }
-    SortedRun::new(rows).is_some_and(|run| state.push(table, run))
+    SortedRun::new(rows).is_some_and(|run| state.push_run(table, run))
 }

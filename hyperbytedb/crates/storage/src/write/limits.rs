@@ -13,7 +13,7 @@ use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::table::{Table, TableInner};
 use crate::write::target::WriteTarget;
-use crate::write::validate::{RejectedPoints, remove_unused_series, retain};
+use crate::write::validate::{RejectedPoints, remove_unused_series, retain_rows};
 
 /// The limits; 0 = no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub(crate) fn reject_excess_tables(
     state: &EngineState,
     target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let database = &target.database;
     let limit = state.config.measurements_max;
@@ -44,7 +44,7 @@ pub(crate) fn reject_excess_tables(
         if fits {
             count += usize::from(is_new);
         } else {
-            dropped.add(
+            rejected.add(
                 || {
                     format!(
                         "max-measurements-per-database limit exceeded: database \"{database}\" has {count} measurements, measurement \"{}\" was not created",
@@ -59,7 +59,7 @@ pub(crate) fn reject_excess_tables(
 }
 
 /// Rejects points with a string field of more than `limit` bytes, with InfluxDB's message; 0 = no limit.
-pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, dropped: &mut RejectedPoints) {
+pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mut RejectedPoints) {
     if limit == 0 {
         return;
     }
@@ -76,7 +76,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, dropped: &mut
                 let length = (ends[1] - ends[0]) as usize;
                 if length > limit && keep[row] {
                     keep[row] = false;
-                    dropped.add(
+                    rejected.add(
                         || {
                             format!(
                                 "input field \"{}\" on measurement \"{}\" is too long, {length} > {limit}",
@@ -89,7 +89,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, dropped: &mut
             }
         }
         if keep.contains(&false) {
-            retain(part, &keep);
+            retain_rows(part, &keep);
             remove_unused_series(part);
         }
     }
@@ -100,7 +100,7 @@ pub(crate) fn reject_excess_series(
     state: &EngineState,
     target: &WriteTarget,
     batch: &mut Batch,
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let limits = CardinalityLimits {
         max_series: state.config.series_max,
@@ -118,7 +118,7 @@ pub(crate) fn reject_excess_series(
         &target.database,
         find_table,
         batch,
-        dropped,
+        rejected,
     );
 }
 
@@ -130,14 +130,14 @@ fn enforce_cardinality_limits<'a>(
     database: &str,
     find_table: impl Fn(&str) -> Option<&'a Arc<Table>>,
     batch: &mut Batch,
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let batch_series = batch.tables.iter().map(|part| part.series.len()).sum();
-    let check_series = limits.max_series > 0
+    let needs_series_check = limits.max_series > 0
         && !bounds.has_capacity(schema, database, batch_series, limits.max_series);
     let mut additions = BatchAdditions {
         limits,
-        series: if check_series {
+        series_count: if needs_series_check {
             Some(schema.series_count(database))
         } else {
             None
@@ -152,7 +152,7 @@ fn enforce_cardinality_limits<'a>(
         let existing_count = guard.as_ref().map_or(0, |inner| inner.series.len());
         let within_tag_limit =
             limits.max_tag_values == 0 || existing_count + batch_series <= limits.max_tag_values;
-        if within_tag_limit && !check_series {
+        if within_tag_limit && !needs_series_check {
             continue;
         }
         let inner = guard.as_deref().unwrap_or_else(|| &empty_table);
@@ -162,7 +162,7 @@ fn enforce_cardinality_limits<'a>(
             .map(|tags| additions.check_series(inner, &part.measurement, tags))
             .collect();
         if rejections.iter().any(Option::is_some) {
-            drop_series(part, &rejections, dropped);
+            remove_rejected_series(part, &rejections, rejected);
         }
     }
     batch.tables.retain(|part| !part.series.is_empty());
@@ -172,7 +172,7 @@ fn enforce_cardinality_limits<'a>(
 struct BatchAdditions {
     limits: CardinalityLimits,
     /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
-    series: Option<usize>,
+    series_count: Option<usize>,
     keys: HashSet<(String, Vec<u8>)>,
     /// By measurement and tag key.
     values: BTreeMap<(String, String), HashSet<String>>,
@@ -197,14 +197,14 @@ impl BatchAdditions {
         if let Some(reason) = self.check_tag_values(inner, measurement, tags) {
             return Some(reason);
         }
-        if let Some(series) = &mut self.series {
-            if *series >= self.limits.max_series {
+        if let Some(series_count) = &mut self.series_count {
+            if *series_count >= self.limits.max_series {
                 return Some(format!(
                     "max-series-per-database limit exceeded: ({})",
                     self.limits.max_series
                 ));
             }
-            *series += 1;
+            *series_count += 1;
         }
         for (tag, value) in &tags.0 {
             let values = self.values.entry((measurement.to_string(), tag.clone()));
@@ -225,7 +225,7 @@ impl BatchAdditions {
             return None;
         }
         tags.0.iter().find_map(|(tag, value)| {
-            let stored = inner.series.index().values(tag);
+            let stored = inner.series.tag_index().values(tag);
             let added = self.values.get(&(measurement.to_string(), tag.clone()));
             let exists = stored.is_some_and(|values| values.get(value).is_some())
                 || added.is_some_and(|values| values.contains(value));
@@ -245,7 +245,11 @@ impl BatchAdditions {
 }
 
 /// Removes rejected series and their points.
-fn drop_series(part: &mut PointTable, rejections: &[Option<String>], dropped: &mut RejectedPoints) {
+fn remove_rejected_series(
+    part: &mut PointTable,
+    rejections: &[Option<String>],
+    rejected: &mut RejectedPoints,
+) {
     let keep: Vec<bool> = part
         .series_indexes
         .iter()
@@ -253,8 +257,8 @@ fn drop_series(part: &mut PointTable, rejections: &[Option<String>], dropped: &m
         .collect();
     let points = keep.iter().filter(|keep| !**keep).count();
     let reason = rejections.iter().flatten().next();
-    dropped.add(|| reason.cloned().unwrap_or_default(), points);
-    retain(part, &keep);
+    rejected.add(|| reason.cloned().unwrap_or_default(), points);
+    retain_rows(part, &keep);
     remove_unused_series(part);
 }
 
@@ -274,7 +278,7 @@ mod tests {
         max_tag_values: usize,
     ) -> (Vec<i64>, RejectedPoints) {
         let mut batch = batch(lines);
-        let mut dropped = RejectedPoints::default();
+        let mut rejected = RejectedPoints::default();
         let limits = CardinalityLimits {
             max_series,
             max_tag_values,
@@ -285,7 +289,7 @@ mod tests {
             "db",
             |_| None,
             &mut batch,
-            &mut dropped,
+            &mut rejected,
         );
         for part in &batch.tables {
             assert!(
@@ -300,37 +304,37 @@ mod tests {
             .flat_map(|part| part.times.clone())
             .collect();
         times.sort_unstable();
-        (times, dropped)
+        (times, rejected)
     }
 
     const LINES: &str = "cpu,host=a v=1 1\ncpu,host=b v=1 2\ncpu,host=a v=1 3\nmem,host=c v=1 4\ncpu,host=c v=1 5\ncpu,host=b v=1 6";
 
     #[test]
     fn no_limits_accepts_all_points() {
-        let (times, dropped) = apply_limits(LINES, 0, 0);
+        let (times, rejected) = apply_limits(LINES, 0, 0);
         assert_eq!(times, [1, 2, 3, 4, 5, 6]);
-        assert_eq!(dropped, RejectedPoints::default());
+        assert_eq!(rejected, RejectedPoints::default());
     }
 
     #[test]
     fn tag_value_limit_rejects_only_excess_value() {
-        let (times, dropped) = apply_limits(LINES, 0, 2);
+        let (times, rejected) = apply_limits(LINES, 0, 2);
         assert_eq!(times, [1, 2, 3, 4, 6]);
         assert_eq!(
-            dropped.reason,
+            rejected.reason,
             "max-values-per-tag limit exceeded (2/2): measurement=\"cpu\" tag=\"host\" value=\"c\""
         );
-        assert_eq!(dropped.points, 1);
+        assert_eq!(rejected.points, 1);
     }
 
     #[test]
     fn series_limit_counts_all_measurements() {
-        let (times, dropped) = apply_limits(LINES, 3, 0);
+        let (times, rejected) = apply_limits(LINES, 3, 0);
         assert_eq!(times.len(), 5);
         assert_eq!(
-            dropped.reason,
+            rejected.reason,
             "max-series-per-database limit exceeded: (3)"
         );
-        assert_eq!(dropped.points, 1);
+        assert_eq!(rejected.points, 1);
     }
 }

@@ -16,7 +16,7 @@ use crate::state::EngineState;
 use crate::table::{RegisteredSeries, Table, TableInner};
 use crate::wal::RowVersions;
 use crate::write::dropped_fields::{has_value, remove_dropped_fields, remove_dropped_values};
-use crate::write::validate::{remove_unused_series, retain, values_type};
+use crate::write::validate::{remove_unused_series, retain_rows, values_type};
 
 /// Rows of one measurement, ready to be committed.
 pub(crate) struct PreparedRows {
@@ -65,7 +65,7 @@ pub(crate) fn prepare(
     version: Option<Version>,
 ) -> Vec<PreparedRows> {
     let mut prepared = Vec::new();
-    for (measurement, mut parts) in by_measurement(batch) {
+    for (measurement, mut parts) in group_by_measurement(batch) {
         let existing = state
             .schema
             .read()
@@ -167,7 +167,7 @@ fn visible_rows(
 }
 
 /// The tables of a batch, grouped by measurement and without their names.
-fn by_measurement(batch: Batch) -> BTreeMap<String, Vec<PointTable>> {
+fn group_by_measurement(batch: Batch) -> BTreeMap<String, Vec<PointTable>> {
     let mut parts: BTreeMap<String, Vec<PointTable>> = BTreeMap::new();
     for mut table in batch.tables {
         let measurement = std::mem::take(&mut table.measurement);
@@ -193,7 +193,7 @@ fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Vers
                     !(matched[*series as usize] && tombstone.hides_at(*time, version))
                 })
                 .collect();
-            retain(part, &keep);
+            retain_rows(part, &keep);
         }
     }
     for part in &mut *parts {

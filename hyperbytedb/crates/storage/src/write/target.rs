@@ -45,7 +45,7 @@ pub(crate) struct WriteTarget {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MigratedWrite {
     /// The server forwards a write of one of its clients.
-    Copy,
+    Forwarded,
     /// The migration run with this version read the points from the server.
     Run(Version),
 }
@@ -86,7 +86,7 @@ impl WriteTarget {
         let mut target = Self::new(state, schema.database(database)?, policy)?;
         migration.source_link(database, &target.policy.name)?;
         target.migrated = Some(match write {
-            MigratedWrite::Copy => migration.versions().for_copy(state.clock.next()),
+            MigratedWrite::Forwarded => migration.versions().for_copy(state.clock.next()),
             MigratedWrite::Run(run) => migration.check_run(database, run).map(|()| run)?,
         });
         Ok(target)
@@ -96,7 +96,7 @@ impl WriteTarget {
     pub fn resolve_old_names(
         &self,
         batch: &mut Batch,
-        rule: OldNamePolicy,
+        old_names: OldNamePolicy,
         now_ns: i64,
     ) -> RejectedPoints {
         let mut rejected = RejectedPoints::default();
@@ -104,7 +104,7 @@ impl WriteTarget {
             let Some(new_name) = self.measurements.forwarded(&part.measurement, now_ns) else {
                 return true;
             };
-            if rule == OldNamePolicy::Forward {
+            if old_names == OldNamePolicy::Forward {
                 part.measurement = new_name.to_string();
                 return true;
             }
@@ -131,7 +131,7 @@ impl WriteTarget {
         let database =
             database.ok_or_else(|| StorageError::DatabaseNotFound(entry.database.clone()))?;
         let mut target = Self::new(state, database, Some(&entry.policy))?;
-        target.migrated = entry.header.migrated;
+        target.migrated = entry.header.migrated_version;
         if target.migrated.is_some() {
             // A client may have dropped the policy and created it again.
             schema

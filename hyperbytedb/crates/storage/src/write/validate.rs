@@ -72,11 +72,11 @@ pub fn values_type(values: &Values) -> FieldType {
 }
 
 /// Drops the points whose time is below `cutoff`.
-pub fn drop_expired(batch: &mut Batch, cutoff: i64, dropped: &mut RejectedPoints) {
+pub fn drop_expired(batch: &mut Batch, cutoff: i64, rejected: &mut RejectedPoints) {
     if cutoff == i64::MIN {
         return;
     }
-    dropped.expired += retain_by_time(batch, |time| time >= cutoff);
+    rejected.expired += retain_by_time(batch, |time| time >= cutoff);
 }
 
 /// Drops the points outside the write limits of a policy.
@@ -84,14 +84,14 @@ pub fn drop_outside_window(
     batch: &mut Batch,
     policy: &Policy,
     now_ns: i64,
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let allowed = policy.write_window(now_ns);
     if allowed == TimeSpan::ALL {
         return;
     }
-    let outside = retain_by_time(batch, |time| allowed.contains(time));
-    let expired = dropped.expired;
+    let outside_count = retain_by_time(batch, |time| allowed.contains(time));
+    let expired = rejected.expired;
     let reason = || {
         let mut window = Vec::new();
         if policy.past_limit_ns > 0 {
@@ -102,14 +102,14 @@ pub fn drop_outside_window(
         }
         // Clients recognise these first words, and know that a retry is useless.
         format!(
-            "points beyond retention policy: dropped {} points outside retention policy of duration {} and {outside} \
+            "points beyond retention policy: dropped {} points outside retention policy of duration {} and {outside_count} \
              points outside write window ({})",
             expired,
             format_go_duration(policy.duration_ns),
             window.join(" to ")
         )
     };
-    dropped.add(reason, outside);
+    rejected.add(reason, outside_count);
 }
 
 /// Keeps the points whose time satisfies `predicate`. Returns the number of removed points.
@@ -120,7 +120,7 @@ fn retain_by_time(batch: &mut Batch, predicate: impl Fn(i64) -> bool) -> usize {
         let count = keep.iter().filter(|keep| !**keep).count();
         if count > 0 {
             removed += count;
-            retain(table, &keep);
+            retain_rows(table, &keep);
             // A series without a point must not be registered.
             remove_unused_series(table);
         }
@@ -135,7 +135,7 @@ pub fn drop_conflicts(
     inner: &TableInner,
     rules: TypeRules,
     tables: &mut [PointTable],
-    dropped: &mut RejectedPoints,
+    rejected: &mut RejectedPoints,
 ) {
     let ambiguous = ambiguous_fields(inner, tables);
     if ambiguous.is_empty() {
@@ -165,14 +165,14 @@ pub fn drop_conflicts(
             .map(|(name, fields)| {
                 (
                     name,
-                    types.check_field(name, &fields, table, &mut keep, dropped),
+                    types.check_field(name, &fields, table, &mut keep, rejected),
                 )
             })
             .collect();
         for (name, rows) in widenings.iter().filter(|(_, rows)| !rows.is_empty()) {
             widen(table, name, rows);
         }
-        retain(table, &keep);
+        retain_rows(table, &keep);
     }
 }
 
@@ -193,11 +193,12 @@ fn float_fields(
     fields: &BTreeSet<String>,
     tables: &[PointTable],
 ) -> BTreeSet<String> {
-    let new = tables.iter().flat_map(|table| &table.fields);
-    let new = new.filter(|field| values_type(&field.values) == FieldType::Float);
-    let new: BTreeSet<&String> = new.map(|field| &field.name).collect();
-    let has_floats =
-        |name: &&String| inner.find_column(name, FieldType::Float).is_some() || new.contains(name);
+    let incoming = tables.iter().flat_map(|table| &table.fields);
+    let incoming = incoming.filter(|field| values_type(&field.values) == FieldType::Float);
+    let incoming: BTreeSet<&String> = incoming.map(|field| &field.name).collect();
+    let has_floats = |name: &&String| {
+        inner.find_column(name, FieldType::Float).is_some() || incoming.contains(name)
+    };
     fields.iter().filter(has_floats).cloned().collect()
 }
 
@@ -222,7 +223,7 @@ impl ShardGroupTypes<'_> {
         fields: &[&FieldColumn],
         table: &PointTable,
         keep: &mut [bool],
-        dropped: &mut RejectedPoints,
+        rejected: &mut RejectedPoints,
     ) -> Vec<usize> {
         let mut widened = Vec::new();
         for (row, keep) in keep.iter_mut().enumerate() {
@@ -237,7 +238,7 @@ impl ShardGroupTypes<'_> {
                     widened.push(row);
                 } else if existing != incoming {
                     *keep = false;
-                    dropped.add(
+                    rejected.add(
                         || {
                             format!(
                                 "field type conflict: input field \"{name}\" on measurement \"{}\" is type {incoming}, already exists as type {existing}",
@@ -290,7 +291,7 @@ impl ShardGroupTypes<'_> {
 }
 
 /// Keeps the rows for which `keep` is true, and the fields that still have a value.
-pub fn retain(table: &mut PointTable, keep: &[bool]) {
+pub fn retain_rows(table: &mut PointTable, keep: &[bool]) {
     if !keep.contains(&false) {
         return;
     }
@@ -306,7 +307,7 @@ pub fn retain(table: &mut PointTable, keep: &[bool]) {
             Values::Integer(values) => filter(values, keep),
             Values::Unsigned(values) => filter(values, keep),
             Values::Boolean(values) => filter(values, keep),
-            Values::String(strings) => *strings = filtered(strings, keep),
+            Values::String(strings) => *strings = filter_strings(strings, keep),
         }
         if let Some(present) = &mut field.present {
             filter(present, keep);
@@ -320,7 +321,7 @@ pub fn retain(table: &mut PointTable, keep: &[bool]) {
     });
 }
 
-fn filtered(strings: &Strings, keep: &[bool]) -> Strings {
+fn filter_strings(strings: &Strings, keep: &[bool]) -> Strings {
     let mut out = Strings {
         offsets: vec![0],
         data: Vec::new(),

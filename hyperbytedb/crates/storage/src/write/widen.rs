@@ -5,26 +5,26 @@ use points::{FieldColumn, Table as PointTable, Values};
 /// Moves the integers of the given rows into the field's float column, which is added if necessary. Integers above 2^53
 /// are rounded to the nearest float.
 pub(super) fn widen(table: &mut PointTable, name: &str, rows: &[usize]) {
-    let count = table.times.len();
+    let row_count = table.times.len();
     let is_float =
         |field: &FieldColumn| field.name == name && matches!(field.values, Values::Float(_));
     let mut floats = match table.fields.iter().position(is_float) {
         Some(index) => table.fields.remove(index),
         None => FieldColumn {
             name: name.to_string(),
-            values: Values::Float(vec![0.0; count]),
-            present: Some(vec![false; count]),
+            values: Values::Float(vec![0.0; row_count]),
+            present: Some(vec![false; row_count]),
         },
     };
     if let Values::Float(values) = &mut floats.values {
-        let float_present = floats.present.get_or_insert_with(|| vec![true; count]);
+        let float_present = floats.present.get_or_insert_with(|| vec![true; row_count]);
         for field in table.fields.iter_mut().filter(|field| field.name == name) {
             let float_at: &dyn Fn(usize) -> f64 = match &field.values {
                 Values::Integer(integers) => &|row| integers[row] as f64,
                 Values::Unsigned(integers) => &|row| integers[row] as f64,
                 _ => continue,
             };
-            let integer_present = field.present.get_or_insert_with(|| vec![true; count]);
+            let integer_present = field.present.get_or_insert_with(|| vec![true; row_count]);
             for row in rows {
                 if std::mem::take(&mut integer_present[*row]) && !float_present[*row] {
                     (values[*row], float_present[*row]) = (float_at(*row), true);

@@ -47,15 +47,15 @@ fn digest_cells(engine: &Engine, cell_hours: i64) -> Vec<DigestCell> {
 }
 
 /// Fetches all rows of the hours in which the two differ.
-fn repair(engine: &Engine, other: &Engine) {
+fn repair(engine: &Engine, peer: &Engine) {
     let local_cells = digest_cells(engine, 1);
-    for cell in digest_cells(other, 1)
+    for cell in digest_cells(peer, 1)
         .iter()
         .filter(|cell| !local_cells.contains(cell))
     {
         let hours = (cell.hour, cell.hour);
         let local_digests = engine.series_digests(&table("m"), hours).unwrap();
-        let peer_digests = other.series_digests(&table("m"), hours).unwrap();
+        let peer_digests = peer.series_digests(&table("m"), hours).unwrap();
         let differing = peer_digests
             .iter()
             .filter(|(hash, digest)| local_digests.get(hash) != Some(digest));
@@ -65,8 +65,7 @@ fn repair(engine: &Engine, other: &Engine) {
             entries.push(entry);
             true
         };
-        other
-            .visit_rows(&table("m"), hours, &series, &mut collect_entry)
+        peer.visit_rows(&table("m"), hours, &series, &mut collect_entry)
             .unwrap();
         block_on(engine.write_repair_rows(entries)).unwrap();
     }
@@ -82,7 +81,7 @@ struct TestWrite {
     field: u8,
     value: i64,
     version: u64,
-    flushes: bool,
+    flush_after: bool,
 }
 
 fn write_strategy() -> impl Strategy<Value = TestWrite> {
@@ -97,19 +96,19 @@ fn write_strategy() -> impl Strategy<Value = TestWrite> {
         any::<bool>(),
     )
         .prop_map(
-            |(reaches_node, host, minute, field, value, version, flushes)| TestWrite {
+            |(reaches_node, host, minute, field, value, version, flush_after)| TestWrite {
                 reaches_node,
                 host,
                 minute,
                 field,
                 value,
                 version,
-                flushes,
+                flush_after,
             },
         )
 }
 
-fn apply(engines: &[Engine; 2], write: &TestWrite) {
+fn apply_write(engines: &[Engine; 2], write: &TestWrite) {
     let value = match write.field {
         // The same field name with two types.
         0 => float(write.value as f64),
@@ -130,7 +129,7 @@ fn apply(engines: &[Engine; 2], write: &TestWrite) {
             version: version(write.version * 1024),
         };
         write_from(engine, batch, origin).unwrap();
-        if write.flushes {
+        if write.flush_after {
             engine.flush().unwrap();
         }
     }
@@ -149,7 +148,7 @@ proptest! {
         let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
         let engines = [1, 2].map(|node| open_node(directories[node - 1].path(), node as u64));
         for (index, write) in writes.iter().enumerate() {
-            apply(&engines, write);
+            apply_write(&engines, write);
             if let Some((field, step)) = dropped && step == index {
                 for engine in &engines {
                     let version = version(35 * 1024 + 5);
@@ -212,7 +211,7 @@ fn excluded_hours_are_left_out_of_digests() {
         }
     }
     engine.flush().unwrap();
-    let values = |excluded_hours: &[i64], hours| {
+    let value_count = |excluded_hours: &[i64], hours| {
         let query = DigestQuery {
             hours,
             cell_hours: 0,
@@ -222,9 +221,9 @@ fn excluded_hours_are_left_out_of_digests() {
         cells.iter().map(|cell| cell.digest.values).sum::<u64>()
     };
     for _ in 0..2 {
-        assert_eq!(values(&[], (i64::MIN, i64::MAX)), 100);
-        assert_eq!(values(&[7, 50, 200], (i64::MIN, i64::MAX)), 98);
-        assert_eq!(values(&[7], (5, 9)), 4);
+        assert_eq!(value_count(&[], (i64::MIN, i64::MAX)), 100);
+        assert_eq!(value_count(&[7, 50, 200], (i64::MIN, i64::MAX)), 98);
+        assert_eq!(value_count(&[7], (5, 9)), 4);
     }
     assert_eq!(engine.anti_entropy_tables()[0].busy_hours, Some(Vec::new()));
 }
@@ -249,7 +248,7 @@ fn digests_survive_restart_and_reflect_deletes() {
         write_from(engine, batch("m", &rows), origin).unwrap();
         engine.flush().unwrap();
     };
-    let drop_a = |engine: &Engine| {
+    let delete_host_a = |engine: &Engine| {
         let series = host_predicate("a");
         let delete = DeleteRequest {
             database: "db",
@@ -267,13 +266,13 @@ fn digests_survive_restart_and_reflect_deletes() {
     drop(engine);
     let engine = open_node(directories[0].path(), 1);
     assert_eq!(digest_cells(&engine, 1), before);
-    drop_a(&engine);
+    delete_host_a(&engine);
     drop(engine);
     let engine = open_node(directories[0].path(), 1);
     // This engine has never computed digests before.
     let other = open_node(directories[1].path(), 2);
     write(&other);
-    drop_a(&other);
+    delete_host_a(&other);
     assert_eq!(digest_cells(&engine, 1), digest_cells(&other, 1));
     assert_ne!(digest_cells(&engine, 1), before);
 }
@@ -376,22 +375,21 @@ fn unmounted_data_disk_fails_start_and_loses_no_file() {
 #[test]
 fn repair_does_not_copy_deleted_series() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let other = open_node(directories[0].path(), 1);
+    let peer = open_node(directories[0].path(), 1);
     let fields = [("v", float(1.0))];
     let points = ["a", "b"].map(|host| (host, 1, &fields[..]));
-    write_from(&other, batch("m", &points), WriteOrigin::Local).unwrap();
-    other.flush().unwrap();
-    delete(&other, "m", &host_predicate("a"), TimeSpan::ALL).unwrap();
+    write_from(&peer, batch("m", &points), WriteOrigin::Local).unwrap();
+    peer.flush().unwrap();
+    delete(&peer, "m", &host_predicate("a"), TimeSpan::ALL).unwrap();
     let engine = open_node(directories[1].path(), 2);
     let mut entries = Vec::new();
     let mut collect_entry = |entry| {
         entries.push(entry);
         true
     };
-    other
-        .visit_rows(&table("m"), (0, 0), &HashSet::new(), &mut collect_entry)
+    peer.visit_rows(&table("m"), (0, 0), &HashSet::new(), &mut collect_entry)
         .unwrap();
     block_on(engine.write_repair_rows(entries)).unwrap();
-    assert_eq!(visible_values(&engine, "m"), visible_values(&other, "m"));
-    assert_eq!(engine.status().contents.unwrap().series, 1);
+    assert_eq!(visible_values(&engine, "m"), visible_values(&peer, "m"));
+    assert_eq!(engine.status().content_stats.unwrap().series, 1);
 }

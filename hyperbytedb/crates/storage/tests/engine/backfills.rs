@@ -10,7 +10,7 @@ use storage::{
 use crate::change_helpers::ApplyChanges;
 use crate::common::{batch, float, open, table, write};
 
-fn engine(directory: &Path) -> Engine {
+fn open_engine(directory: &Path) -> Engine {
     open(directory, |_| {})
 }
 
@@ -24,7 +24,7 @@ fn create_query(engine: &Engine) {
     engine.create_continuous_query("db", &query).unwrap();
 }
 
-fn change(engine: &Engine, step: BackfillStep) -> Result<(), StorageError> {
+fn apply_step(engine: &Engine, step: BackfillStep) -> Result<(), StorageError> {
     engine.apply_change(&SchemaChange::Backfill {
         database: "db".into(),
         query: "c".into(),
@@ -32,7 +32,7 @@ fn change(engine: &Engine, step: BackfillStep) -> Result<(), StorageError> {
     })
 }
 
-fn start(to_ns: i64, if_never_run: bool) -> BackfillStep {
+fn start_step(to_ns: i64, if_never_run: bool) -> BackfillStep {
     let range = BackfillRange {
         from_ns: Some(10),
         to_ns,
@@ -43,7 +43,7 @@ fn start(to_ns: i64, if_never_run: bool) -> BackfillStep {
     }
 }
 
-fn progress(backfill: &Backfill, state: BackfillState, done_ns: i64) -> BackfillStep {
+fn progress_step(backfill: &Backfill, state: BackfillState, done_ns: i64) -> BackfillStep {
     BackfillStep::Progress {
         created: backfill.created,
         progress: BackfillProgress {
@@ -64,16 +64,16 @@ fn current_backfill(engine: &Engine) -> Option<Backfill> {
 fn progress_survives_restart_and_is_dropped_with_query() {
     let directory = tempfile::tempdir().unwrap();
     let before = {
-        let engine = engine(directory.path());
+        let engine = open_engine(directory.path());
         create_query(&engine);
-        change(&engine, start(50, false)).unwrap();
+        apply_step(&engine, start_step(50, false)).unwrap();
         let started = current_backfill(&engine).unwrap();
         assert_eq!(started.progress, BackfillProgress::default());
-        change(&engine, progress(&started, BackfillState::Running, 20)).unwrap();
+        apply_step(&engine, progress_step(&started, BackfillState::Running, 20)).unwrap();
         current_backfill(&engine).unwrap()
     };
     assert_eq!((before.range.to_ns, before.progress.done_ns), (50, 20));
-    let engine = engine(directory.path());
+    let engine = open_engine(directory.path());
     assert_eq!(current_backfill(&engine), Some(before));
     engine.drop_continuous_query("db", "c").unwrap();
     create_query(&engine);
@@ -83,44 +83,44 @@ fn progress_survives_restart_and_is_dropped_with_query() {
 #[test]
 fn query_runs_one_backfill_at_a_time() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path());
+    let engine = open_engine(directory.path());
     assert!(matches!(
-        change(&engine, start(50, true)),
+        apply_step(&engine, start_step(50, true)),
         Err(StorageError::ContinuousQueryNotFound(_))
     ));
     create_query(&engine);
-    let not_running = change(&engine, BackfillStep::Cancel);
+    let not_running = apply_step(&engine, BackfillStep::Cancel);
     assert!(matches!(
         not_running,
         Err(StorageError::BackfillNotFound(_))
     ));
-    change(&engine, start(50, true)).unwrap();
+    apply_step(&engine, start_step(50, true)).unwrap();
     let first = current_backfill(&engine).unwrap();
     assert!(matches!(
-        change(&engine, start(60, false)),
+        apply_step(&engine, start_step(60, false)),
         Err(StorageError::BackfillRunning(_))
     ));
     // Creating the same query again does not repeat its backfill.
-    change(&engine, start(60, true)).unwrap();
+    apply_step(&engine, start_step(60, true)).unwrap();
     assert_eq!(current_backfill(&engine), Some(first.clone()));
 
-    change(&engine, BackfillStep::Cancel).unwrap();
-    change(&engine, progress(&first, BackfillState::Running, 30)).unwrap();
+    apply_step(&engine, BackfillStep::Cancel).unwrap();
+    apply_step(&engine, progress_step(&first, BackfillState::Running, 30)).unwrap();
     let cancelled = current_backfill(&engine).unwrap().progress;
     assert_eq!(cancelled.state, BackfillState::Cancelled);
     assert_eq!(cancelled.done_ns, 0);
 
-    change(&engine, start(60, false)).unwrap();
+    apply_step(&engine, start_step(60, false)).unwrap();
     let second = current_backfill(&engine).unwrap();
     // The node that ran the first backfill has not seen its cancellation yet.
-    change(&engine, progress(&first, BackfillState::Finished, 50)).unwrap();
+    apply_step(&engine, progress_step(&first, BackfillState::Finished, 50)).unwrap();
     assert_eq!(current_backfill(&engine), Some(second));
 }
 
 #[test]
 fn next_time_skips_gaps_in_memory_and_files() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path());
+    let engine = open_engine(directory.path());
     let day = 86_400_000_000_000;
     let point_at = |time| batch("m", &[("a", time, &[("v", float(1.0))])]);
     write(&engine, point_at(5 * day));
@@ -137,19 +137,19 @@ fn next_time_skips_gaps_in_memory_and_files() {
 #[test]
 fn latest_backfill_state_survives_restarts_and_renames() {
     let directory = tempfile::tempdir().unwrap();
-    let mut engine = engine(directory.path());
+    let mut engine = open_engine(directory.path());
     create_query(&engine);
     for round in 0..12 {
         let step = match round % 4 {
-            0 => start(50 + round, false),
+            0 => start_step(50 + round, false),
             3 => BackfillStep::Cancel,
-            _ => progress(
+            _ => progress_step(
                 &current_backfill(&engine).unwrap(),
                 BackfillState::Running,
                 round - 20,
             ),
         };
-        change(&engine, step).unwrap();
+        apply_step(&engine, step).unwrap();
         let expected = current_backfill(&engine);
         if round % 3 == 0 {
             // A rename writes the record of the database and removes those of its backfills.
@@ -166,7 +166,7 @@ fn latest_backfill_state_survives_restarts_and_renames() {
             }
         }
         drop(engine);
-        engine = self::engine(directory.path());
+        engine = self::open_engine(directory.path());
         assert_eq!(current_backfill(&engine), expected, "round {round}");
     }
 }
@@ -174,13 +174,13 @@ fn latest_backfill_state_survives_restarts_and_renames() {
 #[test]
 fn snapshot_replaces_backfill_record() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = engine(directory.path());
+    let engine = open_engine(directory.path());
     create_query(&engine);
-    change(&engine, start(50, false)).unwrap();
+    apply_step(&engine, start_step(50, false)).unwrap();
     let mut snapshot = engine.schema_snapshot();
     snapshot.databases[0].backfills[0].progress.state = BackfillState::Finished;
     engine.install_schema(&snapshot).unwrap();
     drop(engine);
-    let backfill = current_backfill(&self::engine(directory.path())).unwrap();
+    let backfill = current_backfill(&self::open_engine(directory.path())).unwrap();
     assert_eq!(backfill.progress.state, BackfillState::Finished);
 }

@@ -40,12 +40,12 @@ fn populated_engine(directory: &Path) -> Engine {
 }
 
 /// Copies the files of a backup into the data directory of a new engine.
-fn copy(backup: &storage::backup::Backup, to: &Path) {
+fn copy_backup_files(backup: &storage::backup::Backup, directory: &Path) {
     for file in backup.manifest.files() {
-        let target = to.join("data").join(&file.path);
+        let target = directory.join("data").join(&file.path);
         fs::create_dir_all(target.parent().unwrap()).unwrap();
         fs::copy(backup.fetch_file(&file.path).unwrap().unwrap(), target).unwrap();
-        assert_eq!(verify_copy(&to.join("data"), file).unwrap(), None);
+        assert_eq!(verify_copy(&directory.join("data"), file).unwrap(), None);
     }
 }
 
@@ -58,12 +58,12 @@ fn restored_engine_has_data_as_of_backup() {
     write(&engine, batch("m", &[("late", 1, &[("v", float(1.0))])]));
     // The files of the backup survive a compaction.
     engine.compact(None).unwrap();
-    let to = directories[1].path();
-    copy(&backup, to);
+    let restore_dir = directories[1].path();
+    copy_backup_files(&backup, restore_dir);
     let text = serde_json::to_string(&backup.manifest).unwrap();
     let manifest: Manifest = serde_json::from_str(&text).unwrap();
     assert_eq!(manifest, backup.manifest);
-    let config = EngineConfig::in_directory(to);
+    let config = EngineConfig::in_directory(restore_dir);
     restore(&config, &manifest).unwrap();
     assert!(matches!(
         restore(&config, &manifest),
@@ -99,8 +99,8 @@ fn catalog_is_recovered_from_data_files() {
     engine.compact(None).unwrap();
     let expected = (visible_values(&engine, "m"), visible_values(&engine, "a/b"));
     drop(engine);
-    for lost in ["meta", "wal"] {
-        fs::remove_dir_all(directory.path().join(lost)).unwrap();
+    for lost_dir in ["meta", "wal"] {
+        fs::remove_dir_all(directory.path().join(lost_dir)).unwrap();
     }
     fs::write(
         directory.path().join("data/db/autogen/m/broken.parquet"),
@@ -136,26 +136,26 @@ fn database_only_in_wal_survives_catalog_loss() {
     let engine = populated_engine(directory.path());
     engine.flush().unwrap();
     engine.create_database("young", None).unwrap();
-    let written = engine.write(WriteRequest {
+    let write = engine.write(WriteRequest {
         database: "young".into(),
         policy: None,
         batch: batch("m", &[("a", 1, &[("v", float(1.0))])]),
         origin: WriteOrigin::Local,
-        returns_stored: false,
+        return_stored: false,
         options: Default::default(),
     });
-    block_on(written).unwrap();
+    block_on(write).unwrap();
     drop(engine);
     fs::remove_dir_all(directory.path().join("meta")).unwrap();
     let config = EngineConfig::in_directory(directory.path());
     recover(&config).unwrap();
     let engine = Engine::open(config).unwrap();
-    let young_table = TableName {
+    let new_table = TableName {
         database: "young".into(),
         ..table("m")
     };
     assert_eq!(
-        visible_values_in(&engine, &young_table, TimeSpan::ALL).len(),
+        visible_values_in(&engine, &new_table, TimeSpan::ALL).len(),
         1
     );
 }

@@ -52,7 +52,7 @@ fn killed_node() -> KilledNode {
 }
 
 /// The RocksDB files that hold the contents of a catalog or a WAL.
-pub fn rocksdb_files(meta: &Path) -> Vec<PathBuf> {
+pub fn rocksdb_files(directory: &Path) -> Vec<PathBuf> {
     let is_essential = |path: &PathBuf| {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         name.ends_with(".log")
@@ -60,7 +60,7 @@ pub fn rocksdb_files(meta: &Path) -> Vec<PathBuf> {
             || name.starts_with("MANIFEST")
             || name == "CURRENT"
     };
-    list_files_recursively(meta)
+    list_files_recursively(directory)
         .into_iter()
         .filter(is_essential)
         .collect()

@@ -130,7 +130,7 @@ fn duplicate_and_missing_records_are_reported() {
 #[test]
 fn last_runs_survive_restart_and_are_dropped_with_query() {
     let directory = tempfile::tempdir().unwrap();
-    let run = |database: &str, name: &str, at_ns| LastRun {
+    let last_run = |database: &str, name: &str, at_ns| LastRun {
         database: database.into(),
         name: name.into(),
         at_ns,
@@ -144,27 +144,31 @@ fn last_runs_survive_restart_and_are_dropped_with_query() {
                 .unwrap();
         }
         let runs = [
-            run("db", "a", 5),
-            run("db", "b", 6),
-            run("other", "a", 7),
-            run("db", "gone", 8),
+            last_run("db", "a", 5),
+            last_run("db", "b", 6),
+            last_run("other", "a", 7),
+            last_run("db", "gone", 8),
         ];
         engine.record_last_runs(&runs).unwrap();
         // An earlier time is recorded too, since the clock may have been wrong.
-        engine.record_last_runs(&[run("db", "a", 4)]).unwrap();
+        engine.record_last_runs(&[last_run("db", "a", 4)]).unwrap();
     }
     let engine = open(directory.path(), |_| {});
-    let expected = [run("db", "a", 4), run("db", "b", 6), run("other", "a", 7)];
+    let expected = [
+        last_run("db", "a", 4),
+        last_run("db", "b", 6),
+        last_run("other", "a", 7),
+    ];
     assert_eq!(engine.last_runs(), expected);
     engine.drop_continuous_query("db", "a").unwrap();
     engine.drop_database("other").unwrap();
     engine
         .create_continuous_query("db", &query("a", "two"))
         .unwrap();
-    assert_eq!(engine.last_runs(), [run("db", "b", 6)]);
+    assert_eq!(engine.last_runs(), [last_run("db", "b", 6)]);
     drop(engine);
     let engine = open(directory.path(), |_| {});
-    assert_eq!(engine.last_runs(), [run("db", "b", 6)]);
+    assert_eq!(engine.last_runs(), [last_run("db", "b", 6)]);
     engine.with_schema(|schema| {
         let queries = &schema.database("db").unwrap().continuous_queries;
         assert!(queries[0].created < queries[1].created);

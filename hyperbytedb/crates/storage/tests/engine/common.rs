@@ -36,7 +36,7 @@ pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     for entry in std::fs::read_dir(directory).into_iter().flatten() {
         let path = entry.unwrap().path();
         if path.is_dir() {
-            files.extend(list_files_recursively(&path))
+            files.extend(list_files_recursively(&path));
         } else {
             files.insert(path);
         }
@@ -233,7 +233,7 @@ pub fn write_from(engine: &Engine, batch: Batch, origin: WriteOrigin) -> Result<
         policy: None,
         batch,
         origin,
-        returns_stored: false,
+        return_stored: false,
         options: Default::default(),
     }))
 }
@@ -271,17 +271,17 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: TimeSpan) -> V
     };
     // Inside the merge windows, use the merged rows; outside them, read the sources directly.
     for rows in view.merged_rows(&columns) {
-        collect(&view, &rows.unwrap(), is_merged, &mut visible);
+        collect_values(&view, &rows.unwrap(), is_merged, &mut visible);
     }
     for file in &view.files {
         let rows = view.read_file(file, &columns).unwrap();
-        collect(&view, &rows, |time| !is_merged(time), &mut visible);
+        collect_values(&view, &rows, |time| !is_merged(time), &mut visible);
     }
     for run in &view.runs {
-        collect(&view, &run.rows, |time| !is_merged(time), &mut visible);
+        collect_values(&view, &run.rows, |time| !is_merged(time), &mut visible);
     }
-    for rows_max in [4, 16, 1_000] {
-        assert_eq!(visible_values_by_parts(&view, &columns, rows_max), visible);
+    for max_rows in [4, 16, 1_000] {
+        assert_eq!(visible_values_by_parts(&view, &columns, max_rows), visible);
     }
     view.examine_overlaps(|_| Result::Ok(())).unwrap();
     view.skip_duplicate_free_overlaps();
@@ -293,30 +293,30 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: TimeSpan) -> V
 fn visible_values_by_parts(
     view: &storage::ReadView,
     columns: &[u32],
-    rows_max: u64,
+    max_rows: u64,
 ) -> VisibleValues {
     let mut visible = VisibleValues::new();
-    let plan = view.read_plan(rows_max).unwrap();
+    let plan = view.read_plan(max_rows).unwrap();
     for part in &plan.parts {
         for rows in view.read_merge_part(part, columns).unwrap() {
-            collect(view, &rows, |_| true, &mut visible);
+            collect_values(view, &rows, |_| true, &mut visible);
         }
     }
     for file in &plan.files {
-        for part in view.file_parts(file, rows_max).unwrap() {
+        for part in view.file_parts(file, max_rows).unwrap() {
             let rows = view.read_part(&part, columns).unwrap();
             let is_merged = |time| view.is_merged(time, time);
-            collect(view, &rows, |time| !is_merged(time), &mut visible);
+            collect_values(view, &rows, |time| !is_merged(time), &mut visible);
         }
     }
     for run in &view.runs {
-        for part in view.run_parts(run, rows_max) {
-            collect(view, &part.read(columns), |_| true, &mut visible);
+        for part in view.run_parts(run, max_rows) {
+            collect_values(view, &part.read(columns), |_| true, &mut visible);
         }
     }
     for slice in view.split_windows(&plan.windows) {
         let rows = view.merge_slice(slice, columns).unwrap();
-        collect(view, &rows, |_| true, &mut visible);
+        collect_values(view, &rows, |_| true, &mut visible);
     }
     visible
 }
@@ -330,7 +330,7 @@ pub fn series_label(tags: &TagSet) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-fn collect(
+fn collect_values(
     view: &storage::ReadView,
     rows: &storage::Rows,
     includes_time: impl Fn(i64) -> bool,

@@ -64,17 +64,17 @@ fn reader_retains_its_files_during_compaction() {
         .read_view(&table("m"), TimeSpan::ALL)
         .unwrap()
         .unwrap();
-    let rows = || {
+    let row_count = || {
         view.rows(&[0, 1])
             .map(|rows| rows.unwrap().len())
             .sum::<usize>()
     };
-    let before = rows();
+    let before = row_count();
     engine.compact(None).unwrap();
     assert_eq!(file_count(&engine), 2);
     let data = directory.path().join("data");
     assert_eq!(list_files_recursively(&data).len(), count + 2);
-    assert_eq!(rows(), before);
+    assert_eq!(row_count(), before);
     drop(view);
     wait_until("the old files are gone", || {
         list_files_recursively(&data).len() == 2
@@ -137,14 +137,19 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
     };
     let before = files();
     delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
-    let tombstones = || engine.status().contents.map(|contents| contents.tombstones);
+    let tombstone_count = || {
+        engine
+            .status()
+            .content_stats
+            .map(|contents| contents.tombstones)
+    };
     engine.flush().unwrap();
-    assert_eq!(tombstones(), Some(1));
-    let windows = || {
+    assert_eq!(tombstone_count(), Some(1));
+    let window_count = || {
         let view = engine.read_view(&table("m"), TimeSpan::ALL).unwrap();
         view.unwrap().windows.len()
     };
-    assert_eq!(windows(), 3);
+    assert_eq!(window_count(), 3);
     engine.compact(None).unwrap();
     let after = files();
     assert_eq!(
@@ -153,9 +158,9 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
     );
     assert_eq!(after[1], before[1], "this file had no points of host b");
     assert!(after[0].1 > before[2].1 && after[2].1 > before[2].1);
-    assert_eq!(windows(), 0);
+    assert_eq!(window_count(), 0);
     engine.flush().unwrap();
-    assert_eq!(tombstones(), Some(0));
+    assert_eq!(tombstone_count(), Some(0));
     // Later deletes get higher sequence numbers, even after a restart.
     drop(engine);
     let engine = open(directory.path(), manual_flushes);

@@ -137,15 +137,15 @@ fn compaction_does_not_rewrite_file_with_bad_checksum() {
     let directory = tempfile::tempdir().unwrap();
     let node = open(directory.path(), |_| {});
     node.write_days("m");
-    let changed = directory.path().join("data").join(node.third_file());
+    let corrupt_file = directory.path().join("data").join(node.third_file());
     // No reader needs the first bytes of a file, so only the checksum shows the change.
-    let mut bytes = std::fs::read(&changed).unwrap();
+    let mut bytes = std::fs::read(&corrupt_file).unwrap();
     bytes[0] ^= 1;
-    std::fs::write(&changed, &bytes).unwrap();
+    std::fs::write(&corrupt_file, &bytes).unwrap();
     let error = node.engine.compact(None).unwrap_err().to_string();
-    assert!(error.contains(&*changed.to_string_lossy()), "{error}");
+    assert!(error.contains(&*corrupt_file.to_string_lossy()), "{error}");
     assert_eq!(node.files_per_day("m"), [3, 1]);
-    assert_eq!(std::fs::read(&changed).unwrap(), bytes);
+    assert_eq!(std::fs::read(&corrupt_file).unwrap(), bytes);
     assert_eq!(visible_values(&node.engine, "m").len(), 10);
 }
 
@@ -185,7 +185,7 @@ fn full_disk_delays_compaction_of_measurement() {
     let files = node.files_per_day("m");
     assert!(files[0] + files[1] <= 2, "{files:?}");
     assert_eq!(visible_values(&node.engine, "m").len(), 10);
-    assert_eq!(node.engine.status().work.compactions_failed, 1);
+    assert_eq!(node.engine.status().background.compactions_failed, 1);
 }
 
 #[test]

@@ -52,10 +52,10 @@ enum OperationKind {
 struct WrittenPoint {
     host: usize,
     /// Whether the series has a tag with the same name as a field.
-    tag_x: bool,
+    has_tag_x: bool,
     time: i64,
     field: usize,
-    float: bool,
+    is_float: bool,
     value: i64,
 }
 
@@ -74,16 +74,16 @@ const HOSTS: [&str; 3] = ["", "a", "b"];
 const FIELDS: [&str; 3] = ["x", "y", "z"];
 
 /// Scopes of a delete: one measurement, the other one, both by a regular expression, or all.
-fn scope(number: usize) -> MeasurementScope {
-    match number {
-        0 | 1 => MeasurementScope::One(MEASUREMENTS[number].into()),
+fn scope(scope_index: usize) -> MeasurementScope {
+    match scope_index {
+        0 | 1 => MeasurementScope::One(MEASUREMENTS[scope_index].into()),
         2 => MeasurementScope::Match("^[mn]$".into()),
         _ => MeasurementScope::All,
     }
 }
 
-fn is_in_scope(number: usize, measurement: usize) -> bool {
-    number > 1 || number == measurement
+fn is_in_scope(scope_index: usize, measurement: usize) -> bool {
+    scope_index > 1 || scope_index == measurement
 }
 
 fn operation_kind() -> impl Strategy<Value = OperationKind> {
@@ -95,14 +95,16 @@ fn operation_kind() -> impl Strategy<Value = OperationKind> {
         prop::bool::weighted(0.3),
         0..1000_i64,
     );
-    let point = point.prop_map(|(host, tag_x, time, field, float, value)| WrittenPoint {
-        host,
-        tag_x,
-        time,
-        field,
-        float,
-        value,
-    });
+    let point = point.prop_map(
+        |(host, has_tag_x, time, field, is_float, value)| WrittenPoint {
+            host,
+            has_tag_x,
+            time,
+            field,
+            is_float,
+            value,
+        },
+    );
     let write = (0..2_usize, 0..2_usize, prop::collection::vec(point, 1..6)).prop_map(
         |(policy, measurement, points)| OperationKind::Write {
             policy,
@@ -155,11 +157,11 @@ fn operations() -> impl Strategy<Value = Vec<Operation>> {
     list.prop_map(|list| {
         let mut operations: Vec<Operation> = Vec::new();
         let is_write = |kind: &OperationKind| matches!(kind, OperationKind::Write { .. });
-        for (index, (kind, tied)) in list.into_iter().enumerate() {
+        for (index, (kind, is_tied)) in list.into_iter().enumerate() {
             // Later than the creation of the database.
             let version = Version((1_700_000_001_000 + index as u64) << 22);
             let previous = operations.last();
-            let tie = previous.filter(|last| tied && is_write(&kind) && is_write(&last.kind));
+            let tie = previous.filter(|last| is_tied && is_write(&kind) && is_write(&last.kind));
             let operation = match tie {
                 Some(last) => Operation {
                     version: last.version,
@@ -236,14 +238,14 @@ fn legal_order(kinds: &[OperationKind], order: Vec<usize>) -> Vec<usize> {
             .iter()
             .position(|index| *index == recreation)
             .unwrap_or(0);
-        let (early, rest): (Vec<usize>, Vec<usize>) = ordered[..position]
+        let (premature_writes, rest): (Vec<usize>, Vec<usize>) = ordered[..position]
             .iter()
             .partition(|index| **index > recreation && !is_change(**index));
-        let mut next = rest;
-        next.push(recreation);
-        next.extend(early);
-        next.extend_from_slice(&ordered[position + 1..]);
-        ordered = next;
+        let mut reordered = rest;
+        reordered.push(recreation);
+        reordered.extend(premature_writes);
+        reordered.extend_from_slice(&ordered[position + 1..]);
+        ordered = reordered;
     }
     ordered
 }
@@ -252,7 +254,7 @@ fn legal_order(kinds: &[OperationKind], order: Vec<usize>) -> Vec<usize> {
 type ValueKey = (usize, usize, String, i64, String);
 
 /// The convergence rule in its simplest form.
-fn model(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
+fn expected_values(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
     let mut visible: BTreeMap<ValueKey, (Version, Value)> = BTreeMap::new();
     for Operation { version, kind } in operations {
         match kind {
@@ -264,7 +266,7 @@ fn model(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
                 // Within one batch, the later point wins.
                 let mut written = BTreeMap::new();
                 for point in points {
-                    let field = if point.float {
+                    let field = if point.is_float {
                         format!("{}:float", FIELDS[point.field])
                     } else {
                         format!("{}:integer", FIELDS[point.field])
@@ -340,7 +342,7 @@ fn point_tags(point: &WrittenPoint) -> TagSet {
     if !HOSTS[point.host].is_empty() {
         tags.0.push(("host".into(), HOSTS[point.host].into()));
     }
-    if point.tag_x {
+    if point.has_tag_x {
         tags.0.push(("x".into(), "t".into()));
     }
     tags
@@ -356,7 +358,7 @@ fn has_host(series: &str, host: usize) -> bool {
 }
 
 fn point_value(point: &WrittenPoint) -> Value {
-    if point.float {
+    if point.is_float {
         Value::Float((point.value as f64).to_bits())
     } else {
         Value::Int(point.value)
@@ -371,8 +373,8 @@ fn reopen(directory: &Path, keep_versions: bool) -> Engine {
         config.layout.keep_versions = keep_versions;
         config.sync = storage::SyncPolicy::Off;
     });
-    let policies = engine.with_schema(|schema| schema.databases["db"].policies.len());
-    if policies == 1 {
+    let policy_count = engine.with_schema(|schema| schema.databases["db"].policies.len());
+    if policy_count == 1 {
         let change = PolicyChange::default();
         engine.create_policy("db", "two", &change).unwrap();
     }
@@ -384,12 +386,12 @@ fn build_batch(measurement: usize, points: &[WrittenPoint]) -> Batch {
         .iter()
         .map(|point| [(FIELDS[point.field], point_value(point))])
         .collect();
-    let plain: Vec<Point<'_>> = points
+    let untagged: Vec<Point<'_>> = points
         .iter()
         .zip(&fields)
         .map(|(point, fields)| ("", point.time, fields.as_slice()))
         .collect();
-    let mut batch = batch(MEASUREMENTS[measurement], &plain);
+    let mut batch = batch(MEASUREMENTS[measurement], &untagged);
     for (table, point) in batch.tables.iter_mut().zip(points) {
         table.series = vec![point_tags(point)];
     }
@@ -401,15 +403,15 @@ fn write(engine: &Engine, policy: usize, batch: Batch, origin: WriteOrigin) {
         .enable_time()
         .build()
         .unwrap();
-    let written = runtime.block_on(engine.write(WriteRequest {
+    let result = runtime.block_on(engine.write(WriteRequest {
         database: "db".into(),
         policy: Some(POLICIES[policy].into()),
         batch,
         origin,
-        returns_stored: false,
+        return_stored: false,
         options: Default::default(),
     }));
-    written.unwrap();
+    result.unwrap();
 }
 
 /// Applies an operation, with its version if it comes from another node.
@@ -446,17 +448,17 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
                 time: (*time).into(),
             };
             if replicated {
-                versioned.delete(&delete).unwrap()
+                versioned.delete(&delete).unwrap();
             } else {
-                engine.delete(&delete).unwrap()
+                engine.delete(&delete).unwrap();
             }
         }
         OperationKind::DropMeasurement(measurement) => {
             let name = MEASUREMENTS[*measurement];
             if replicated {
-                versioned.drop_measurement("db", name).unwrap()
+                versioned.drop_measurement("db", name).unwrap();
             } else {
-                engine.drop_measurement("db", name).unwrap()
+                engine.drop_measurement("db", name).unwrap();
             };
         }
         OperationKind::DropFields {
@@ -466,17 +468,17 @@ fn apply(engine: &Engine, operation: &Operation, replicated: bool) {
             let name = MEASUREMENTS[*measurement];
             let fields: Vec<&str> = fields.iter().map(|field| FIELDS[*field]).collect();
             if replicated {
-                versioned.drop_fields("db", name, &fields).unwrap()
+                versioned.drop_fields("db", name, &fields).unwrap();
             } else {
-                engine.drop_fields("db", name, &fields).unwrap()
+                engine.drop_fields("db", name, &fields).unwrap();
             };
         }
         OperationKind::RecreateDatabase => {
             engine.drop_database("db").unwrap();
             if replicated {
-                versioned.create_database("db", None).unwrap()
+                versioned.create_database("db", None).unwrap();
             } else {
-                engine.create_database("db", None).unwrap()
+                engine.create_database("db", None).unwrap();
             }
             create_second_policy(engine, replicated.then_some(version));
         }
@@ -542,12 +544,15 @@ fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
     for from in 0..6 {
         for to in from..6 {
             let is_within = |time: &i64| (from..=to).contains(time);
-            let within: VisibleValues = visible
+            let expected: VisibleValues = visible
                 .iter()
                 .filter(|((_, time, _), _)| is_within(time))
                 .map(|(key, value)| (key.clone(), value.clone()))
                 .collect();
-            let series = within.keys().map(|(series, _, _)| series.clone()).collect();
+            let series = expected
+                .keys()
+                .map(|(series, _, _)| series.clone())
+                .collect();
             assert_eq!(
                 series_with_points(engine, name, (from, to)),
                 series,
@@ -555,7 +560,7 @@ fn check_ranges(engine: &Engine, name: &TableName, visible: &VisibleValues) {
             );
             assert_eq!(
                 visible_values_in(engine, name, TimeSpan::new(from, to)),
-                within
+                expected
             );
         }
     }
@@ -596,7 +601,7 @@ proptest! {
             (Just(operations), history)
         })
     ) {
-        prop_assert_eq!(run_history(&operations, &history, VERSIONED), model(&operations));
+        prop_assert_eq!(run_history(&operations, &history, VERSIONED), expected_values(&operations));
     }
 
     /// A single node, whose files have no versions and which forgets its tombstones.
@@ -618,7 +623,7 @@ proptest! {
             operation.version = Version(index as u64 + 1);
         }
         let history: History = maintenance.into_iter().enumerate().collect();
-        prop_assert_eq!(run_history(&operations, &history, UNVERSIONED), model(&operations));
+        prop_assert_eq!(run_history(&operations, &history, UNVERSIONED), expected_values(&operations));
     }
 }
 
@@ -627,7 +632,7 @@ fn with_one_type_per_field(mut operations: Vec<Operation>) -> Vec<Operation> {
     for operation in &mut operations {
         if let OperationKind::Write { points, .. } = &mut operation.kind {
             for point in points {
-                point.float = point.field == 2;
+                point.is_float = point.field == 2;
             }
         }
     }

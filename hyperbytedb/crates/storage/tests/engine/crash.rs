@@ -21,9 +21,9 @@ use storage::{
 };
 
 /// Allows a number of durable effects, and fails all later ones.
-pub struct StopAfter(pub AtomicI64);
+pub struct FailAfterEffects(pub AtomicI64);
 
-impl FaultInjector for StopAfter {
+impl FaultInjector for FailAfterEffects {
     fn before(&self, effect: &'static str) -> io::Result<()> {
         if self.0.fetch_sub(1, Ordering::SeqCst) <= 0 {
             return Err(io::Error::other(format!("stopped before a {effect}")));
@@ -32,10 +32,10 @@ impl FaultInjector for StopAfter {
     }
 }
 
-fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<StopAfter>) {
+fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<FailAfterEffects>) {
     let mut config = EngineConfig::in_directory(directory);
     config.flush_age = Duration::from_secs(3600);
-    let effects = Arc::new(StopAfter(AtomicI64::new(effects)));
+    let effects = Arc::new(FailAfterEffects(AtomicI64::new(effects)));
     let environment = Environment {
         clock: manual_clock(1_700_000_000_000_000_000),
         faults: effects.clone(),
@@ -121,12 +121,13 @@ impl ExpectedPoints {
             );
         }
         for time in self.attempted.iter().filter(|time| **time < DAY) {
-            let pair = time + DAY;
-            let touched = |time| self.deleted.contains(time) || self.maybe_deleted.contains(time);
-            if !touched(time) && !touched(&pair) {
+            let paired_time = time + DAY;
+            let may_be_deleted =
+                |time| self.deleted.contains(time) || self.maybe_deleted.contains(time);
+            if !may_be_deleted(time) && !may_be_deleted(&paired_time) {
                 assert_eq!(
                     visible.contains(time),
-                    visible.contains(&pair),
+                    visible.contains(&paired_time),
                     "a write is only partly visible"
                 );
             }
@@ -166,7 +167,7 @@ pub fn empty_expectations() -> [ExpectedPoints; 2] {
     ["m", "d"].map(ExpectedPoints::new)
 }
 
-pub fn check(expected: &[ExpectedPoints; 2], engine: &Engine, effect_count: i64) {
+pub fn check_expectations(expected: &[ExpectedPoints; 2], engine: &Engine, effect_count: i64) {
     for points in expected {
         points.check(engine, effect_count);
     }
@@ -183,21 +184,21 @@ fn crash_at_any_effect_loses_no_acknowledged_write() {
             run_scenario(&engine, &mut expected);
             drop(engine);
         }
-        let complete = effects.0.load(Ordering::SeqCst) > 0;
+        let is_complete = effects.0.load(Ordering::SeqCst) > 0;
         let (engine, _) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
         engine.create_database("db", None).unwrap();
-        check(&expected, &engine, effect_count);
+        check_expectations(&expected, &engine, effect_count);
         // The engine accepts writes again.
         expected[0].write(&engine, 9);
         engine.flush().unwrap();
-        check(&expected, &engine, effect_count);
+        check_expectations(&expected, &engine, effect_count);
         drop(engine);
         let (engine, _) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
-        check(&expected, &engine, effect_count);
+        check_expectations(&expected, &engine, effect_count);
         check_disk_matches_catalog(&engine, directory.path());
-        if complete {
+        if is_complete {
             break;
         }
         effect_count += 1;
@@ -230,11 +231,11 @@ fn simulate_hours(
     written: &mut BTreeSet<i64>,
 ) -> Result<()> {
     engine.create_database("db", None)?;
-    let short = PolicyChange {
+    let short_policy = PolicyChange {
         duration_ns: Some(HOUR),
         ..PolicyChange::default()
     };
-    engine.create_policy("db", "short", &short)?;
+    engine.create_policy("db", "short", &short_policy)?;
     for _ in 0..3 {
         for _ in 0..2 {
             let now = clocks.now();
@@ -245,7 +246,7 @@ fn simulate_hours(
                 policy: Some("short".into()),
                 batch: points,
                 origin: WriteOrigin::Local,
-                returns_stored: false,
+                return_stored: false,
                 options: Default::default(),
             }))?;
             written.insert(now);
@@ -260,7 +261,7 @@ fn simulate_hours(
 
 #[test]
 fn crash_during_compaction_and_expiry_loses_no_live_points() {
-    let short = TableName {
+    let short_table = TableName {
         policy: "short".into(),
         ..table("m")
     };
@@ -272,7 +273,7 @@ fn crash_during_compaction_and_expiry_loses_no_live_points() {
             config.flush_age = Duration::from_secs(36_000_000);
             config.sync = storage::SyncPolicy::Off;
             let environment = Environment {
-                faults: Arc::new(StopAfter(AtomicI64::new(effects))),
+                faults: Arc::new(FailAfterEffects(AtomicI64::new(effects))),
                 ..clocks.environment()
             };
             Engine::open_with(config, environment)
@@ -287,7 +288,7 @@ fn crash_during_compaction_and_expiry_loses_no_live_points() {
             database.is_some_and(|database| database.policy(Some("short")).is_ok())
         });
         if has_policy {
-            let visible = visible_values_in(&engine, &short, TimeSpan::ALL);
+            let visible = visible_values_in(&engine, &short_table, TimeSpan::ALL);
             let visible: BTreeSet<i64> = visible.into_keys().map(|(_, time, _)| time).collect();
             let retained = written.split_off(&(clocks.now() - HOUR));
             assert!(

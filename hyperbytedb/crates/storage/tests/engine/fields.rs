@@ -105,11 +105,11 @@ fn dropped_field_disappears_at_once_and_frees_its_type() {
             assert_eq!(hosts(&engine), ["a"], "{location:?}, {step}");
         }
         assert_eq!(columns_in_files(&engine), ["g"]);
-        assert_eq!(engine.status().contents.unwrap().tombstones, 0);
+        assert_eq!(engine.status().content_stats.unwrap().tombstones, 0);
         let text = [("f", Value::Text("x".into()))];
         assert_eq!(write(&engine, batch("m", &[("a", 0, &text)])).rows, 1);
-        let read_as = ("f".to_string(), FieldType::String);
-        assert_eq!(fields(&engine)[0], read_as);
+        let expected = ("f".to_string(), FieldType::String);
+        assert_eq!(fields(&engine)[0], expected);
     }
 }
 
@@ -122,14 +122,17 @@ fn dropped_field_can_return_with_other_type_before_flush() {
     for value in [Value::Text("x".into()), Value::Int(4), float(6.0)] {
         engine.drop_fields("db", "m", &["f"]).unwrap();
         let report = write(&engine, batch("m", &[("c", HOUR, &[("f", value.clone())])]));
-        assert_eq!((report.rows, report.dropped.total()), (1, 0), "{value:?}");
+        assert_eq!((report.rows, report.rejected.total()), (1, 0), "{value:?}");
         // The same shard group has one type again.
-        let other = match value {
+        let conflicting = match value {
             Value::Text(_) => float(1.0),
             _ => Value::Text("y".into()),
         };
-        let rejected = write(&engine, batch("m", &[("c", 2 * HOUR, &[("f", other)])]));
-        assert!(rejected.dropped.reason.contains("field type conflict"));
+        let rejected = write(
+            &engine,
+            batch("m", &[("c", 2 * HOUR, &[("f", conflicting)])]),
+        );
+        assert!(rejected.rejected.reason.contains("field type conflict"));
         for step in ["at once", "flushed", "compacted", "restarted"] {
             match step {
                 "flushed" => engine.flush().unwrap(),
@@ -153,7 +156,7 @@ fn dropped_field_can_return_with_other_type_before_flush() {
 }
 
 #[test]
-fn dropping_field_spares_other_fields_and_measurements() {
+fn dropping_field_keeps_other_fields_and_measurements() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     populate(&engine);
@@ -213,7 +216,7 @@ fn late_replicated_writes_do_not_revive_dropped_field() {
 
 /// An unreachable node has written to the field after the others dropped it, or only to another field.
 #[test]
-fn values_newer_than_field_drop_survive_it() {
+fn field_drop_keeps_newer_values() {
     for writes_again in [false, true] {
         for flushed in [false, true] {
             let directory = tempfile::tempdir().unwrap();

@@ -50,8 +50,8 @@ fn corrupt_file_allows_start_and_can_be_deleted() {
     wait_until("the corrupt file is gone", || {
         list_files_recursively(&data).len() == 1
     });
-    let series = || engine.with_schema(|schema| schema.series_count("db"));
-    wait_until("the series that it held is gone", || series() == 1);
+    let series_count = || engine.with_schema(|schema| schema.series_count("db"));
+    wait_until("the series that it held is gone", || series_count() == 1);
     assert_eq!(visible_values(&engine, "m").len(), 1);
 }
 
@@ -84,9 +84,9 @@ fn restored_file_is_readable_again() {
     fs::write(&file, corrupt).unwrap();
     assert_eq!(engine.corrupt_files(), None, "not detected before a read");
     read().unwrap_err();
-    let (files, first_error) = engine.corrupt_files().unwrap();
+    let (file_count, first_error) = engine.corrupt_files().unwrap();
     assert!(
-        files == 1 && first_error.contains(file.to_str().unwrap()),
+        file_count == 1 && first_error.contains(file.to_str().unwrap()),
         "{first_error}"
     );
     // Restores the file as copy tools do: writes it under another name, then renames it.

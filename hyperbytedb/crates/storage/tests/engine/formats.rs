@@ -20,17 +20,17 @@ fn fixture(format: &str) -> PathBuf {
 /// Copies a fixture, so that the original stays unchanged.
 pub fn copy_fixture(format: &str) -> tempfile::TempDir {
     let directory = tempfile::tempdir().unwrap();
-    copy(&fixture(format), directory.path());
+    copy_directory(&fixture(format), directory.path());
     directory
 }
 
-fn copy(from: &Path, to: &Path) {
+fn copy_directory(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
         let entry = entry.unwrap();
         let target = to.join(entry.file_name());
         if entry.file_type().unwrap().is_dir() {
-            copy(&entry.path(), &target);
+            copy_directory(&entry.path(), &target);
         } else {
             fs::copy(entry.path(), target).unwrap();
         }
@@ -49,9 +49,12 @@ const SECOND: i64 = 1_000_000_000;
 /// points, and a delete of the last points of b.
 fn check_format_1(engine: &Engine) {
     let points = visible_values(engine, "m");
-    let values = |field: &str| points.keys().filter(|(_, _, name)| name == field).count();
-    assert_eq!(values("v:float"), 29);
-    assert_eq!((values("n:integer"), values("s:string")), (10, 18));
+    let value_count = |field: &str| points.keys().filter(|(_, _, name)| name == field).count();
+    assert_eq!(value_count("v:float"), 29);
+    assert_eq!(
+        (value_count("n:integer"), value_count("s:string")),
+        (10, 18)
+    );
     let key = |host: &str, seconds: i64| {
         (
             host.to_string(),
@@ -82,7 +85,7 @@ fn check_format_1(engine: &Engine) {
 }
 
 #[test]
-fn format_1_directory_opens_works_and_reopens() {
+fn format_1_directory_is_readable_and_writable() {
     let directory = copy_fixture("format-1");
     let engine = open(directory.path());
     check_format_1(&engine);
@@ -159,13 +162,13 @@ fn generate_format_2_fixture() {
 
 fn check_format_2(engine: &Engine) {
     let points = visible_values(engine, "m");
-    let values = |host: &str, field: &str| {
+    let value_count = |host: &str, field: &str| {
         let keys = points.keys();
         keys.filter(|key| key.0 == host && key.2 == field).count()
     };
     let counts = [("a", "v:float"), ("b", "v:float"), ("b", "s:string")];
     assert_eq!(
-        counts.map(|(host, field)| values(host, field)),
+        counts.map(|(host, field)| value_count(host, field)),
         [30, 39, 39]
     );
     assert_eq!(visible_values(engine, "late").len(), 2);
@@ -177,7 +180,7 @@ fn check_format_2(engine: &Engine) {
 }
 
 #[test]
-fn format_2_directory_opens_works_and_reopens() {
+fn format_2_directory_is_readable_and_writable() {
     let directory = copy_fixture("format-2");
     let engine = open(directory.path());
     check_format_2(&engine);

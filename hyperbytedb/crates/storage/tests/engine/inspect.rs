@@ -12,7 +12,7 @@ use crate::formats::copy_fixture;
 
 const BASE_TIME: i64 = 1_700_000_000_000_000_000;
 
-fn inspector(directory: &Path) -> (Inspector, tempfile::TempDir) {
+fn open_inspector(directory: &Path) -> (Inspector, tempfile::TempDir) {
     let scratch = tempfile::tempdir().unwrap();
     let config = EngineConfig::in_directory(directory);
     (Inspector::open(&config, scratch.path()).unwrap(), scratch)
@@ -20,8 +20,8 @@ fn inspector(directory: &Path) -> (Inspector, tempfile::TempDir) {
 
 fn verify_files(inspector: &Inspector) -> Vec<FileVerification> {
     let mut results = Vec::new();
-    let collect_result = &mut |verified| {
-        results.push(verified);
+    let collect_result = &mut |verification| {
+        results.push(verification);
         true
     };
     inspector.verify(collect_result).unwrap();
@@ -43,7 +43,7 @@ fn inspection_does_not_disturb_running_engine() {
     let engine = open(directory.path(), |_| {});
     write_rows(&engine, "m", &["a", "b"]);
     engine.flush().unwrap();
-    let (inspector, _scratch) = inspector(directory.path());
+    let (inspector, _scratch) = open_inspector(directory.path());
     let files = |inspector: &Inspector| {
         let catalog = inspector.catalog().unwrap();
         let policy = &catalog.databases[0].policies[0];
@@ -54,7 +54,7 @@ fn inspection_does_not_disturb_running_engine() {
     write_rows(&engine, "n", &["a"]);
     let wal = inspector.wal().unwrap();
     assert_eq!(wal.unflushed_entries, 2);
-    assert_eq!(wal.written_to[0].database, "db");
+    assert_eq!(wal.by_policy[0].database, "db");
     assert!(wal.corrupt_entries.is_empty());
     engine.flush().unwrap();
     let host = SeriesPredicate::Equal("host".into(), "a".into());
@@ -79,7 +79,7 @@ fn verify_names_file_with_any_changed_byte() {
     write_rows(&engine, "n", &["a"]);
     engine.flush().unwrap();
     drop(engine);
-    let (inspector, _scratch) = inspector(directory.path());
+    let (inspector, _scratch) = open_inspector(directory.path());
     let baseline = verify_files(&inspector);
     assert_eq!(baseline.len(), 2);
     let path = directory.path().join("data").join(&baseline[0].path);
@@ -118,7 +118,7 @@ fn uncataloged_file_is_orphan_once_old() {
     let old = fs::File::create(data.join("old.parquet")).unwrap();
     let now = old.metadata().unwrap().modified().unwrap();
     old.set_modified(now - Duration::from_secs(3600)).unwrap();
-    let (inspector, _scratch) = inspector(directory.path());
+    let (inspector, _scratch) = open_inspector(directory.path());
     let report = inspector.orphans().unwrap();
     assert_eq!(
         (report.orphans, report.recent),
@@ -134,7 +134,7 @@ fn files_without_checksums_are_verified_by_reading() {
     let error = Inspector::open(&config, scratch.path()).err().unwrap();
     assert!(matches!(error, StorageError::OlderFormat { format: 1 }));
     drop(Engine::open(config).unwrap());
-    let (inspector, _scratch) = inspector(directory.path());
+    let (inspector, _scratch) = open_inspector(directory.path());
     let results = verify_files(&inspector);
     assert!(!results.is_empty());
     assert!(

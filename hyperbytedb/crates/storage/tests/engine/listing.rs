@@ -10,15 +10,15 @@ const DAY: i64 = 86_400_000_000_000;
 fn listing_is_exact_until_unflushed_overlap_or_delete() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
-    let point = |host: &str, time: i64| {
+    let write_point = |host: &str, time: i64| {
         write(&engine, batch("m", &[(host, time, &[("v", float(1.0))])]));
     };
     let list = |time| engine.list_files("db", None, "m", time).unwrap();
     let all_time = TimeSpan::ALL;
     assert_eq!(list(all_time), FileList::default());
     for day in 0..4 {
-        point("a", day * DAY + 10);
-        point("b", day * DAY + 20);
+        write_point("a", day * DAY + 10);
+        write_point("b", day * DAY + 20);
     }
     assert_eq!(
         list(all_time).exact_until,
@@ -30,7 +30,7 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
     assert_eq!((listed.files.len(), listed.exact_until), (4, None));
     assert_eq!(list(TimeSpan::new(DAY, 2 * DAY)).files.len(), 1);
 
-    point("a", 3 * DAY + 5);
+    write_point("a", 3 * DAY + 5);
     assert_eq!(
         list(all_time).exact_until,
         Some(3 * DAY + 5),
@@ -41,7 +41,7 @@ fn listing_is_exact_until_unflushed_overlap_or_delete() {
         None,
         "the point is outside the range"
     );
-    point("a", 2 * DAY + 15);
+    write_point("a", 2 * DAY + 15);
     engine.flush().unwrap();
     assert_eq!(
         list(all_time).exact_until,

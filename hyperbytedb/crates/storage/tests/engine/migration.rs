@@ -11,10 +11,8 @@ use storage::{
 use crate::common::{VisibleValues, batch, block_on, float, visible_values, write};
 use crate::formats::copy_fixture;
 
-fn apply_step(engine: &Engine, apply_step: MigrationStep) {
-    engine
-        .apply_change(&SchemaChange::Migration(apply_step))
-        .unwrap();
+fn apply_step(engine: &Engine, step: MigrationStep) {
+    engine.apply_change(&SchemaChange::Migration(step)).unwrap();
 }
 
 /// Opens a migration unless one is open, and begins a run.
@@ -54,7 +52,7 @@ fn write_migrated(engine: &Engine, points: &VisibleValues, kind: MigratedWrite) 
             policy: None,
             batch: batch("m", &[(host, *time, &[(field, value.clone())])]),
             origin: WriteOrigin::Imported,
-            returns_stored: false,
+            return_stored: false,
             options: WriteOptions {
                 migrated: Some(kind),
                 ..WriteOptions::default()
@@ -120,7 +118,7 @@ fn check_history(seed: u64) {
         .unwrap();
     let mut source = VisibleValues::new();
     // The last client change to each value: `None` for a delete.
-    let mut edits = BTreeMap::new();
+    let mut client_edits = BTreeMap::new();
     run_migration(&engine, &source);
     for number in 0..60 {
         let (host, field) = (
@@ -135,7 +133,7 @@ fn check_history(seed: u64) {
                 write_migrated(
                     &engine,
                     &VisibleValues::from([(key, value)]),
-                    MigratedWrite::Copy,
+                    MigratedWrite::Forwarded,
                 );
             }
             3 => drop(source.insert(key, value)),
@@ -145,11 +143,11 @@ fn check_history(seed: u64) {
                     &engine,
                     batch("m", &[(host, time, &[(field, value.clone())])]),
                 );
-                edits.insert(key, Some(value));
+                client_edits.insert(key, Some(value));
             }
             7 => {
                 delete(&engine, host, TimeSpan::new(time, time));
-                edits.extend(
+                client_edits.extend(
                     ["f", "g"].map(|field| ((host.to_string(), time, field.to_string()), None)),
                 );
             }
@@ -162,18 +160,18 @@ fn check_history(seed: u64) {
             }
         }
     }
-    let last = run_migration(&engine, &source);
+    let last_run = run_migration(&engine, &source);
     let scope = VerifyScope {
         database: "db".into(),
         policy: "autogen".into(),
         time: TimeSpan::ALL,
-        source: Some(last),
+        source: Some(last_run),
     };
     assert!(!engine.has_later_copies(&scope).unwrap(), "seed {seed}");
     let mut expected = source;
-    expected.retain(|key, _| !edits.contains_key(key));
+    expected.retain(|key, _| !client_edits.contains_key(key));
     expected.extend(
-        edits
+        client_edits
             .into_iter()
             .filter_map(|(key, value)| Some((key, value?))),
     );
@@ -198,7 +196,7 @@ fn random_history_ends_as_source_plus_client_changes() {
 /// The fixture was written by the last version without migrations, which was then killed. A file has the values 1 and 2
 /// of a measurement that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
 #[test]
-fn format_5_delete_is_retained_and_spares_migrated_points() {
+fn format_5_tombstone_does_not_hide_migrated_points() {
     let directory = copy_fixture("format-5");
     let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
     let values = |engine: &Engine| Vec::from_iter(visible_values(engine, "m").into_values());

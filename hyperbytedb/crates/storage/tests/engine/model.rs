@@ -126,10 +126,10 @@ fn random_change(rng: &mut ModelRng, now: i64) -> ModelChange {
         _ => {
             let count = 1 + rng.below(12);
             let point = |rng: &mut ModelRng| {
-                let (host, tag) = (rng.below(4) as usize, rng.below(8) == 0);
+                let (host, has_tag) = (rng.below(4) as usize, rng.below(8) == 0);
                 (
                     host,
-                    tag,
+                    has_tag,
                     time(rng),
                     rng.below(3) as usize,
                     rng.below(1_000),
@@ -177,14 +177,14 @@ struct Model {
     /// Points that have expired at some time. A longer policy makes them visible again if their file still exists.
     expired: PointMap,
     /// The duration of the second policy in nanoseconds.
-    duration: i64,
+    duration_ns: i64,
 }
 
 impl Model {
     fn cutoff(&self, policy: usize, now: i64) -> i64 {
         match policy {
             0 => i64::MIN,
-            _ => now - self.duration,
+            _ => now - self.duration_ns,
         }
     }
 
@@ -212,11 +212,11 @@ impl Model {
                 measurement,
                 points,
             } => {
-                for (host, tag, time, field, value) in points {
+                for (host, has_tag, time, field, value) in points {
                     if *time < self.cutoff(*policy, now) {
                         continue;
                     }
-                    let series = series_label(&host_tags(*host, *tag));
+                    let series = series_label(&host_tags(*host, *has_tag));
                     let key = (*policy, *measurement, series, *time, *field);
                     self.expired.remove(&key);
                     self.points.insert(key, field_value(*field, *value));
@@ -237,7 +237,7 @@ impl Model {
             }),
             ModelChange::DropMeasurement(dropped) => self.retain(|key| key.1 != *dropped),
             ModelChange::AlterPolicy(days) => {
-                self.duration = days * DAY;
+                self.duration_ns = days * DAY;
                 self.expire(now);
             }
         }
@@ -264,9 +264,9 @@ impl Model {
     }
 }
 
-fn host_tags(host: usize, tag: bool) -> TagSet {
+fn host_tags(host: usize, has_tag: bool) -> TagSet {
     let mut tags = TagSet(vec![("host".into(), HOSTS[host].into())]);
-    if tag {
+    if has_tag {
         tags.0.push(("x".into(), "t".into()));
     }
     tags
@@ -286,7 +286,7 @@ struct ModelFaults {
     effects_left: AtomicI64,
     /// A callback that runs after the given number of file effects.
     interruption: Mutex<Option<(i64, Interruption)>>,
-    broken_rule: Option<Invariant>,
+    violated_invariant: Option<Invariant>,
 }
 
 impl FaultInjector for ModelFaults {
@@ -311,8 +311,8 @@ impl FaultInjector for ModelFaults {
         Ok(())
     }
 
-    fn violates(&self, rule: Invariant) -> bool {
-        self.broken_rule == Some(rule)
+    fn violates(&self, invariant: Invariant) -> bool {
+        self.violated_invariant == Some(invariant)
     }
 }
 
@@ -323,7 +323,7 @@ struct ModelRun<'a> {
     faults: Arc<ModelFaults>,
     clock: Arc<ManualWallClock>,
     monotonic: Arc<ManualMonotonicClock>,
-    jumps: u32,
+    jump_count: u32,
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
     /// Held views, each with the points that were visible when it was opened; later deletes may hide some.
@@ -352,24 +352,24 @@ fn apply_change(engine: &Engine, change: &ModelChange) -> Result<(), ChangeError
                 .iter()
                 .map(|point| [(FIELDS[point.3], field_value(point.3, point.4))])
                 .collect();
-            let plain: Vec<_> = points
+            let untagged: Vec<_> = points
                 .iter()
                 .zip(&fields)
                 .map(|(point, fields)| ("", point.2, fields.as_slice()))
                 .collect();
-            let mut batch = batch(MEASUREMENTS[*measurement], &plain);
+            let mut batch = batch(MEASUREMENTS[*measurement], &untagged);
             for (table, point) in batch.tables.iter_mut().zip(points) {
                 table.series = vec![host_tags(point.0, point.1)];
             }
-            let written = engine.write(WriteRequest {
+            let write = engine.write(WriteRequest {
                 database: "db".into(),
                 policy: Some(POLICIES[*policy].into()),
                 batch,
                 origin: WriteOrigin::Local,
-                returns_stored: false,
+                return_stored: false,
                 options: Default::default(),
             });
-            block_on(written).map(|_report| ())
+            block_on(write).map(|_report| ())
         }
         ModelChange::Delete {
             policy,
@@ -405,7 +405,7 @@ fn short_policy(days: i64) -> PolicyChange {
 }
 
 /// All points of a view, merged as a whole.
-fn read(view: &ReadView, policy: usize, measurement: usize) -> Result<PointMap, String> {
+fn read_points(view: &ReadView, policy: usize, measurement: usize) -> Result<PointMap, String> {
     let columns: Vec<u32> = (0..view.columns.len() as u32).collect();
     let mut visible = PointMap::new();
     for rows in view.rows(&columns) {
@@ -467,9 +467,9 @@ impl ModelRun<'_> {
         self.faults.effects_left.store(i64::MAX, Ordering::SeqCst);
         let engine = Engine::open_with(config, environment).map_err(|error| error.to_string())?;
         engine.create_database("db", None).unwrap();
-        let policies = engine.with_schema(|schema| schema.databases["db"].policies.len());
-        if policies == 1 {
-            let days = self.model.lock().duration / DAY;
+        let policy_count = engine.with_schema(|schema| schema.databases["db"].policies.len());
+        if policy_count == 1 {
+            let days = self.model.lock().duration_ns / DAY;
             engine
                 .create_policy("db", POLICIES[1], &short_policy(days))
                 .unwrap();
@@ -486,7 +486,7 @@ impl ModelRun<'_> {
                     .engine()
                     .read_view(&table_name(policy, measurement), TimeSpan::ALL);
                 if let Some(view) = view.map_err(|error| error.to_string())? {
-                    visible.extend(read(&view, policy, measurement)?);
+                    visible.extend(read_points(&view, policy, measurement)?);
                 }
             }
         }
@@ -524,7 +524,7 @@ impl ModelRun<'_> {
     }
 
     /// Runs changes before one of the next effects on files.
-    fn interrupt(&self, after: i64, changes: Vec<ModelChange>) {
+    fn interrupt(&self, effect_count: i64, changes: Vec<ModelChange>) {
         let (engine, model) = (Arc::downgrade(self.engine()), self.model.clone());
         let clock = self.clock.clone();
         let callback = move || {
@@ -536,7 +536,7 @@ impl ModelRun<'_> {
                 model.lock().apply(&change, clock.0.load(Ordering::SeqCst));
             }
         };
-        *self.faults.interruption.lock() = Some((after, Box::new(callback)));
+        *self.faults.interruption.lock() = Some((effect_count, Box::new(callback)));
     }
 
     fn run_step(&mut self, step: HistoryStep, rng: &mut ModelRng) -> Result<(), String> {
@@ -572,7 +572,7 @@ impl ModelRun<'_> {
                     .engine()
                     .read_view(&table_name(policy, measurement), TimeSpan::ALL);
                 if let Some(view) = view.map_err(to_message)? {
-                    let visible = read(&view, policy, measurement)?;
+                    let visible = read_points(&view, policy, measurement)?;
                     self.views.push((view, visible));
                 }
             }
@@ -589,8 +589,8 @@ impl ModelRun<'_> {
         let to_message = |error: ChangeError| error.to_string();
         let now = self.now();
         self.clock.0.store(now + 900 * DAY, Ordering::SeqCst);
-        self.jumps += 1;
-        if self.jumps.is_multiple_of(2) {
+        self.jump_count += 1;
+        if self.jump_count.is_multiple_of(2) {
             let write = ModelChange::Write {
                 policy: 0,
                 measurement: 0,
@@ -623,7 +623,7 @@ impl ModelRun<'_> {
                 HistoryStep::Change(change) => {
                     let result = apply_change(&engine, &change);
                     if result.is_ok() {
-                        self.model.lock().apply(&change, self.now())
+                        self.model.lock().apply(&change, self.now());
                     } else {
                         interrupted = Some(change);
                     }
@@ -660,14 +660,14 @@ impl ModelRun<'_> {
                     .unwrap()
                     .clone()
             });
-            self.model.lock().duration = policy.duration_ns;
+            self.model.lock().duration_ns = policy.duration_ns;
         }
         Ok(())
     }
 
     fn reread_views(&mut self) -> Result<(), String> {
         for (view, before) in std::mem::take(&mut self.views) {
-            let visible = read(&view, 0, 0)?;
+            let visible = read_points(&view, 0, 0)?;
             let values = |points: &PointMap| -> BTreeSet<(String, i64, usize, Value)> {
                 let points = points.iter();
                 points
@@ -684,8 +684,8 @@ impl ModelRun<'_> {
             let mut visible = values(&visible);
             visible.retain(|point| live.contains(&point.0));
             if visible != expected {
-                let lost: Vec<_> = expected.symmetric_difference(&visible).take(3).collect();
-                return Err(format!("a view has changed: {lost:?}"));
+                let differences: Vec<_> = expected.symmetric_difference(&visible).take(3).collect();
+                return Err(format!("a view has changed: {differences:?}"));
             }
         }
         Ok(())
@@ -693,25 +693,25 @@ impl ModelRun<'_> {
 }
 
 /// Runs the history of a seed, and returns a description of the first error.
-fn run_history(seed: u64, steps: u64, broken_rule: Option<Invariant>) -> Result<(), String> {
+fn run_history(seed: u64, steps: u64, violated_invariant: Option<Invariant>) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
     let mut rng = ModelRng(SeededRng::new(seed));
     let mut run = ModelRun {
         directory: directory.path(),
-        keep_versions: broken_rule.is_none() && seed.is_multiple_of(3),
+        keep_versions: violated_invariant.is_none() && seed.is_multiple_of(3),
         faults: Arc::new(ModelFaults {
             effects_left: AtomicI64::new(i64::MAX),
             interruption: Mutex::new(None),
-            broken_rule,
+            violated_invariant,
         }),
         clock: manual_clock(NOON),
         monotonic: ManualMonotonicClock::new(),
-        jumps: 0,
+        jump_count: 0,
         engine: None,
         model: Arc::new(Mutex::new(Model {
             points: PointMap::new(),
             expired: PointMap::new(),
-            duration: 10 * DAY,
+            duration_ns: 10 * DAY,
         })),
         views: Vec::new(),
     };
@@ -744,10 +744,11 @@ fn clock_jumps_at_startup_lose_no_points() {
     }
 }
 
-fn assert_violation_detected(rule: Invariant) {
-    let failure = (1..=200).find_map(|seed| run_history(seed, 120, Some(rule)).err());
-    let failure = failure.unwrap_or_else(|| panic!("no history detects a violation of {rule:?}"));
-    eprintln!("{rule:?}: {failure}");
+fn assert_violation_detected(invariant: Invariant) {
+    let failure = (1..=200).find_map(|seed| run_history(seed, 120, Some(invariant)).err());
+    let failure =
+        failure.unwrap_or_else(|| panic!("no history detects a violation of {invariant:?}"));
+    eprintln!("{invariant:?}: {failure}");
 }
 
 #[test]

@@ -4,7 +4,7 @@ use storage::{Engine, Result};
 
 use crate::common::{batch, float, open, table, write};
 
-fn windows(engine: &Engine, time: (i64, i64), examine_overlaps: bool) -> Vec<(i64, i64)> {
+fn merge_windows(engine: &Engine, time: (i64, i64), examine_overlaps: bool) -> Vec<(i64, i64)> {
     let mut view = engine.read_view(&table("m"), time.into()).unwrap().unwrap();
     if examine_overlaps {
         view.examine_overlaps(|_| Result::Ok(())).unwrap();
@@ -17,21 +17,21 @@ fn windows(engine: &Engine, time: (i64, i64), examine_overlaps: bool) -> Vec<(i6
 fn overlap_check_applies_only_to_its_range_and_sources() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
-    let value = [("v", float(1.0))];
+    let fields = [("v", float(1.0))];
     for times in [[1, 4, 8], [3, 6, 9]] {
         write(
             &engine,
-            batch("m", &times.map(|time| ("a", time, &value[..]))),
+            batch("m", &times.map(|time| ("a", time, &fields[..]))),
         );
         engine.flush().unwrap();
     }
-    assert_eq!(windows(&engine, (0, 5), true), []);
-    assert_eq!(windows(&engine, (0, 9), false), [(3, 8)]);
-    assert_eq!(windows(&engine, (0, 9), true), []);
-    assert_eq!(windows(&engine, (4, 7), false), []);
-    write(&engine, batch("m", &[("b", 6, &value)]));
-    assert_eq!(windows(&engine, (0, 9), true), []);
-    write(&engine, batch("m", &[("a", 6, &value)]));
-    assert_eq!(windows(&engine, (0, 9), false), [(3, 8)]);
-    assert_eq!(windows(&engine, (0, 9), true), [(3, 8)]);
+    assert_eq!(merge_windows(&engine, (0, 5), true), []);
+    assert_eq!(merge_windows(&engine, (0, 9), false), [(3, 8)]);
+    assert_eq!(merge_windows(&engine, (0, 9), true), []);
+    assert_eq!(merge_windows(&engine, (4, 7), false), []);
+    write(&engine, batch("m", &[("b", 6, &fields)]));
+    assert_eq!(merge_windows(&engine, (0, 9), true), []);
+    write(&engine, batch("m", &[("a", 6, &fields)]));
+    assert_eq!(merge_windows(&engine, (0, 9), false), [(3, 8)]);
+    assert_eq!(merge_windows(&engine, (0, 9), true), [(3, 8)]);
 }

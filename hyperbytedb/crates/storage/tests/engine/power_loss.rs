@@ -19,7 +19,7 @@ use test_support::setting::env_number;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::manual_clock;
-use crate::crash::{check, empty_expectations, run_scenario};
+use crate::crash::{check_expectations, empty_expectations, run_scenario};
 
 /// A disk that tracks its durable data and stops after a number of effects.
 struct SimulatedDisk(Mutex<DurableState>);
@@ -57,7 +57,7 @@ impl FaultInjector for SimulatedDisk {
                 durable.names.insert(path.to_path_buf(), names);
             }
             SyncTarget::Database(path) => {
-                for log in logs(path) {
+                for log in rocksdb_logs(path) {
                     let length = fs::metadata(&log).map_or(0, |metadata| metadata.len());
                     durable.logs.insert(log, length);
                 }
@@ -76,18 +76,18 @@ fn inode(path: &Path) -> u64 {
     fs::symlink_metadata(path).map_or(0, |metadata| metadata.ino())
 }
 
-fn logs(database: &Path) -> Vec<PathBuf> {
+fn rocksdb_logs(database: &Path) -> Vec<PathBuf> {
     let mut logs = entries(database);
     logs.retain(|path| path.extension().is_some_and(|extension| extension == "log"));
     logs
 }
 
 /// A random length between `durable` and `written`, often equal to one of them.
-fn surviving_length(dice: &mut SeededRng, durable: u64, written: u64) -> u64 {
-    match dice.below(3) {
+fn surviving_length(rng: &mut SeededRng, durable: u64, written: u64) -> u64 {
+    match rng.below(3) {
         0 => durable,
         1 => written,
-        _ => dice.between(durable, written),
+        _ => rng.between(durable, written),
     }
 }
 
@@ -96,7 +96,7 @@ impl DurableState {
     fn lose_unsynced(&self, config: &EngineConfig, rng: &mut SeededRng) {
         self.lose_unsynced_entries(&config.data_dir, rng);
         for database in [&config.wal_dir, &config.meta_dir] {
-            for log in logs(database) {
+            for log in rocksdb_logs(database) {
                 let written = fs::metadata(&log).unwrap().len();
                 let durable = self.logs.get(&log).copied().unwrap_or(0);
                 truncate(&log, surviving_length(rng, durable.min(written), written));
@@ -110,9 +110,9 @@ impl DurableState {
             let is_durable = synced.is_some_and(|names| names.get(&path) == Some(&inode(&path)));
             if !is_durable && rng.below(2) == 0 {
                 if path.is_dir() {
-                    fs::remove_dir_all(&path).unwrap()
+                    fs::remove_dir_all(&path).unwrap();
                 } else {
-                    fs::remove_file(&path).unwrap()
+                    fs::remove_file(&path).unwrap();
                 }
             } else if path.is_dir() {
                 self.lose_unsynced_entries(&path, rng);
@@ -176,7 +176,7 @@ fn run_with_power_loss(effect_count: i64, seed: u64) -> bool {
         drop(engine);
     }
     let mut rng = SeededRng::new(seed.wrapping_mul(1_000_003) + effect_count as u64);
-    let complete = disk.0.lock().effects_left > 0;
+    let is_complete = disk.0.lock().effects_left > 0;
     disk.0
         .lock()
         .lose_unsynced(&config(directory.path()), &mut rng);
@@ -184,10 +184,10 @@ fn run_with_power_loss(effect_count: i64, seed: u64) -> bool {
         let (engine, _) = open(directory.path(), i64::MAX);
         let engine = engine.unwrap();
         engine.create_database("db", None).unwrap();
-        check(&expected, &engine, effect_count);
+        check_expectations(&expected, &engine, effect_count);
         expected[0].write(&engine, 9);
         engine.flush().unwrap();
-        check(&expected, &engine, effect_count);
+        check_expectations(&expected, &engine, effect_count);
     }
-    complete
+    is_complete
 }

@@ -17,7 +17,7 @@ const DROPPERS: u64 = 3;
 /// The time that writers and droppers run before all of them pause for a check.
 const ROUND: Duration = Duration::from_millis(200);
 
-fn seconds() -> u64 {
+fn race_seconds() -> u64 {
     let text = std::env::var("RACE_SECONDS").ok();
     text.and_then(|text| text.parse().ok()).unwrap_or(2)
 }
@@ -28,13 +28,13 @@ fn race(
     drop: impl Fn(u64, u64) + Sync,
     check: impl Fn() + Sync,
 ) -> u64 {
-    let deadline = Instant::now() + Duration::from_secs(seconds());
-    let (seed, done, next) = (seed_or(1), AtomicBool::new(false), AtomicU64::new(1));
+    let deadline = Instant::now() + Duration::from_secs(race_seconds());
+    let (seed, done, next_number) = (seed_or(1), AtomicBool::new(false), AtomicU64::new(1));
     let barrier = Barrier::new((WRITERS + DROPPERS) as usize);
     std::thread::scope(|scope| {
         for thread in 0..WRITERS + DROPPERS {
             let (write, drop, check) = (&write, &drop, &check);
-            let (done, next, barrier) = (&done, &next, &barrier);
+            let (done, next_number, barrier) = (&done, &next_number, &barrier);
             scope.spawn(move || {
                 let mut rng_state = seed.wrapping_mul(1_000_003) + thread;
                 while !done.load(Ordering::SeqCst) {
@@ -44,9 +44,9 @@ fn race(
                             .wrapping_mul(6_364_136_223_846_793_005)
                             .wrapping_add(1);
                         if thread < WRITERS {
-                            write(thread, next.fetch_add(1, Ordering::SeqCst))
+                            write(thread, next_number.fetch_add(1, Ordering::SeqCst));
                         } else {
-                            drop(thread, rng_state >> 33)
+                            drop(thread, rng_state >> 33);
                         }
                     }
                     if barrier.wait().is_leader() {
@@ -58,14 +58,14 @@ fn race(
             });
         }
     });
-    next.load(Ordering::SeqCst) - 1
+    next_number.load(Ordering::SeqCst) - 1
 }
 
 fn write_point(engine: &Engine, measurement: &str, host: &str, number: u64) {
     let fields = [("v", Value::Int(number as i64))];
     let points = [(host, number as i64, fields.as_slice())];
-    let written = write_from(engine, batch(measurement, &points), WriteOrigin::Local);
-    assert_eq!(written.expect("a write concurrent with drops").rows, 1);
+    let result = write_from(engine, batch(measurement, &points), WriteOrigin::Local);
+    assert_eq!(result.expect("a write concurrent with drops").rows, 1);
 }
 
 /// Every row that is not deleted belongs to a series in the index.
@@ -91,9 +91,9 @@ fn check_rows_belong_to_live_series(engine: &Engine) {
 fn writes_racing_measurement_drops_never_fail() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
-        config.sync = storage::SyncPolicy::Off
+        config.sync = storage::SyncPolicy::Off;
     });
-    let written = race(
+    let write_count = race(
         |writer, number| {
             let measurement = if number % 2 == 0 { "m" } else { "n" };
             write_point(&engine, measurement, &format!("w{writer}"), number);
@@ -106,11 +106,11 @@ fn writes_racing_measurement_drops_never_fail() {
         },
         || check_rows_belong_to_live_series(&engine),
     );
-    assert!(written > 100);
+    assert!(write_count > 100);
     let retained_count = crate::common::visible_values(&engine, "n").len() as u64;
     assert_eq!(
         retained_count,
-        written.div_ceil(2),
+        write_count.div_ceil(2),
         "points of another measurement are gone"
     );
 }
@@ -119,7 +119,7 @@ fn writes_racing_measurement_drops_never_fail() {
 fn writes_racing_field_drops_succeed_and_list_field() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
-        config.sync = storage::SyncPolicy::Off
+        config.sync = storage::SyncPolicy::Off;
     });
     race(
         |writer, number| write_point(&engine, "m", &format!("w{writer}"), number),
@@ -145,7 +145,7 @@ fn writes_racing_field_drops_succeed_and_list_field() {
 fn writes_racing_series_deletes_are_visible() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
-        config.sync = storage::SyncPolicy::Off
+        config.sync = storage::SyncPolicy::Off;
     });
     race(
         |_, number| write_point(&engine, "m", &format!("h{}", number % 4), number),

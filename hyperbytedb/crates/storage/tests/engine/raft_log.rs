@@ -12,7 +12,7 @@ use storage::{
 };
 
 use crate::common::{batch, float, manual_clock, visible_values, write};
-use crate::crash::StopAfter;
+use crate::crash::FailAfterEffects;
 
 fn open(directory: &Path, effects: i64) -> Result<Engine> {
     let config = EngineConfig {
@@ -25,17 +25,17 @@ fn open(directory: &Path, effects: i64) -> Result<Engine> {
     };
     let environment = Environment {
         clock: manual_clock(1_700_000_000_000_000_000),
-        faults: Arc::new(StopAfter(AtomicI64::new(effects))),
+        faults: Arc::new(FailAfterEffects(AtomicI64::new(effects))),
         ..Environment::default()
     };
     Engine::open_with(config, environment)
 }
 
-fn name(name: &str) -> String {
-    name.to_string()
+fn string(text: &str) -> String {
+    text.to_string()
 }
 
-fn changes() -> Vec<SchemaChange> {
+fn all_changes() -> Vec<SchemaChange> {
     let mut changes = creation_changes();
     changes.extend(removal_changes());
     changes
@@ -43,7 +43,7 @@ fn changes() -> Vec<SchemaChange> {
 
 fn delete(series: SeriesPredicate) -> SchemaChange {
     SchemaChange::Delete {
-        database: name("db"),
+        database: string("db"),
         policy: None,
         measurements: MeasurementScope::Match("^m".into()),
         series,
@@ -59,54 +59,54 @@ fn creation_changes() -> Vec<SchemaChange> {
     };
     vec![
         SchemaChange::CreateDatabase {
-            name: name("db"),
+            name: string("db"),
             policy: None,
         },
         SchemaChange::CreatePolicy {
-            database: name("db"),
-            name: name("two"),
+            database: string("db"),
+            name: string("two"),
             policy: policy.clone(),
         },
         SchemaChange::AlterPolicy {
-            database: name("db"),
-            name: name("two"),
+            database: string("db"),
+            name: string("two"),
             policy: PolicyChange {
                 replication: Some(3),
                 ..policy
             },
         },
         SchemaChange::CreateUser {
-            name: name("u"),
-            hash: name("h"),
+            name: string("u"),
+            hash: string("h"),
             admin: false,
         },
         SchemaChange::SetPassword {
-            name: name("u"),
-            hash: name("h2"),
+            name: string("u"),
+            hash: string("h2"),
             expected_hash: None,
         },
         SchemaChange::Grant {
-            user: name("u"),
-            database: Some(name("db")),
+            user: string("u"),
+            database: Some(string("db")),
             privilege: Privilege::All,
         },
         SchemaChange::Revoke {
-            user: name("u"),
-            database: Some(name("db")),
+            user: string("u"),
+            database: Some(string("db")),
             privilege: Privilege::Read,
         },
         SchemaChange::CreateContinuousQuery {
-            database: name("db"),
+            database: string("db"),
             query: ContinuousQuery {
-                name: name("q"),
-                text: name("text"),
+                name: string("q"),
+                text: string("text"),
                 owner: None,
                 created: Version::ZERO,
             },
         },
         SchemaChange::Backfill {
-            database: name("db"),
-            query: name("q"),
+            database: string("db"),
+            query: string("q"),
             step: BackfillStep::Start {
                 range: BackfillRange {
                     from_ns: None,
@@ -116,12 +116,12 @@ fn creation_changes() -> Vec<SchemaChange> {
             },
         },
         SchemaChange::CreateSubscription {
-            database: name("db"),
+            database: string("db"),
             subscription: Subscription {
-                name: name("s"),
-                policy: name("two"),
-                mode: name("ALL"),
-                destinations: vec![name("http://x")],
+                name: string("s"),
+                policy: string("two"),
+                mode: string("ALL"),
+                destinations: vec![string("http://x")],
             },
         },
     ]
@@ -132,32 +132,32 @@ fn removal_changes() -> Vec<SchemaChange> {
         delete(SeriesPredicate::All),
         // Rejected, but counted as applied.
         SchemaChange::CreateUser {
-            name: name("u"),
-            hash: name("other"),
+            name: string("u"),
+            hash: string("other"),
             admin: true,
         },
         SchemaChange::DropMeasurement {
-            database: name("db"),
-            name: name("m"),
+            database: string("db"),
+            name: string("m"),
         },
         SchemaChange::DropContinuousQuery {
-            database: name("db"),
-            name: name("q"),
+            database: string("db"),
+            name: string("q"),
         },
         SchemaChange::DropSubscription {
-            database: name("db"),
-            policy: name("two"),
-            name: name("s"),
+            database: string("db"),
+            policy: string("two"),
+            name: string("s"),
         },
         delete(SeriesPredicate::Equal("host".into(), "a".into())),
         SchemaChange::DropPolicy {
-            database: name("db"),
-            name: name("two"),
+            database: string("db"),
+            name: string("two"),
         },
-        SchemaChange::DropUser { name: name("u") },
-        SchemaChange::DropDatabase { name: name("db") },
+        SchemaChange::DropUser { name: string("u") },
+        SchemaChange::DropDatabase { name: string("db") },
         SchemaChange::CreateDatabase {
-            name: name("db"),
+            name: string("db"),
             policy: None,
         },
     ]
@@ -181,7 +181,7 @@ fn entries() -> Vec<RaftEntry> {
         },
         RaftEntryContent::Membership("1, 2, 3".into()),
     ];
-    let changes = changes().into_iter().map(RaftEntryContent::Change);
+    let changes = all_changes().into_iter().map(RaftEntryContent::Change);
     (1..)
         .zip(first.into_iter().chain(changes))
         .map(entry)
@@ -189,7 +189,7 @@ fn entries() -> Vec<RaftEntry> {
 }
 
 /// The part of the schema that the Raft log determines.
-fn schema(engine: &Engine) -> String {
+fn describe_schema(engine: &Engine) -> String {
     engine.with_schema(|schema| {
         let tombstones = schema.tombstones("db").iter();
         let tombstones: Vec<_> = tombstones
@@ -213,13 +213,13 @@ fn same_entries_give_same_schema_and_apply_once() {
     for entry in entries() {
         let outcome = engine.apply(&entry).unwrap();
         rejected_count += usize::from(outcome.is_some());
-        assert_eq!(engine.applied().index, entry.index);
-        let expected_schema = schema(&engine);
+        assert_eq!(engine.last_applied().index, entry.index);
+        let expected_schema = describe_schema(&engine);
         // Applying the same entry again changes nothing.
         assert_eq!(engine.apply(&entry).unwrap(), outcome);
-        assert_eq!(schema(&engine), expected_schema);
+        assert_eq!(describe_schema(&engine), expected_schema);
         other.apply(&entry).unwrap();
-        assert_eq!(schema(&other), expected_schema);
+        assert_eq!(describe_schema(&other), expected_schema);
     }
     assert_eq!(rejected_count, 1);
     let duplicate = RaftEntry {
@@ -231,13 +231,16 @@ fn same_entries_give_same_schema_and_apply_once() {
         engine.apply(&duplicate).unwrap().is_some(),
         "the user exists, as before"
     );
-    assert_eq!(engine.applied().index, duplicate.index);
+    assert_eq!(engine.last_applied().index, duplicate.index);
     assert!(engine.with_schema(|schema| schema.users.is_empty()));
-    let applied = engine.applied();
+    let applied = engine.last_applied();
     assert_eq!(applied.cluster_id.as_deref(), Some("one"));
     assert_eq!(applied.membership.as_deref(), Some("1, 2, 3"));
     drop(engine);
-    assert_eq!(open(directory.path(), i64::MAX).unwrap().applied(), applied);
+    assert_eq!(
+        open(directory.path(), i64::MAX).unwrap().last_applied(),
+        applied
+    );
 }
 
 /// Clients create their database at each start, and nodes only compare their data if they have the same schema index.
@@ -253,13 +256,13 @@ fn no_op_statement_keeps_schema_index() {
         request_id: format!("request {index}"),
         version: Version::ZERO,
         content: RaftEntryContent::Change(SchemaChange::CreateDatabase {
-            name: name("db"),
+            name: string("db"),
             policy: None,
         }),
     };
     for index in 1..=3 {
         assert_eq!(engine.apply(&create(index)).unwrap(), None);
-        let applied = engine.applied();
+        let applied = engine.last_applied();
         assert_eq!((applied.index, applied.schema_index), (index, 1));
     }
     // Backfill steps do not change it either, since their progress would keep interrupting anti-entropy.
@@ -277,7 +280,7 @@ fn no_op_statement_keeps_schema_index() {
     for entry in &entries[3..=position] {
         engine.apply(entry).unwrap();
     }
-    let applied = engine.applied();
+    let applied = engine.last_applied();
     assert_eq!(applied.schema_index + 1, applied.index);
     let has_one_backfill = |schema: &storage::Schema| schema.databases["db"].backfills.len() == 1;
     assert!(engine.with_schema(has_one_backfill));
@@ -290,10 +293,10 @@ fn crash_at_any_effect_applies_entry_atomically() {
     {
         let directory = tempfile::tempdir().unwrap();
         let engine = open(directory.path(), i64::MAX).unwrap();
-        expected.push(schema(&engine));
+        expected.push(describe_schema(&engine));
         for entry in &entries {
             engine.apply(entry).unwrap();
-            expected.push(schema(&engine));
+            expected.push(describe_schema(&engine));
         }
     }
     for effects in 0.. {
@@ -303,16 +306,16 @@ fn crash_at_any_effect_applies_entry_atomically() {
             failed = entries.iter().any(|entry| engine.apply(entry).is_err());
         }
         let engine = open(directory.path(), i64::MAX).unwrap();
-        let index = engine.applied().index;
+        let index = engine.last_applied().index;
         assert_eq!(
-            schema(&engine),
+            describe_schema(&engine),
             expected[index as usize],
             "after {effects} effects"
         );
         for entry in &entries {
             engine.apply(entry).unwrap();
         }
-        assert_eq!(&schema(&engine), expected.last().unwrap());
+        assert_eq!(&describe_schema(&engine), expected.last().unwrap());
         if !failed {
             assert!(effects as usize > entries.len());
             return;
@@ -341,15 +344,15 @@ fn writes_record_current_schema_index() {
 #[test]
 fn installed_snapshot_reproduces_schema_exactly() {
     let entries = entries();
-    for (behind, ahead) in [(0, 14), (3, 14), (8, 17), (14, 23), (17, 23)] {
+    for (behind_index, ahead_index) in [(0, 14), (3, 14), (8, 17), (14, 23), (17, 23)] {
         let (directory, other_directory) =
             (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let engine = open(directory.path(), i64::MAX).unwrap();
         let mut other = open(other_directory.path(), i64::MAX).unwrap();
-        entries[..ahead]
+        entries[..ahead_index]
             .iter()
             .for_each(|entry| drop(engine.apply(entry).unwrap()));
-        entries[..behind]
+        entries[..behind_index]
             .iter()
             .for_each(|entry| drop(other.apply(entry).unwrap()));
         if other.with_schema(|schema| schema.database("db").is_ok()) {
@@ -361,11 +364,11 @@ fn installed_snapshot_reproduces_schema_exactly() {
         other.install_schema(&snapshot).unwrap();
         for _restart in 0..2 {
             let other_bytes = serde_json::to_vec(&other.schema_snapshot()).unwrap();
-            assert_eq!(other_bytes, bytes, "from {behind} to {ahead}");
+            assert_eq!(other_bytes, bytes, "from {behind_index} to {ahead_index}");
             drop(other);
             other = open(other_directory.path(), i64::MAX).unwrap();
         }
-        if (behind, ahead) == (8, 17) {
+        if (behind_index, ahead_index) == (8, 17) {
             assert_eq!(
                 visible_values(&other, "m").len(),
                 0,
@@ -373,18 +376,18 @@ fn installed_snapshot_reproduces_schema_exactly() {
             );
             assert_eq!(visible_values(&other, "n").len(), 1);
         }
-        if (behind, ahead) == (14, 23) {
+        if (behind_index, ahead_index) == (14, 23) {
             assert_eq!(
                 visible_values(&other, "n").len(),
                 0,
                 "written to the dropped database"
             );
         }
-        for entry in &entries[ahead..] {
+        for entry in &entries[ahead_index..] {
             engine.apply(entry).unwrap();
             other.apply(entry).unwrap();
         }
-        assert_eq!(schema(&other), schema(&engine));
+        assert_eq!(describe_schema(&other), describe_schema(&engine));
     }
 }
 
@@ -399,10 +402,10 @@ fn applied_index_is_published_after_change_is_visible() {
             scope.spawn(|| {
                 entries()[..4]
                     .iter()
-                    .for_each(|entry| drop(engine.apply(entry)))
+                    .for_each(|entry| drop(engine.apply(entry)));
             });
             // The catalog contains the change, but the schema cannot change while this thread reads it.
-            while engine.applied().index < 4 {
+            while engine.last_applied().index < 4 {
                 std::thread::yield_now();
             }
             let deadline = std::time::Instant::now() + std::time::Duration::from_millis(100);

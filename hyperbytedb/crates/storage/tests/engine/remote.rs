@@ -44,12 +44,12 @@ fn open(directory: &Path, remote: Option<Arc<dyn RemoteStore>>) -> storage::Resu
 #[test]
 fn evicted_files_are_read_from_bucket() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];
-    let (node, bucket) = (directories[0].path(), directories[1].path());
+    let (node_dir, bucket_dir) = (directories[0].path(), directories[1].path());
     let remote = Arc::new(FakeBucket {
-        directory: bucket.to_path_buf(),
+        directory: bucket_dir.to_path_buf(),
         bytes_read: AtomicU64::new(0),
     });
-    let engine = open(node, Some(remote.clone())).unwrap();
+    let engine = open(node_dir, Some(remote.clone())).unwrap();
     engine.create_database("db", None).unwrap();
     for day in 0..4 {
         for host in ["a", "b"] {
@@ -59,10 +59,10 @@ fn evicted_files_are_read_from_bucket() {
     }
     engine.flush().unwrap();
     let expected = visible_values(&engine, "m");
-    let data = node.join("data");
+    let data = node_dir.join("data");
     for file in list_files_recursively(&data) {
         let name = file.strip_prefix(&data).unwrap().display().to_string();
-        std::fs::copy(&file, bucket.join(name.replace('/', "+"))).unwrap();
+        std::fs::copy(&file, bucket_dir.join(name.replace('/', "+"))).unwrap();
     }
     let local_file_count = || {
         let files = list_files_recursively(&data).into_iter();
@@ -83,16 +83,16 @@ fn evicted_files_are_read_from_bucket() {
     engine.evict_local_files(0, &|_| true).unwrap();
     drop(engine);
 
-    let message = open(node, None).err().unwrap().to_string();
+    let message = open(node_dir, None).err().unwrap().to_string();
     assert!(message.contains("storage.backend"), "{message}");
-    let engine = open(node, Some(remote)).unwrap();
+    let engine = open(node_dir, Some(remote)).unwrap();
     assert_eq!(visible_values(&engine, "m"), expected);
     // Changes to the files fetch them first.
     delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     engine.compact(None).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 4);
-    let is_file = |file: &PathBuf| file.extension().unwrap() == "parquet";
+    let is_parquet = |file: &PathBuf| file.extension().unwrap() == "parquet";
     wait_until("nothing else is left", || {
-        list_files_recursively(&data).iter().all(is_file)
+        list_files_recursively(&data).iter().all(is_parquet)
     });
 }

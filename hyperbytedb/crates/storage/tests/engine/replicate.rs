@@ -48,17 +48,17 @@ fn write_point(engine: &Engine, time: i64) {
     );
 }
 
-fn request(from: &Engine, after: u64, through: u64, gap: bool) -> ReplicateRequest {
-    let entries = local_entries(from, 0);
+fn replicate_request(sender: &Engine, after: u64, through: u64, has_gap: bool) -> ReplicateRequest {
+    let entries = local_entries(sender, 0);
     let in_range = entries
         .into_iter()
         .filter(|(position, _)| *position > after && *position <= through);
     ReplicateRequest {
         node: 1,
-        wal_id: from.identity().wal_id,
+        wal_id: sender.identity().wal_id,
         after,
         through,
-        gap,
+        gap: has_gap,
         entries: in_range.collect(),
     }
 }
@@ -88,7 +88,7 @@ fn fieldless_point_registers_series_only_without_cluster() {
             table.fields.clear();
         }
         write(&engine, fieldless);
-        assert_eq!(engine.status().contents.unwrap().series, expected);
+        assert_eq!(engine.status().content_stats.unwrap().series, expected);
     }
 }
 
@@ -160,18 +160,18 @@ fn entries_beyond_wal_size_limit_become_gap() {
     };
     let engine = open_small(1);
     // A segment ends at 32 MiB: this writes incompressible text for one and a half segments.
-    let mut noise = 1_u64;
-    let mut text = || {
+    let mut rng_state = 1_u64;
+    let mut random_text = || {
         let letters = (0..3 << 20).map(|_| {
-            noise = noise
+            rng_state = rng_state
                 .wrapping_mul(6_364_136_223_846_793_005)
                 .wrapping_add(1);
-            char::from(b' ' + (noise >> 57) as u8 % 94)
+            char::from(b' ' + (rng_state >> 57) as u8 % 94)
         });
         crate::common::Value::Text(letters.collect())
     };
     for time in 1..=15 {
-        write(&engine, batch("m", &[("a", time, &[("v", text())])]));
+        write(&engine, batch("m", &[("a", time, &[("v", random_text())])]));
     }
     engine.flush().unwrap();
     let chunk = engine.local_entries(0, 100).unwrap();
@@ -193,14 +193,18 @@ fn undeclared_gap_is_rejected_and_declared_gap_persists() {
     (1..=6).for_each(|time| write_point(&sender, time));
     let receiver = open_node(receiver_dir.path(), 2);
     assert_eq!(
-        stored_watermark(block_on(receiver.replicate(request(&sender, 0, 2, false)))),
+        stored_watermark(block_on(
+            receiver.replicate(replicate_request(&sender, 0, 2, false))
+        )),
         2
     );
-    let outcome = block_on(receiver.replicate(request(&sender, 4, 6, false))).unwrap();
+    let outcome = block_on(receiver.replicate(replicate_request(&sender, 4, 6, false))).unwrap();
     assert_eq!(outcome, ReplicateResult::Behind { watermark: 2 });
     assert_eq!(visible_values(&receiver, "m").len(), 2);
     assert_eq!(
-        stored_watermark(block_on(receiver.replicate(request(&sender, 4, 6, true)))),
+        stored_watermark(block_on(
+            receiver.replicate(replicate_request(&sender, 4, 6, true))
+        )),
         6
     );
     assert_eq!(visible_values(&receiver, "m").len(), 4);
@@ -230,7 +234,7 @@ fn entries_of_dropped_database_only_advance_watermark() {
     let receiver = open_node(receiver_dir.path(), 2);
     receiver.drop_database("db").unwrap();
     for _attempt in 0..2 {
-        let outcome = block_on(receiver.replicate(request(&sender, 0, 1, false)));
+        let outcome = block_on(receiver.replicate(replicate_request(&sender, 0, 1, false)));
         assert_eq!(stored_watermark(outcome), 1, "dropped");
     }
     drop(receiver);
@@ -252,18 +256,18 @@ fn corrupt_or_misordered_request_is_rejected_entirely() {
         );
         assert_eq!(visible_values(&receiver, "m").len(), 0);
     };
-    let mut truncated = request(&sender, 0, 3, false);
+    let mut truncated = replicate_request(&sender, 0, 3, false);
     let length = truncated.entries[2].1.len();
     truncated.entries[2].1.truncate(length - 1);
     assert_rejected(truncated);
-    let mut swapped = request(&sender, 0, 3, false);
+    let mut swapped = replicate_request(&sender, 0, 3, false);
     swapped.entries.swap(0, 1);
     assert_rejected(swapped);
-    let mut out_of_range = request(&sender, 0, 3, false);
+    let mut out_of_range = replicate_request(&sender, 0, 3, false);
     out_of_range.through = 2;
     assert_rejected(out_of_range);
     // Entries that the receiver got from the sender must not appear as its local entries.
-    block_on(receiver.replicate(request(&sender, 0, 3, false))).unwrap();
+    block_on(receiver.replicate(replicate_request(&sender, 0, 3, false))).unwrap();
     assert_eq!(local_entries(&receiver, 0), []);
 }
 
@@ -291,7 +295,7 @@ proptest! {
                 receiver = open_node(receiver_dir.path(), 2);
             }
             let through = (after + length).min(40);
-            let outcome = block_on(receiver.replicate(request(&sender, after, through, gap)));
+            let outcome = block_on(receiver.replicate(replicate_request(&sender, after, through, gap)));
             if after > watermark && !gap {
                 prop_assert_eq!(outcome.unwrap(), ReplicateResult::Behind { watermark });
             } else {

@@ -74,15 +74,15 @@ impl TestNode {
 
     fn write(&self, policy: &str, measurement: &str, host: &str, time: i64) {
         let fields = [("v", float(1.0))];
-        let written = self.engine.write(WriteRequest {
+        let write = self.engine.write(WriteRequest {
             database: "db".into(),
             policy: Some(policy.into()),
             batch: batch(measurement, &[(host, time, &fields)]),
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         });
-        block_on(written).unwrap();
+        block_on(write).unwrap();
     }
 
     fn visible_values(&self, policy: &str, measurement: &str) -> VisibleValues {
@@ -94,7 +94,7 @@ impl TestNode {
     }
 
     /// The earliest time in any file of a policy, and the number of its files.
-    fn files(&self, policy: &str) -> (Option<i64>, usize) {
+    fn file_stats(&self, policy: &str) -> (Option<i64>, usize) {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
         let tables = tables.iter().filter(|table| table.name().policy == policy);
         let times = tables.flat_map(|table| table.files());
@@ -102,10 +102,10 @@ impl TestNode {
         (times.iter().min().copied(), times.len())
     }
 
-    /// The number of points that continuous queries see (`all_retained`), or that other queries see.
-    fn rows(&self, policy: &str, measurement: &str, all_retained: bool) -> usize {
+    /// The number of points that continuous queries see (`include_expired`), or that other queries see.
+    fn row_count(&self, policy: &str, measurement: &str, include_expired: bool) -> usize {
         let (table, all_time) = (table_name(policy, measurement), TimeSpan::ALL);
-        let view = if all_retained {
+        let view = if include_expired {
             self.engine.read_view_with_expired(&table, all_time)
         } else {
             self.engine.read_view(&table, all_time)
@@ -145,7 +145,7 @@ fn one_hour_policy_retains_at_most_two_hours_of_files() {
         if minute % 10 == 9 {
             node.engine.flush().unwrap();
             node.engine.expire().unwrap();
-            let (earliest, files) = node.files("hour");
+            let (earliest, files) = node.file_stats("hour");
             let oldest_age = node.now() - earliest.unwrap();
             assert!(oldest_age <= 2 * HOUR, "{} minutes", oldest_age / MINUTE);
             assert!(files <= 13, "{files} files");
@@ -156,7 +156,7 @@ fn one_hour_policy_retains_at_most_two_hours_of_files() {
     }
     // The same holds for the files on disk.
     let data = directory.path().join("data");
-    let (_, files) = node.files("hour");
+    let (_, files) = node.file_stats("hour");
     wait_until("old files are gone", || {
         list_files_recursively(&data).len() == files
     });
@@ -173,13 +173,13 @@ fn policy_duration_change_takes_effect_at_once() {
         node.write("p", "m", "a", node.now() - day * DAY);
     }
     node.engine.flush().unwrap();
-    assert_eq!(node.files("p").1, 10);
+    assert_eq!(node.file_stats("p").1, 10);
     node.alter_policy("p", 4 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 5);
-    wait_until("expired files are gone", || node.files("p").1 == 5);
+    wait_until("expired files are gone", || node.file_stats("p").1 == 5);
     node.alter_policy("p", 2 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 3);
-    wait_until("expired files are gone", || node.files("p").1 == 3);
+    wait_until("expired files are gone", || node.file_stats("p").1 == 3);
     node.alter_policy("p", 30 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 3);
 }
@@ -203,14 +203,14 @@ fn forward_clock_jump_expires_nothing_until_confirmed() {
     // The clock jumps again and stays there, and an operator confirms that it is correct.
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p").1, 1);
+    assert_eq!(node.file_stats("p").1, 1);
     node.engine.confirm_clock();
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p").1, 0);
+    assert_eq!(node.file_stats("p").1, 0);
 }
 
 /// A node with one flushed point in a 7-day policy.
-fn node_with_a_point(directory: &Path) -> TestNode {
+fn node_with_one_point(directory: &Path) -> TestNode {
     let node = TestNode::open(directory, NOON, |_| {});
     node.create_policy("p", 7 * DAY);
     node.write("p", "m", "a", node.now());
@@ -219,16 +219,16 @@ fn node_with_a_point(directory: &Path) -> TestNode {
 }
 
 #[test]
-fn start_with_wrong_clock_suspends_expiry_for_a_day() {
+fn start_with_clock_ahead_suspends_expiry_for_one_day() {
     let directory = tempfile::tempdir().unwrap();
-    drop(node_with_a_point(directory.path()));
+    drop(node_with_one_point(directory.path()));
     let mut now = NOON + 100 * DAY;
-    for files in [1, 1, 0] {
+    for file_count in [1, 1, 0] {
         let node = TestNode::open(directory.path(), now, |_| {});
         node.write("autogen", "other", "a", now);
         node.advance(8 * HOUR);
         node.engine.expire().unwrap();
-        assert_eq!(node.files("p").1, files);
+        assert_eq!(node.file_stats("p").1, file_count);
         now = node.now();
     }
 }
@@ -236,36 +236,36 @@ fn start_with_wrong_clock_suspends_expiry_for_a_day() {
 #[test]
 fn jump_before_first_retention_check_expires_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let node = node_with_a_point(directory.path());
+    let node = node_with_one_point(directory.path());
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p").1, 1);
+    assert_eq!(node.file_stats("p").1, 1);
 }
 
 #[test]
 fn short_clock_jump_stays_suspect_after_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let node = node_with_a_point(directory.path());
+    let node = node_with_one_point(directory.path());
     node.alter_policy("p", DAY);
     node.clock.0.fetch_add(5 * DAY, Ordering::Relaxed);
     node.engine.flush().unwrap();
     drop(node);
     let node = TestNode::open(directory.path(), NOON + 5 * DAY, |_| {});
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p").1, 1);
+    assert_eq!(node.file_stats("p").1, 1);
     assert!(node.engine.is_clock_suspect());
 }
 
 #[test]
 fn idle_node_trusts_its_clock_after_restart() {
     let directory = tempfile::tempdir().unwrap();
-    let node = node_with_a_point(directory.path());
+    let node = node_with_one_point(directory.path());
     node.advance(30 * DAY);
     node.engine.flush().unwrap();
     drop(node);
     let node = TestNode::open(directory.path(), NOON + 31 * DAY, |_| {});
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p").1, 0);
+    assert_eq!(node.file_stats("p").1, 0);
 }
 
 #[test]
@@ -290,15 +290,15 @@ fn expired_series_and_measurements_are_removed_per_policy() {
     assert_eq!(node.visible_values("day", "m").len(), 1);
     // The field may have another type now.
     let fields = [("v", crate::common::Value::Int(1))];
-    let written = node.engine.write(WriteRequest {
+    let write = node.engine.write(WriteRequest {
         database: "db".into(),
         policy: Some("day".into()),
         batch: batch("n", &[("a", node.now(), &fields)]),
         origin: WriteOrigin::Local,
-        returns_stored: false,
+        return_stored: false,
         options: Default::default(),
     });
-    assert_eq!(block_on(written).unwrap().rows, 1);
+    assert_eq!(block_on(write).unwrap().rows, 1);
     drop(node);
     let node = TestNode::open(directory.path(), NOON + DAY + 2 * HOUR, |_| {});
     assert_eq!(node.series_count("day", "m"), Some(1));
@@ -322,14 +322,14 @@ fn compaction_drops_expired_points() {
         }
     }
     node.engine.flush().unwrap();
-    wait_until("eight days are one file", || node.files("p").1 == 1);
+    wait_until("eight days are one file", || node.file_stats("p").1 == 1);
     node.advance((FIRST_DAY + 3 + 40) * DAY + HOUR - NOON);
     node.engine.expire().unwrap();
-    assert_eq!(node.files("p"), (Some(FIRST_DAY * DAY), 1));
+    assert_eq!(node.file_stats("p"), (Some(FIRST_DAY * DAY), 1));
     assert_eq!(node.visible_values("p", "m").len(), 2 * 4);
     delete(&node.engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     node.engine.compact(None).unwrap();
-    assert_eq!(node.files("p"), (Some((FIRST_DAY + 3) * DAY), 1));
+    assert_eq!(node.file_stats("p"), (Some((FIRST_DAY + 3) * DAY), 1));
     assert_eq!(node.visible_values("p", "m").len(), 4);
 }
 
@@ -341,7 +341,7 @@ fn continuous_queries_see_all_retained_points() {
     // The first point of a day, which a continuous query aggregates after the day has ended.
     node.write("day", "m", "a", NOON);
     node.advance(DAY + 5 * MINUTE);
-    let rows = |all_retained: bool| node.rows("day", "m", all_retained);
+    let rows = |include_expired: bool| node.row_count("day", "m", include_expired);
     assert_eq!((rows(false), rows(true)), (0, 1));
     node.engine.flush().unwrap();
     assert_eq!((rows(false), rows(true)), (0, 1));
@@ -351,7 +351,7 @@ fn continuous_queries_see_all_retained_points() {
 
 /// A query that is planned in the last moments of a partition reads it after its end.
 #[test]
-fn continuous_query_sees_points_it_was_planned_for() {
+fn continuous_query_keeps_points_during_grace_period() {
     let directory = tempfile::tempdir().unwrap();
     let node = TestNode::open(directory.path(), NOON, |_| {});
     node.create_policy("day", DAY);
@@ -364,10 +364,13 @@ fn continuous_query_sees_points_it_was_planned_for() {
     assert_eq!(node.engine.retained_since(policy.unwrap()), NOON);
     node.advance(MINUTE);
     node.engine.expire().unwrap();
-    assert_eq!(node.rows("day", "m", true), 1);
+    assert_eq!(node.row_count("day", "m", true), 1);
     node.advance(2 * MINUTE);
     node.engine.expire().unwrap();
-    assert_eq!((node.rows("day", "m", true), node.files("day").1), (0, 0));
+    assert_eq!(
+        (node.row_count("day", "m", true), node.file_stats("day").1),
+        (0, 0)
+    );
 }
 
 #[test]
@@ -384,11 +387,11 @@ fn corrupt_file_does_not_block_series_cleanup_elsewhere() {
     }
     let table = |schema: &storage::Schema| schema.table(&table_name("day", "m")).cloned();
     let files = node.engine.with_schema(table).unwrap().files();
-    let last = files.iter().max_by_key(|file| file.max_time).unwrap();
-    let last = directory.path().join("data").join(&last.path);
-    std::fs::write(&last, "damaged").unwrap();
+    let last_file = files.iter().max_by_key(|file| file.max_time).unwrap();
+    let last_file = directory.path().join("data").join(&last_file.path);
+    std::fs::write(&last_file, "damaged").unwrap();
     let error = node.engine.expire().unwrap_err().to_string();
-    assert!(error.contains(&*last.to_string_lossy()), "{error}");
+    assert!(error.contains(&*last_file.to_string_lossy()), "{error}");
     let series = ["m", "n"].map(|measurement| node.series_count("day", measurement));
     assert_eq!(series, [Some(2), Some(1)]);
 }

@@ -47,14 +47,14 @@ struct WrittenValue {
 
 impl WrittenValue {
     /// The value converted to a type. Floats have a fraction, and strings of odd numbers do not parse as numbers.
-    fn read_as(&self, to: FieldType) -> Option<Value> {
+    fn read_as(&self, target_type: FieldType) -> Option<Value> {
         let number = self.number;
         let (fraction, text) = match self.field_type {
             FieldType::Float => (Some(0.5), format!("{number}.5")),
             FieldType::String if number % 2 == 1 => (None, format!("odd {number}")),
             _ => (Some(0.0), number.to_string()),
         };
-        match to {
+        match target_type {
             FieldType::Float => fraction.map(|fraction| float(number as f64 + fraction)),
             FieldType::Integer => fraction.map(|_| Value::Int(number)),
             _ => Some(Value::Text(text)),
@@ -144,7 +144,7 @@ impl Simulation {
         let node_index = self.rng.below(self.engines.len());
         match self.rng.below(20) {
             0..=8 => self.write(node_index, number),
-            9..=12 => self.change(),
+            9..=12 => self.change_schema(),
             13 => self.catch_up(node_index),
             14 => self.engines[node_index]
                 .install_schema(&self.engines[0].schema_snapshot())
@@ -161,7 +161,7 @@ impl Simulation {
 
     fn write(&mut self, node_index: usize, number: i64) {
         let engine = &self.engines[node_index];
-        let (_, schema) = &self.raft_log[engine.applied().index as usize - 1];
+        let (_, schema) = &self.raft_log[engine.last_applied().index as usize - 1];
         let name = NAMES[self.rng.below(3)];
         let forwarded = schema
             .old_names
@@ -190,7 +190,7 @@ impl Simulation {
                 &[("h", time, &[("v", written.read_as(field_type).unwrap())])],
             ),
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         }));
         let is_accepted = report.unwrap().rows == 1;
@@ -198,7 +198,7 @@ impl Simulation {
         self.values.extend(is_accepted.then_some(written));
     }
 
-    fn change(&mut self) {
+    fn change_schema(&mut self) {
         let mut schema = self.raft_log.last().unwrap().1.clone();
         let name_index = self.rng.below(3);
         let (measurement, other) = (NAMES[name_index].to_string(), NAMES[(name_index + 1) % 3]);
@@ -283,7 +283,9 @@ impl Simulation {
     fn replicate(&self, node_index: usize) {
         let engine = &self.engines[node_index];
         for (node, other) in (1..).zip(&self.engines) {
-            if node == node_index as u64 + 1 || other.applied().index > engine.applied().index {
+            if node == node_index as u64 + 1
+                || other.last_applied().index > engine.last_applied().index
+            {
                 continue;
             }
             let wal_id = other.identity().wal_id;
@@ -324,10 +326,10 @@ impl Simulation {
         for (measurement, id) in &schema.measurements {
             let mut expected = VisibleValues::new();
             for written in self.values.iter().filter(|value| value.measurement == *id) {
-                let to = *schema.types.get(id).unwrap_or(&written.field_type);
-                let key = ("h".to_string(), written.time, format!("v:{to}"));
+                let read_type = *schema.types.get(id).unwrap_or(&written.field_type);
+                let key = ("h".to_string(), written.time, format!("v:{read_type}"));
                 expected.retain(|(_, time, _), _| *time != written.time);
-                expected.extend(written.read_as(to).map(|value| (key, value)));
+                expected.extend(written.read_as(read_type).map(|value| (key, value)));
             }
             let name = TableName {
                 database: schema.database.clone(),
@@ -423,7 +425,7 @@ fn rename_proposed_twice_is_applied_once() {
 }
 
 #[test]
-fn new_database_with_old_name_is_isolated_from_renamed_one() {
+fn new_database_with_old_name_is_isolated_from_renamed() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let point = |time| batch("m", &[("h", time, &[("v", float(1.0))])]);
@@ -524,7 +526,7 @@ fn rename_catalog_writes_do_not_grow_with_history() {
 }
 
 #[test]
-fn pinned_change_is_rejected_after_database_name_is_reused() {
+fn pinned_change_is_rejected_after_name_reuse() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let pin = engine.with_schema(|schema| schema.pin("db"));
@@ -533,11 +535,11 @@ fn pinned_change_is_rejected_after_database_name_is_reused() {
         .unwrap();
     engine.create_database("db", None).unwrap();
     write(&engine, batch("m", &[("h", 1, &[("v", float(1.0))])]));
-    let drop = SchemaChange::DropMeasurement {
+    let drop_change = SchemaChange::DropMeasurement {
         database: "db".into(),
         name: "m".into(),
     };
-    let standalone_result = engine.apply_change_pinned(&drop, std::slice::from_ref(&pin));
+    let standalone_result = engine.apply_change_pinned(&drop_change, std::slice::from_ref(&pin));
     assert!(matches!(
         standalone_result,
         Err(StorageError::DatabaseReplaced(_))
@@ -548,10 +550,10 @@ fn pinned_change_is_rejected_after_database_name_is_reused() {
         leader: 1,
         request_id: "1".into(),
         version: engine.next_version(),
-        content: RaftEntryContent::Change(drop),
+        content: RaftEntryContent::Change(drop_change),
         pins: vec![pin],
     });
     assert_eq!(raft_result.unwrap().unwrap().code, "database_replaced");
-    assert_eq!(engine.applied().index, 1);
+    assert_eq!(engine.last_applied().index, 1);
     assert_eq!(visible_values(&engine, "m").len(), 1);
 }

@@ -79,7 +79,7 @@ fn recovered_catalog_discards_peer_watermarks() {
 }
 
 #[test]
-fn member_run_standalone_retains_versions_and_tombstones() {
+fn standalone_cluster_member_keeps_versions_and_tombstones() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), in_cluster(1));
     let cluster_id_entry = RaftEntry {
@@ -107,6 +107,9 @@ fn member_run_standalone_retains_versions_and_tombstones() {
     let tables = engine.with_schema(|schema| schema.tables(Some("db")));
     let files = tables[0].files();
     assert!(!files.is_empty() && files.iter().all(|file| file.has_versions));
-    let tombstones = engine.status().contents.map(|contents| contents.tombstones);
+    let tombstones = engine
+        .status()
+        .content_stats
+        .map(|contents| contents.tombstones);
     assert_eq!(tombstones, Some(1));
 }

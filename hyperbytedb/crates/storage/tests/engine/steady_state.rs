@@ -14,7 +14,7 @@ use crate::common::{ManualClocks, batch, block_on, float, list_files_recursively
 const MINUTE: i64 = 60_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
 /// Set when the test runs in its own process, so that the files and threads of other tests are not counted.
-const OWN_PROCESS_ENV: &str = "FLAT_ALONE";
+const SUBPROCESS_ENV: &str = "FLAT_ALONE";
 
 /// The values that must not grow.
 #[derive(Debug, Clone, Copy, Default)]
@@ -81,26 +81,26 @@ fn write_points(engine: &Engine, now_ns: i64) {
             .iter()
             .map(|host| (host.as_str(), now_ns, &fields[..]))
             .collect();
-        let written = engine.write(WriteRequest {
+        let write = engine.write(WriteRequest {
             database: "db".into(),
             policy: Some("hour".into()),
             batch: batch(measurement, &points),
             origin: WriteOrigin::Local,
-            returns_stored: false,
+            return_stored: false,
             options: Default::default(),
         });
-        block_on(written).unwrap();
+        block_on(write).unwrap();
     }
 }
 
 #[test]
 fn resource_usage_stays_flat_with_one_hour_retention() {
-    if std::env::var_os(OWN_PROCESS_ENV).is_none() {
+    if std::env::var_os(SUBPROCESS_ENV).is_none() {
         let name = "steady_state::resource_usage_stays_flat_with_one_hour_retention";
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
             .args(["--exact", name, "--nocapture"])
-            .env(OWN_PROCESS_ENV, "1");
+            .env(SUBPROCESS_ENV, "1");
         let output = command.stderr(Stdio::inherit()).output().unwrap();
         let stdout = String::from_utf8_lossy(&output.stdout);
         print!("{stdout}");
@@ -118,13 +118,13 @@ fn resource_usage_stays_flat_with_one_hour_retention() {
     config.compaction.idle_time = Duration::from_secs(600);
     let engine = Engine::open_with(config, clocks.environment()).unwrap();
     engine.create_database("db", None).unwrap();
-    let hour = PolicyChange {
+    let hour_policy = PolicyChange {
         duration_ns: Some(HOUR),
         ..PolicyChange::default()
     };
-    engine.create_policy("db", "hour", &hour).unwrap();
+    engine.create_policy("db", "hour", &hour_policy).unwrap();
     let data = directory.path().join("data");
-    let (mut early, mut late) = (ResourceUsage::default(), ResourceUsage::default());
+    let (mut early_usage, mut late_usage) = (ResourceUsage::default(), ResourceUsage::default());
     for step in 0..48 * 6 {
         write_points(&engine, clocks.now());
         engine.flush().unwrap();
@@ -142,10 +142,13 @@ fn resource_usage_stays_flat_with_one_hour_retention() {
         });
         match step / 6 {
             0..3 => {}
-            3..6 => early = early.max(ResourceUsage::measure(&data)),
-            _ => late = late.max(ResourceUsage::measure(&data)),
+            3..6 => early_usage = early_usage.max(ResourceUsage::measure(&data)),
+            _ => late_usage = late_usage.max(ResourceUsage::measure(&data)),
         }
         clocks.advance(10 * MINUTE);
     }
-    assert!(late.is_within(early), "{late:?}, and before {early:?}");
+    assert!(
+        late_usage.is_within(early_usage),
+        "{late_usage:?}, and before {early_usage:?}"
+    );
 }

@@ -85,9 +85,9 @@ fn type_conflict_rejects_only_conflicting_point() {
             ],
         ),
     );
-    assert_eq!((report.rows, report.dropped.points), (1, 1));
+    assert_eq!((report.rows, report.rejected.points), (1, 1));
     assert_eq!(
-        report.dropped.reason,
+        report.rejected.reason,
         "field type conflict: input field \"v\" on measurement \"cpu\" is type integer, already exists as type float"
     );
     // A replicated batch is never rejected: a field with another type gets a new column.
@@ -101,7 +101,7 @@ fn type_conflict_rejects_only_conflicting_point() {
         origin,
     )
     .unwrap();
-    assert_eq!((report.rows, report.dropped.points), (1, 0));
+    assert_eq!((report.rows, report.rejected.points), (1, 0));
     let fields: Vec<String> = visible_values(&engine, "cpu")
         .into_keys()
         .map(|(_, _, field)| field)
@@ -224,7 +224,7 @@ fn full_memory_rejects_write_with_retryable_message() {
 }
 
 #[test]
-fn full_memory_reports_disk_that_filled_since_last_check() {
+fn full_memory_rechecks_and_reports_full_disk() {
     let directory = tempfile::tempdir().unwrap();
     let (target, link) = (directory.path().join("disk"), directory.path().join("link"));
     std::fs::create_dir(&target).unwrap();
@@ -256,7 +256,7 @@ fn corrupt_or_missing_file_is_named_and_others_stay_readable() {
         .read_view(&table("cpu"), TimeSpan::ALL)
         .unwrap()
         .unwrap();
-    let path = view.path(&view.files[0]);
+    let path = view.local_path(&view.files[0]);
     std::fs::write(&path, b"PAR1 no parquet PAR1").unwrap();
     let error = view.read_file(&view.files[0], &[0]).unwrap_err();
     assert!(
@@ -277,10 +277,10 @@ fn corrupt_or_missing_file_is_named_and_others_stay_readable() {
 }
 
 #[test]
-fn many_small_writes_become_few_runs() {
+fn many_small_writes_keep_latest_values() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
-        config.sync = storage::SyncPolicy::Off
+        config.sync = storage::SyncPolicy::Off;
     });
     for time in 0..500 {
         write(
@@ -302,7 +302,7 @@ fn wal_of_small_writes_replays_into_few_runs() {
     let directory = tempfile::tempdir().unwrap();
     {
         let engine = open(directory.path(), |config| {
-            config.sync = storage::SyncPolicy::Off
+            config.sync = storage::SyncPolicy::Off;
         });
         for time in 0..WRITES {
             write(
@@ -369,7 +369,7 @@ fn dropped_file_is_removed_after_last_view_closes() {
         .read_view(&table("m"), TimeSpan::new(0, 9))
         .unwrap()
         .unwrap();
-    let path = view.path(&view.files[0]);
+    let path = view.local_path(&view.files[0]);
     engine.drop_measurement("db", "m").unwrap();
     assert!(visible_values(&engine, "m").is_empty());
     assert!(path.exists(), "a reader still has it");
@@ -391,7 +391,7 @@ fn pending_file_removal_completes_at_next_start() {
         .read_view(&table("m"), TimeSpan::new(0, 9))
         .unwrap()
         .unwrap();
-    let path = view.path(&view.files[0]);
+    let path = view.local_path(&view.files[0]);
     engine.drop_measurement("db", "m").unwrap();
     // The view outlives the engine, so nobody removes the file.
     drop(engine);
@@ -480,9 +480,9 @@ fn series_delete_adds_no_merge_window_for_other_series() {
 #[test]
 fn points_are_flushed_after_flush_age() {
     let directory = tempfile::tempdir().unwrap();
-    let ticks = ManualMonotonicClock::new();
+    let clock = ManualMonotonicClock::new();
     let environment = Environment {
-        monotonic: ticks.clone(),
+        monotonic: clock.clone(),
         ..Environment::default()
     };
     let mut config = EngineConfig::in_directory(directory.path());
@@ -492,7 +492,7 @@ fn points_are_flushed_after_flush_age() {
     write(&engine, batch("m", &[("a", 1, &[("v", float(1.5))])]));
     let flushed = || engine.positions().flushed;
     assert_eq!(flushed(), 0);
-    ticks.advance(Duration::from_secs(3600));
+    clock.advance(Duration::from_secs(3600));
     let deadline = Instant::now() + Duration::from_secs(30);
     while flushed() == 0 {
         assert!(

@@ -7,7 +7,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use process_tests::wait;
 
 use super::{Scenario, create_database};
-use crate::migrate_model::change::{AUTOGEN, Change, Point, Policy, PolicyChange, Series, Write};
+use crate::migrate_model::change::{
+    AUTOGEN, Change, Point, Policy, PolicyChange, Series, WriteRequest,
+};
 use crate::migrate_model::ledger::Ledger;
 use crate::migrate_model::session::{Session, text};
 use crate::migrate_model::state::Values;
@@ -66,7 +68,7 @@ impl Scenario {
         self.apply_old(Change::Write(event));
     }
 
-    fn event(&mut self) -> Write {
+    fn event(&mut self) -> WriteRequest {
         let point = Point {
             series: Series {
                 measurement: "events".to_string(),
@@ -76,7 +78,7 @@ impl Scenario {
             fields: vec![("i".to_string(), self.generator.value("i"))],
             time: now(),
         };
-        Write {
+        WriteRequest {
             database: DATABASE.to_string(),
             policy: AUTOGEN.to_string(),
             points: vec![point],

@@ -13,12 +13,12 @@ use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use tempfile::TempDir;
 
 use crate::migrate_model::change::{AUTOGEN, Change, UserChange};
-use crate::migrate_model::generate::{DATABASES, Generator, USERS};
+use crate::migrate_model::generate::{ChangeGenerator, DATABASES, USERS};
 use crate::migrate_model::ledger::Ledger;
 use crate::migrate_model::session::{Login, Session};
 use crate::migrate_model::state::Schema;
 use crate::migrate_model::subscriber::Subscriber;
-use crate::migrate_model::target::{self, Target};
+use crate::migrate_model::target::{self, MigrationTarget};
 use operator::Backup;
 
 const OLD_ADMIN: Login = Login {
@@ -28,12 +28,12 @@ const OLD_ADMIN: Login = Login {
 const STEPS: usize = 70;
 
 struct Scenario {
-    generator: Generator,
+    generator: ChangeGenerator,
     history: History,
     /// `None` once it is stopped.
     old: Option<InfluxDb>,
     old_has_auth: bool,
-    target: Target,
+    target: MigrationTarget,
     /// Carries InfluxDB's shadow copies to the first node; `None` if InfluxDB sends them directly.
     proxy: Option<FaultProxy>,
     subscriber: Subscriber,
@@ -49,7 +49,7 @@ struct Scenario {
     first_backup: Option<Backup>,
     /// The Unix time, in seconds, at which the source of the last complete run was captured.
     last_source_second: i64,
-    last_run_time: Duration,
+    last_run_duration: Duration,
 }
 
 /// The steps of a scenario, printed if the test fails.
@@ -89,7 +89,7 @@ pub fn run(seed: u64) {
 impl Scenario {
     fn start(seed: u64) -> Self {
         let (nodes, has_auth) = [(1, false), (1, true), (3, true)][(seed % 3) as usize];
-        let mut generator = Generator::new(seed);
+        let mut generator = ChangeGenerator::new(seed);
         let mut history = History {
             start: Instant::now(),
             lines: Vec::new(),
@@ -101,7 +101,7 @@ impl Scenario {
             ("INFLUXDB_SUBSCRIBER_ENABLED", "true"),
             ("INFLUXDB_HTTP_AUTH_ENABLED", &has_auth.to_string()),
         ]);
-        let target = Target::start(nodes, has_auth);
+        let target = MigrationTarget::start(nodes, has_auth);
         let has_proxy = !generator.one_in(4);
         Self {
             generator,
@@ -118,7 +118,7 @@ impl Scenario {
             unread_backup: None,
             first_backup: None,
             last_source_second: 0,
-            last_run_time: Duration::from_millis(200),
+            last_run_duration: Duration::from_millis(200),
         }
     }
 
@@ -202,7 +202,7 @@ impl Scenario {
     }
 
     fn step(&mut self) {
-        match self.generator.random.below(100) {
+        match self.generator.rng.below(100) {
             0..=35 => self.change_old(),
             36..=63 => self.change_new(),
             64..=68 => self.write_old_event(),
@@ -213,7 +213,7 @@ impl Scenario {
             82..=85 => self.run_from_backup(),
             86..=88 => self.run_from_url(),
             89 => self.run_from_outdated_backup(),
-            90..=93 => self.disturb_copies(),
+            90..=93 => self.change_proxy_faults(),
             94..=96 => self.stop_or_start_node(),
             _ => self.compact(),
         }
@@ -234,8 +234,8 @@ impl Scenario {
     fn log_in(&mut self) {
         let node = self.any_node();
         let user = self.generator.pick(&USERS);
-        let old = Ledger::from_changes(&self.old_changes);
-        if let Some(password) = old.password(user) {
+        let old_ledger = Ledger::from_changes(&self.old_changes);
+        if let Some(password) = old_ledger.password(user) {
             let mut session = self.target.session(node);
             session.login = Login { user, password };
             let accepted = session.can_log_in();
@@ -243,9 +243,9 @@ impl Scenario {
         }
     }
 
-    fn disturb_copies(&mut self) {
+    fn change_proxy_faults(&mut self) {
         let Some(proxy) = &self.proxy else { return };
-        match self.generator.random.below(4) {
+        match self.generator.rng.below(4) {
             0 | 1 => {
                 self.history.record("block shadow copies");
                 proxy.set(LinkFaults::BLOCKED, LinkFaults::default());

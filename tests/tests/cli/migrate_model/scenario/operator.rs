@@ -16,8 +16,8 @@ use crate::migrate_model::session::CommandOutcome;
 pub struct Backup {
     path: PathBuf,
     /// The Unix times, in seconds, at which the backup started and completed.
-    first_second: i64,
-    last_second: i64,
+    start_second: i64,
+    end_second: i64,
 }
 
 impl Scenario {
@@ -34,7 +34,7 @@ impl Scenario {
         }
         let mut command = self.run_command(source, &[]).0;
         self.execute(&mut command).assert_success();
-        self.last_source_second = backup.first_second;
+        self.last_source_second = backup.start_second;
         self.first_backup = Some(backup);
     }
 
@@ -55,12 +55,12 @@ impl Scenario {
         let name = format!("backup{}", self.generator.next_serial());
         self.history.record(format!("old: back up to {name}"));
         let path = self.backups.path().join(name);
-        let first_second = current_second();
+        let start_second = current_second();
         self.old.as_ref().unwrap().back_up(&path, None);
         self.unread_backup = Some(Backup {
             path,
-            first_second,
-            last_second: current_second(),
+            start_second,
+            end_second: current_second(),
         });
     }
 
@@ -82,7 +82,7 @@ impl Scenario {
         if outcome.status != Some(3) || !outcome.text.contains("the backup may not contain all") {
             outcome.assert_success();
         }
-        self.last_source_second = backup.first_second;
+        self.last_source_second = backup.start_second;
         self.first_backup.get_or_insert(backup);
     }
 
@@ -107,7 +107,7 @@ impl Scenario {
     }
 
     pub fn run_from_outdated_backup(&mut self) {
-        let is_outdated = |backup: &Backup| backup.last_second + 1 < self.last_source_second;
+        let is_outdated = |backup: &Backup| backup.end_second + 1 < self.last_source_second;
         if let Some(backup) = self.first_backup.clone().filter(is_outdated) {
             let (mut command, _) = self.run_command(backup.path.to_str().unwrap(), &[]);
             let outcome = self.execute(&mut command);
@@ -125,7 +125,7 @@ impl Scenario {
         }
         let (outcome, state) = self.run_with_concurrent_clients(source, &[]);
         outcome.assert_success();
-        for _ in 0..self.generator.random.below(3) {
+        for _ in 0..self.generator.rng.below(3) {
             self.change_new();
         }
         self.write_new_event();
@@ -161,20 +161,23 @@ impl Scenario {
 
     /// `migrate run`, and the name of its state file.
     fn run_command(&mut self, source: &str, options: &[&str]) -> (Command, String) {
-        let state = format!("state{}.jsonl", self.generator.random.below(3));
+        let state = format!("state{}.jsonl", self.generator.rng.below(3));
         let mut command = self.command(&["migrate", "run", "--state", &state], source);
         command.args(options);
         (command, state)
     }
 
     fn record_command(&mut self, command: &Command) {
-        let arguments: Vec<_> = command.get_args().map(|a| a.to_string_lossy()).collect();
+        let arguments: Vec<_> = command
+            .get_args()
+            .map(|argument| argument.to_string_lossy())
+            .collect();
         self.history.record(arguments.join(" "));
     }
 
     fn execute(&mut self, command: &mut Command) -> CommandOutcome {
         self.record_command(command);
-        let outcome = CommandOutcome::from_run(command);
+        let outcome = CommandOutcome::run(command);
         self.history.record(format!("exit {:?}", outcome.status));
         outcome
     }
@@ -187,13 +190,13 @@ impl Scenario {
     ) -> (CommandOutcome, String) {
         let (mut command, state) = self.run_command(source, options);
         let schema = self.target.schema();
-        let changes: Vec<_> = (0..self.generator.random.below(5))
+        let changes: Vec<_> = (0..self.generator.rng.below(5))
             .filter_map(|_| self.generator.point_change(&schema))
             .collect();
-        let interval = self.last_run_time / (changes.len() as u32 + 1);
+        let interval = self.last_run_duration / (changes.len() as u32 + 1);
         self.record_command(&command);
         let start = Instant::now();
-        let run_thread = thread::spawn(move || CommandOutcome::from_run(&mut command));
+        let run_thread = thread::spawn(move || CommandOutcome::run(&mut command));
         for change in changes {
             wait::within(interval, || run_thread.is_finished().then_some(()));
             if let Err(error) = self.try_apply_new(change) {
@@ -203,7 +206,7 @@ impl Scenario {
             }
         }
         let outcome = run_thread.join().unwrap();
-        self.last_run_time = start.elapsed();
+        self.last_run_duration = start.elapsed();
         self.history.record(format!("exit {:?}", outcome.status));
         (outcome, state)
     }
@@ -219,7 +222,7 @@ impl Scenario {
 
     fn kill_run(&mut self, source: &str, options: &[&str]) {
         let (mut command, _) = self.run_command(source, options);
-        let delay = self.last_run_time * self.generator.random.below(100) as u32 / 100;
+        let delay = self.last_run_duration * self.generator.rng.below(100) as u32 / 100;
         self.record_command(&command);
         // A killed run cannot remove the shards that it has unpacked.
         command.env("TMPDIR", self.backups.path());

@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use export_formats::{ColumnSource, ColumnType, ExportColumn, TakenNames};
+use export_formats::{ColumnSource, ColumnType, ExportColumn, UsedNames};
 
 /// The columns that the files of a measurement may have.
 #[derive(Debug)]
@@ -17,7 +17,7 @@ pub struct ColumnLayout {
     /// The columns that the node would export now.
     current: Vec<ExportColumn>,
     /// The main column of each tag and field.
-    main: BTreeMap<ColumnSource, ExportColumn>,
+    main_columns: BTreeMap<ColumnSource, ExportColumn>,
     /// The names for values that do not have the type of their main column.
     fallback_names: BTreeMap<(ColumnSource, ColumnType), String>,
     /// Groups of current names that differ only in letter case.
@@ -36,35 +36,35 @@ impl ColumnLayout {
             newest.insert(&column.source, column);
             all_types.insert((&column.source, column.column_type));
         }
-        let mut used_names = TakenNames::new(current.iter().map(|column| column.name.as_str()));
-        let mut main: BTreeMap<_, _> = current
+        let mut used_names = UsedNames::new(current.iter().map(|column| column.name.as_str()));
+        let mut main_columns: BTreeMap<_, _> = current
             .iter()
             .map(|column| (column.source.clone(), column.clone()))
             .collect();
-        newest.retain(|source, _| !main.contains_key(*source));
-        let (named, displaced): (Vec<_>, Vec<_>) = newest
+        newest.retain(|source, _| !main_columns.contains_key(*source));
+        let (same_name, displaced): (Vec<_>, Vec<_>) = newest
             .into_values()
             .cloned()
-            .partition(|column| used_names.take(&column.name));
+            .partition(|column| used_names.insert(&column.name));
         let renamed = displaced.into_iter().map(|column| ExportColumn {
-            name: used_names.take_unique(column.source.prefixed_name()),
+            name: used_names.insert_unique(column.source.prefixed_name()),
             ..column
         });
-        let remaining = named.into_iter().chain(renamed);
-        main.extend(remaining.map(|column| (column.source.clone(), column)));
+        let remaining = same_name.into_iter().chain(renamed);
+        main_columns.extend(remaining.map(|column| (column.source.clone(), column)));
         let mut fallback_names = BTreeMap::new();
         for (source, column_type) in all_types {
             // Every row needs its time in `time`.
-            if *source != ColumnSource::Time && main[source].column_type != column_type {
+            if *source != ColumnSource::Time && main_columns[source].column_type != column_type {
                 let name =
-                    used_names.take_unique(format!("{}_{}", source.key(), column_type.name()));
+                    used_names.insert_unique(format!("{}_{}", source.key(), column_type.name()));
                 fallback_names.insert((source.clone(), column_type), name);
             }
         }
         Self {
             case_variants: case_variants(&current),
             current,
-            main,
+            main_columns,
             fallback_names,
         }
     }
@@ -76,7 +76,7 @@ impl ColumnLayout {
 
     /// The main column of a tag or field.
     pub fn main_column(&self, source: &ColumnSource) -> Option<&ExportColumn> {
-        self.main.get(source)
+        self.main_columns.get(source)
     }
 
     /// The column for values that cannot be converted to the type of their main column.

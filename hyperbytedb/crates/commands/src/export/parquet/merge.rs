@@ -98,10 +98,12 @@ fn create_writer(path: &Path, schema: &SchemaRef) -> Result<ArrowWriter<File>, R
 /// The times of the rows in nanoseconds.
 fn times(batch: &RecordBatch) -> Result<Vec<i64>, RewriteError> {
     let column = batch.column_by_name("time");
-    if let Some(times) = column.and_then(|c| c.as_primitive_opt::<TimestampNanosecondType>()) {
+    if let Some(times) =
+        column.and_then(|column| column.as_primitive_opt::<TimestampNanosecondType>())
+    {
         return Ok(times.values().to_vec());
     }
-    let times = column.and_then(|c| c.as_primitive_opt::<TimestampMicrosecondType>());
+    let times = column.and_then(|column| column.as_primitive_opt::<TimestampMicrosecondType>());
     let times = times.ok_or_else(|| RewriteError::ForeignColumn("time".into()))?;
     let times = times.values().iter();
     Ok(times.map(|us| us.saturating_mul(1000)).collect())
@@ -114,19 +116,19 @@ fn copy_rows_before(
     to: &Path,
 ) -> Result<RetainedRows, RewriteError> {
     let mut writer = create_writer(to, &Arc::new(arrow_schema(columns)))?;
-    let (mut rows, mut copied) = (0, 0);
+    let (mut row_count, mut copied_count) = (0, 0);
     for batch in open_reader(from)?.build()? {
         let batch = batch?;
         let is_earlier: Vec<_> = times(&batch)?.iter().map(|ns| *ns < before_ns).collect();
         let earlier = filter_record_batch(&batch, &BooleanArray::from(is_earlier))?;
-        rows += batch.num_rows();
-        copied += earlier.num_rows();
+        row_count += batch.num_rows();
+        copied_count += earlier.num_rows();
         writer.write(&earlier)?;
     }
     writer.close()?;
-    Ok(match copied {
+    Ok(match copied_count {
         0 => RetainedRows::Nothing,
-        _ if copied == rows => RetainedRows::WholeFile,
+        _ if copied_count == row_count => RetainedRows::WholeFile,
         _ => RetainedRows::Partial,
     })
 }
@@ -174,8 +176,8 @@ impl FileMerge<'_> {
                     continue;
                 };
                 for (index, values) in batch.columns().iter().enumerate() {
-                    let in_node = has_value.get(&self.columns[index].source);
-                    if values.is_valid(row) && !in_node.is_some_and(|rows| rows[position]) {
+                    let node_has_value = has_value.get(&self.columns[index].source);
+                    if values.is_valid(row) && !node_has_value.is_some_and(|rows| rows[position]) {
                         additions[index].insert(position, (values.clone(), row));
                         retained = RetainedRows::Partial;
                     }
@@ -197,8 +199,8 @@ impl FileMerge<'_> {
     }
 
     /// Finds the node's rows before a time. Also returns which rows have a value for each tag and field.
-    fn index_node_rows(&self, before_ns: i64) -> Result<NodeRows, RewriteError> {
-        let (mut by_key, mut has_value) = NodeRows::default();
+    fn index_node_rows(&self, before_ns: i64) -> Result<NodeRowIndex, RewriteError> {
+        let (mut by_key, mut has_value) = NodeRowIndex::default();
         let mut first_row = 0;
         for batch in open_reader(self.node_file)?.build()? {
             let batch = batch?;
@@ -238,7 +240,7 @@ impl FileMerge<'_> {
 }
 
 /// The result of [`FileMerge::index_node_rows`].
-type NodeRows = (
+type NodeRowIndex = (
     HashMap<PointKey, KeyMatches>,
     BTreeMap<ColumnSource, Vec<bool>>,
 );

@@ -70,7 +70,9 @@ pub fn read_columns(
     let declared = description.and_then(|json| serde_json::from_str(json).ok());
     // Another program may have changed the columns and kept the metadata.
     let is_accurate = |columns: &Vec<ExportColumn>| {
-        let declared = columns.iter().map(|c| (c.name.clone(), c.column_type));
+        let declared = columns
+            .iter()
+            .map(|column| (column.name.clone(), column.column_type));
         declared.eq(stored.iter().cloned())
     };
     let declared = declared.filter(is_accurate);

@@ -26,7 +26,7 @@ fn conflict_message_names_likely_cause() {
 }
 
 #[test]
-fn conflict_is_found_among_many_distant_series() {
+fn finds_conflict_beyond_tracked_series_limit() {
     const ROWS: usize = 140_000;
     let rows: String = (0..2 * ROWS)
         .map(|row| {

@@ -17,7 +17,7 @@ use rand::{RngExt, SeedableRng};
 use super::*;
 
 /// The debug-formatted value for each combination of tag, time and field.
-type Values = BTreeMap<(String, i64, String), String>;
+type ValueMap = BTreeMap<(String, i64, String), String>;
 
 /// Zones, each with a time at which its clocks are set back.
 const ZONES: [(&str, i64); 5] = [
@@ -139,7 +139,7 @@ struct TestCase {
     encoding: Option<&'static Encoding>,
     /// All options that describe the file.
     options: CsvOptions,
-    expected: Values,
+    expected: ValueMap,
 }
 
 fn random_style(rng: &mut StdRng, zone: &str, pattern: &'static str) -> CsvStyle {
@@ -225,7 +225,7 @@ fn random_case(rng: &mut StdRng) -> TestCase {
     if rng.random_bool(0.3) {
         text += &row(&vec!["[unit]".to_string(); header.len()]);
     }
-    let mut expected = Values::new();
+    let mut expected = ValueMap::new();
     for (tag, seconds) in random_keys(rng, clock_change, resolution) {
         let mut cells = style.time(seconds);
         let note = format!(
@@ -233,27 +233,27 @@ fn random_case(rng: &mut StdRng) -> TestCase {
             WORDS.choose(rng).unwrap(),
             ["", "\nnext line"].choose(rng).unwrap()
         );
-        let mut expect = |field: &str, value: FieldValue<'_>| {
+        let mut add_expected = |field: &str, value: FieldValue<'_>| {
             expected.insert(
                 (tag.to_string(), seconds * SECOND, field.to_string()),
                 format!("{value:?}"),
             )
         };
-        expect("note", FieldValue::String(&note));
+        add_expected("note", FieldValue::String(&note));
         cells.extend([tag.to_string(), note]);
         for (index, decimals) in decimals.iter().enumerate() {
             let (value, number) = style.number(*decimals, rng);
             if index > 0 && rng.random_bool(0.1) {
                 cells.push(style.missing.to_string());
             } else {
-                expect(&header[cells.len()], FieldValue::Float(value));
+                add_expected(&header[cells.len()], FieldValue::Float(value));
                 cells.push(number);
             }
         }
         text += &row(&cells);
     }
     let (file, encoding) = encode(&text, rng);
-    let numbers = header[header.len() - decimals.len()..].iter();
+    let number_columns = header[header.len() - decimals.len()..].iter();
     let options = CsvOptions {
         time: time_names.iter().map(|name| name.to_string()).collect(),
         time_format: Some(pattern.to_string()),
@@ -261,7 +261,7 @@ fn random_case(rng: &mut StdRng) -> TestCase {
         decimal: Some(style.mark),
         accounting: style.accounting,
         missing: vec![style.missing.to_string()],
-        types: numbers
+        types: number_columns
             .map(|name| (name.clone(), FieldType::Float))
             .collect(),
         ..options("tags site")
@@ -289,7 +289,7 @@ fn encode(text: &str, rng: &mut StdRng) -> (Vec<u8>, Option<&'static Encoding>) 
 
 #[track_caller]
 fn assert_exact(result: &ImportResult, case: &TestCase) {
-    let mut stored = Values::new();
+    let mut stored = ValueMap::new();
     for table in decode(result.lines.as_bytes(), &DecodeOptions::default())
         .batch
         .tables

@@ -294,7 +294,7 @@ fn file_changed_after_survey_fails() {
     ] {
         let mut points = plan.points(Box::new(changed.as_bytes())).unwrap();
         let mut results = std::iter::from_fn(|| points.next(&mut Vec::new()).transpose());
-        assert!(results.any(|result| matches!(result, Err(CsvError::Changed))));
+        assert!(results.any(|result| matches!(result, Err(CsvError::FileChanged))));
     }
 }
 
@@ -324,8 +324,8 @@ fn missing_marker_matches_numbers_and_tags() {
 
 #[test]
 fn separator_inferred_from_other_column_adds_note() {
-    for (other, meaning) in [("1,5", "decimals"), ("1.5", "thousands")] {
-        let text = format!("time;v;w\n2026-01-30;1,234;{other}\n2026-01-31;987;\n");
+    for (other_value, meaning) in [("1,5", "decimals"), ("1.5", "thousands")] {
+        let text = format!("time;v;w\n2026-01-30;1,234;{other_value}\n2026-01-31;987;\n");
         let notes = import(&text, &options("")).notes;
         assert!(notes[0].contains(meaning), "{notes:?}");
     }

@@ -226,22 +226,22 @@ fn period_start_option_stores_start_time() {
 #[test]
 fn repeated_hour_follows_row_order_or_is_rejected() {
     // 2025-10-26T00:00:00Z, the first 02:00 in Berlin.
-    const FIRST: i64 = 1_761_436_800 * SECOND;
-    let times = |clock: &[&str]| -> Vec<String> {
-        clock
+    const FIRST_OCCURRENCE: i64 = 1_761_436_800 * SECOND;
+    let times = |clock_times: &[&str]| -> Vec<String> {
+        clock_times
             .iter()
             .map(|time| format!("2025-10-26 {time}"))
             .collect()
     };
-    let half_hours = |clock: &[&str], flags: &str| -> Vec<i64> {
-        let times = times(clock);
+    let half_hours = |clock_times: &[&str], flags: &str| -> Vec<i64> {
+        let times = times(clock_times);
         let timestamps = import_times(
             &times.iter().map(String::as_str).collect::<Vec<_>>(),
             &format!("timezone Europe/Berlin; {flags}"),
         );
         timestamps
             .iter()
-            .map(|time| (time - FIRST) * 2 / HOUR)
+            .map(|time| (time - FIRST_OCCURRENCE) * 2 / HOUR)
             .collect()
     };
     assert_eq!(
@@ -257,7 +257,7 @@ fn repeated_hour_follows_row_order_or_is_rejected() {
         half_hours(&["01:00", "02:00", "03:00"], "later"),
         [-2, 2, 4]
     );
-    for clock in [
+    for clock_times in [
         &["01:00", "02:00", "03:00"][..],
         &[
             "01:30", "02:00", "02:30", "03:00", "01:30", "02:00", "02:30", "03:00",
@@ -266,7 +266,7 @@ fn repeated_hour_follows_row_order_or_is_rejected() {
         &["01:00", "02:00", "02:00", "03:00", "03:00", "04:00"],
         &["01:30", "02:00", "02:00", "02:30", "02:30", "03:00"],
     ] {
-        let times = times(clock);
+        let times = times(clock_times);
         let text = csv_with_times(&times.iter().map(String::as_str).collect::<Vec<_>>());
         assert_rejected(
             &text,

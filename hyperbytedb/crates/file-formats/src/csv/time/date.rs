@@ -71,14 +71,14 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
     let date = TimeScanner(&text[..8])
         .date(DateOrder::Ymd)
         .filter(|_| text >= "19")?;
-    let pair = |start: usize| {
+    let two_digits_at = |start: usize| {
         text.get(start..start + 2)
             .and_then(|digits| digits.parse().ok())
     };
     let time = TimeOfDay {
-        hour: pair(8)?,
-        minute: pair(10).unwrap_or(0),
-        second: pair(12).unwrap_or(0),
+        hour: two_digits_at(8)?,
+        minute: two_digits_at(10).unwrap_or(0),
+        second: two_digits_at(12).unwrap_or(0),
         nanosecond: 0,
     };
     time.on_date(date)
@@ -260,7 +260,7 @@ impl<'a> TimeScanner<'a> {
         let (marker, rest) = self.0.split_at_checked(2)?;
         let is_afternoon = marker.eq_ignore_ascii_case("pm");
         let is_am_pm = is_afternoon || marker.eq_ignore_ascii_case("am");
-        if !is_am_pm || rest.starts_with(|letter: char| letter.is_ascii_alphabetic()) {
+        if !is_am_pm || rest.starts_with(|ch: char| ch.is_ascii_alphabetic()) {
             return None;
         }
         self.0 = rest.trim_start();

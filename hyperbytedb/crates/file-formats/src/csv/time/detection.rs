@@ -56,16 +56,16 @@ impl Timeline {
     fn record(&mut self, row: &RowBuffer<'_>, parsed: Result<ParsedTime, TimeError>) {
         self.digest = hash((self.digest, parsed));
         match parsed {
-            Ok(instant) => {
-                self.duplicate_filter.observe(row.series.hash, instant);
+            Ok(time) => {
+                self.duplicate_filter.observe(row.series.hash, time);
                 if matches!(row.zone, TimeZoneSpec::Named(_)) {
                     self.repeated_hours
-                        .observe(row.sequence_id(), row.record.line, instant);
+                        .observe(row.sequence_id(), row.record.line, time);
                 }
                 self.has_time_of_day = self.has_time_of_day
-                    || row.zone.local(instant.earliest()).time() != NaiveTime::MIN;
+                    || row.zone.local(time.earliest()).time() != NaiveTime::MIN;
             }
-            Err(TimeError::Abbreviation) => {
+            Err(TimeError::WrongAbbreviation) => {
                 self.bad_abbreviation.get_or_insert_with(|| time_cell(row));
             }
             Err(TimeError::Unreadable | TimeError::Nonexistent) => {}
@@ -241,7 +241,7 @@ impl TimeDetector {
     /// Chooses the format. `column` is the name of the time column.
     pub fn finish(mut self, column: String) -> Result<(TimeParser, Timeline), CsvError> {
         if let Some(cell) = self.periods.finish() {
-            return Err(CsvError::Period { column, cell });
+            return Err(CsvError::LooksLikePeriod { column, cell });
         }
         let is_unknown = self.supporting_rows == 0
             || self.candidates[0].parser.format == TimeFormat::CompactShortYear;

@@ -83,11 +83,11 @@ impl TimePattern {
                 .parse_to_owned()
                 .map_err(|_| UNKNOWN_FORMAT_MESSAGE)?,
         );
-        pattern.check().map(|()| pattern)
+        pattern.validate().map(|()| pattern)
     }
 
     /// Rejects a pattern with a part that would be ignored.
-    fn check(&self) -> Result<(), &'static str> {
+    fn validate(&self) -> Result<(), &'static str> {
         use Numeric::{
             Day, Hour, Hour12, IsoWeek, IsoYear, Minute, Month, Ordinal, Second, Timestamp, Year,
             YearMod100,
@@ -143,8 +143,8 @@ impl TimePattern {
         let mut items = self.0.as_slice();
         let (mut is_hour_24, mut suffix) = (false, None);
         while let [item, rest @ ..] = items {
-            let follows_digit = text[..text.len() - scanner.0.len()]
-                .ends_with(|letter: char| letter.is_ascii_digit());
+            let follows_digit =
+                text[..text.len() - scanner.0.len()].ends_with(|ch: char| ch.is_ascii_digit());
             let digits = scanner.0.bytes().take_while(u8::is_ascii_digit).count();
             // In `2026115` the digits could be divided in several ways.
             if follows_digit
@@ -168,7 +168,7 @@ impl TimePattern {
                         .ok()?;
                 }
                 Item::Numeric(Numeric::Nanosecond, _) => {
-                    parsed.set_nanosecond(scanner.fraction()?.into()).ok()?
+                    parsed.set_nanosecond(scanner.fraction()?.into()).ok()?;
                 }
                 Item::Fixed(Fixed::TimezoneName) => {
                     let name = scanner.take_while(|byte| {
@@ -178,7 +178,7 @@ impl TimePattern {
                 }
                 _ => {
                     scanner.0 =
-                        parse_and_remainder(&mut parsed, scanner.0, std::iter::once(item)).ok()?
+                        parse_and_remainder(&mut parsed, scanner.0, std::iter::once(item)).ok()?;
                 }
             }
         }
@@ -233,7 +233,7 @@ fn parse_hour(
     parsed: &mut Parsed,
 ) -> Option<u32> {
     let is_part = |(item, part): &(&Item<'_>, Numeric)| matches!(item, Item::Numeric(actual, _) if actual == part);
-    let parts = items
+    let part_count = items
         .iter()
         .zip([Numeric::Minute, Numeric::Second])
         .take_while(is_part)
@@ -245,18 +245,18 @@ fn parse_hour(
         && lookahead
             .0
             .trim_start()
-            .starts_with(|letter: char| letter.is_ascii_digit());
-    if parts == 0 || is_separate || digits.len() > 2 + 2 * parts {
+            .starts_with(|ch: char| ch.is_ascii_digit());
+    if part_count == 0 || is_separate || digits.len() > 2 + 2 * part_count {
         return scanner.two_digits();
     }
-    let mut clock: u32 = digits.parse().ok()?;
-    if parts == 2 {
-        parsed.set_second((clock % 100).into()).ok()?;
-        clock /= 100;
+    let mut clock_digits: u32 = digits.parse().ok()?;
+    if part_count == 2 {
+        parsed.set_second((clock_digits % 100).into()).ok()?;
+        clock_digits /= 100;
     }
-    parsed.set_minute((clock % 100).into()).ok()?;
-    (*scanner, *items) = (lookahead, &items[parts..]);
-    Some(clock / 100)
+    parsed.set_minute((clock_digits % 100).into()).ok()?;
+    (*scanner, *items) = (lookahead, &items[part_count..]);
+    Some(clock_digits / 100)
 }
 
 /// The date, or the first day if only a year, a quarter, a month or an ISO week is given.
@@ -321,7 +321,7 @@ fn translate_letters(pattern: &str) -> String {
 
 fn translate_go_layout(mut layout: &str) -> String {
     let mut out = String::new();
-    while let Some(letter) = layout.chars().next() {
+    while let Some(ch) = layout.chars().next() {
         // `_2` is a day padded with a space, but `_2006` is an underscore before a year.
         if layout.starts_with("_2") && !layout.starts_with("_2006") {
             layout = &layout[1..];
@@ -330,8 +330,8 @@ fn translate_go_layout(mut layout: &str) -> String {
             .iter()
             .find(|(element, _)| layout.starts_with(element))
         else {
-            out.push(letter);
-            layout = &layout[letter.len_utf8()..];
+            out.push(ch);
+            layout = &layout[ch.len_utf8()..];
             continue;
         };
         out.push_str(item);

@@ -10,7 +10,7 @@ const MIN_OFFSET_VOTES: i64 = 8;
 /// the end of a period is not.
 #[derive(Default)]
 pub(super) struct PeriodDetector {
-    first: Option<ExampleCell>,
+    first_example: Option<ExampleCell>,
     previous: Option<(u32, u32)>,
     /// How often the end stayed the same when the start changed, minus how often both changed.
     offset_votes: i64,
@@ -21,7 +21,7 @@ impl PeriodDetector {
         let Some((start, end)) = parse_period_minutes(text) else {
             return;
         };
-        self.first
+        self.first_example
             .get_or_insert_with(|| ExampleCell::new(line, text));
         if let Some(previous) = self
             .previous
@@ -34,7 +34,8 @@ impl PeriodDetector {
 
     /// Returns an example cell if the times may be periods.
     pub(super) fn finish(self) -> Option<ExampleCell> {
-        self.first.filter(|_| self.offset_votes < MIN_OFFSET_VOTES)
+        self.first_example
+            .filter(|_| self.offset_votes < MIN_OFFSET_VOTES)
     }
 }
 
@@ -45,13 +46,13 @@ fn parse_period_minutes(text: &str) -> Option<(u32, u32)> {
     if !tail.iter().any(|byte| matches!(byte, b'-' | 0x93)) {
         return None;
     }
-    let minutes = |text: &str| {
+    let parse_minutes = |text: &str| {
         let (hour, minute) = text.trim().split_once(':')?;
         Some(u32::from(hour.parse::<u8>().ok()?) * 60 + u32::from(minute.parse::<u8>().ok()?))
     };
     let (rest, end) = text.rsplit_once(['-', '\u{2013}'])?;
-    let end = minutes(end)?;
-    Some((minutes(rest.trim_end().rsplit(' ').next()?)?, end))
+    let end = parse_minutes(end)?;
+    Some((parse_minutes(rest.trim_end().rsplit(' ').next()?)?, end))
 }
 
 /// One end of a period.
@@ -67,8 +68,7 @@ struct PeriodBound<'a> {
 
 impl<'a> PeriodBound<'a> {
     fn parse(text: &'a str) -> Option<Self> {
-        let prefix =
-            text[..text.find(':')?].trim_end_matches(|letter: char| letter.is_ascii_digit());
+        let prefix = text[..text.find(':')?].trim_end_matches(|ch: char| ch.is_ascii_digit());
         let mut scanner = TimeScanner(&text[prefix.len()..]);
         let hour = scanner.two_digits()?;
         scanner.0 = scanner.0.strip_prefix(':')?;
@@ -88,20 +88,19 @@ impl<'a> PeriodBound<'a> {
 /// The start of a period such as `31.01.2026 06:00-06:15` or `2026-01-31 06:00 - 2026-01-31 06:15`. It gets the AM or PM
 /// and the zone of the end if it has none of its own.
 pub fn period_start(text: &str) -> Option<String> {
-    let spaced = [" - ", "\u{2013}", " to "]
+    let spaced_split = [" - ", "\u{2013}", " to "]
         .iter()
         .find_map(|separator| text.split_once(separator));
-    let unspaced = || {
+    let unspaced_split = || {
         let start = PeriodBound::parse(text)?;
         let is_timestamp = start.time.contains('T') && start.time.matches(':').count() > 1;
         let end = start.rest.strip_prefix('-').filter(|_| !is_timestamp)?;
         Some((&text[..text.len() - start.rest.len()], end))
     };
-    let (start_text, end_text) = spaced.or_else(unspaced)?;
+    let (start_text, end_text) = spaced_split.or_else(unspaced_split)?;
     let (Some(start), Some(end)) = (PeriodBound::parse(start_text), PeriodBound::parse(end_text))
     else {
-        let are_dates =
-            !text.contains(':') && end_text.ends_with(|letter: char| letter.is_ascii_digit());
+        let are_dates = !text.contains(':') && end_text.ends_with(|ch: char| ch.is_ascii_digit());
         return are_dates.then(|| start_text.trim_end().to_string());
     };
     // `11:45-12:00 PM` starts in the morning.

@@ -18,7 +18,7 @@ const MAX_ENTRIES: usize = 1 << 20;
 
 /// One of the two occurrences of a local time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Occurrence {
+pub enum TimeOccurrence {
     Earlier,
     Later,
 }
@@ -26,7 +26,7 @@ pub enum Occurrence {
 /// The direction of the times in a series.
 #[derive(Default)]
 struct SeriesTrend {
-    last: Option<i64>,
+    last_time: Option<i64>,
     rises: u64,
     falls: u64,
     /// True if two successive rows outside of repeated hours have the same time.
@@ -67,9 +67,9 @@ pub struct RepeatedHours {
 }
 
 impl RepeatedHours {
-    pub fn observe(&mut self, series: u64, line: u64, instant: ParsedTime) {
-        let time = instant.earliest();
-        let is_repeated = matches!(instant, ParsedTime::Repeated { .. });
+    pub fn observe(&mut self, series: u64, line: u64, parsed_time: ParsedTime) {
+        let time = parsed_time.earliest();
+        let is_repeated = matches!(parsed_time, ParsedTime::Repeated { .. });
         let is_full = self.trends.len().max(self.hours.len()) >= MAX_ENTRIES;
         if is_full && is_repeated {
             self.first_untracked_line.get_or_insert(line);
@@ -78,15 +78,17 @@ impl RepeatedHours {
             return;
         }
         let trend = self.trends.entry(series).or_default();
-        let step = trend.last.replace(time).map(|last| time.cmp(&last));
+        let step = trend.last_time.replace(time).map(|last| time.cmp(&last));
         trend.rises += u64::from(step == Some(Ordering::Greater));
         trend.falls += u64::from(step == Some(Ordering::Less));
-        let ParsedTime::Repeated { day, .. } = instant else {
+        let ParsedTime::Repeated { day, .. } = parsed_time else {
             trend.has_duplicates |= step == Some(Ordering::Equal);
             trend.current_hour = None;
             return;
         };
-        let ongoing_hour = trend.current_hour.filter(|(current, _)| *current == day);
+        let ongoing_hour = trend
+            .current_hour
+            .filter(|(current_day, _)| *current_day == day);
         let (_, first_line) = *trend
             .current_hour
             .insert(ongoing_hour.unwrap_or((day, line)));
@@ -100,7 +102,7 @@ impl RepeatedHours {
     }
 
     /// The occurrence that a row in a repeated hour belongs to; `None` if the row order does not determine it.
-    pub fn occurrence(&self, series: u64, line: u64) -> Option<Occurrence> {
+    pub fn occurrence(&self, series: u64, line: u64) -> Option<TimeOccurrence> {
         let is_tracked = self
             .first_untracked_line
             .is_none_or(|untracked| line < untracked);
@@ -121,9 +123,9 @@ impl RepeatedHours {
         };
         let is_earlier = (line < reversals.last_line) == is_rising;
         (reversals.count == 1).then_some(if is_earlier {
-            Occurrence::Earlier
+            TimeOccurrence::Earlier
         } else {
-            Occurrence::Later
+            TimeOccurrence::Later
         })
     }
 

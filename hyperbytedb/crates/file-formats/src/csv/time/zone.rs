@@ -33,7 +33,7 @@ pub enum TimeError {
     /// Clocks skip this local time.
     Nonexistent,
     /// The text has a zone abbreviation that the time zone does not use at that time.
-    Abbreviation,
+    WrongAbbreviation,
 }
 
 /// A time zone.
@@ -100,7 +100,7 @@ impl TimeZoneSpec {
         };
         let zone = match zone {
             Self::Named(zone) => zone,
-            Self::Fixed(_) if abbreviation.is_some() => return Err(TimeError::Abbreviation),
+            Self::Fixed(_) if abbreviation.is_some() => return Err(TimeError::WrongAbbreviation),
             Self::Fixed(offset_seconds) => {
                 let time = local.and_utc().timestamp_nanos_opt();
                 let time =
@@ -124,10 +124,10 @@ impl TimeZoneSpec {
             }
             LocalResult::None => return Err(TimeError::Nonexistent),
         };
-        let fits = |time: DateTime<Tz>| {
+        let matches_abbreviation = |time: DateTime<Tz>| {
             abbreviation.is_none_or(|name| time.offset().abbreviation() == Some(name))
         };
-        match (fits(earlier), fits(later)) {
+        match (matches_abbreviation(earlier), matches_abbreviation(later)) {
             (true, true) if earlier != later => Ok(ParsedTime::Repeated {
                 earlier: nanoseconds(earlier)?,
                 later: nanoseconds(later)?,
@@ -135,7 +135,7 @@ impl TimeZoneSpec {
             }),
             (true, _) => nanoseconds(earlier).map(ParsedTime::Exact),
             (_, true) => nanoseconds(later).map(ParsedTime::Exact),
-            _ => Err(TimeError::Abbreviation),
+            _ => Err(TimeError::WrongAbbreviation),
         }
     }
 

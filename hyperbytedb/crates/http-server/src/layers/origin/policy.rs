@@ -22,7 +22,7 @@ use hyper::{HeaderMap, Method, Request};
 use url::Host;
 
 /// The console sends this header, which proves that it has the node's origin even if a proxy has replaced `Host`.
-const CONSOLE: &str = "x-hyperbytedb-console";
+const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
 const FETCH_SITE: &str = "sec-fetch-site";
 const FETCH_MODE: &str = "sec-fetch-mode";
 const FORWARDED_FOR: &str = "x-forwarded-for";
@@ -111,7 +111,7 @@ impl OriginPolicy {
         if let Some(page) = self.rebindable_origin(request) {
             return OriginVerdict::Reject(page.into());
         }
-        if headers.contains_key(CONSOLE) {
+        if headers.contains_key(CONSOLE_HEADER) {
             return OriginVerdict::Allow;
         }
         if header_text(headers, ACCEPT).is_some_and(|accepted| accepted.starts_with("image/")) {
@@ -127,7 +127,7 @@ impl OriginPolicy {
             .into_iter()
             .chain(header_text(headers, FORWARDED_HOST));
         let is_same_origin = header_text(headers, FETCH_SITE) == Some("same-origin")
-            || headers.contains_key(CONSOLE)
+            || headers.contains_key(CONSOLE_HEADER)
             || authorities
                 .any(|host| Site::from_authority(&page.scheme, host).as_ref() == Some(page));
         is_same_origin && (page.scheme == "https" || self.rebindable_origin(request).is_none())
@@ -171,11 +171,11 @@ fn is_browser(headers: &HeaderMap) -> bool {
 
 /// The host and port that a request is addressed to. HTTP/2 has them in the URI.
 fn authority<B>(request: &Request<B>) -> Option<&str> {
-    let in_uri = request
+    let uri_authority = request
         .uri()
         .authority()
         .map(|authority| authority.as_str());
-    in_uri.or_else(|| header_text(request.headers(), HOST))
+    uri_authority.or_else(|| header_text(request.headers(), HOST))
 }
 
 /// The value of a header. A non-ASCII value counts as empty, not as absent.

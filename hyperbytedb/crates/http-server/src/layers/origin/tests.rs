@@ -24,7 +24,7 @@ fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
     policy.decide(&request.body(()).unwrap())
 }
 
-const FOREIGN: &[&str] = &[
+const FOREIGN_REQUESTS: &[&str] = &[
     "POST 127.0.0.1:8086 | origin: https://evil.example | sec-fetch-site: cross-site",
     "POST 10.0.0.1:8086 | origin: http://evil.example",
     "OPTIONS 10.0.0.1:8086 | origin: http://evil.example",
@@ -53,7 +53,7 @@ const FOREIGN: &[&str] = &[
 
 #[test]
 fn foreign_page_rejection_names_config_key() {
-    for head in FOREIGN {
+    for head in FOREIGN_REQUESTS {
         let OriginVerdict::Reject(error) = decide(&policy(&["https://other.example"]), head) else {
             panic!("{head}");
         };
@@ -63,7 +63,7 @@ fn foreign_page_rejection_names_config_key() {
 
 #[test]
 fn wildcard_allows_every_page() {
-    for head in FOREIGN {
+    for head in FOREIGN_REQUESTS {
         assert_eq!(
             decide(&policy(&["*"]), head),
             OriginVerdict::Allow,

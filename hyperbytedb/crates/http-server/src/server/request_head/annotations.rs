@@ -35,11 +35,11 @@ struct QueueState {
 }
 
 impl AnnotationQueue {
-    pub fn add(&self, number: u64, annotation: RequestAnnotation) {
+    pub fn add(&self, request_number: u64, annotation: RequestAnnotation) {
         self.state
             .lock()
             .annotations
-            .push_back((number, annotation));
+            .push_back((request_number, annotation));
     }
 
     /// Called when the next request begins; returns its annotation, if there is one.

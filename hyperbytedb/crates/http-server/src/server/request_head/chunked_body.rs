@@ -1,9 +1,9 @@
 //! Finds the end of a chunked body (RFC 9112, section 7.1).
 
 /// The maximum size of the trailer fields after the last chunk.
-const TRAILER_BYTES_MAX: usize = 16 << 10;
+const MAX_TRAILER_BYTES: usize = 16 << 10;
 /// The maximum number of hexadecimal digits in a chunk size, so that it fits into a `u64`.
-const DIGITS_MAX: u8 = 16;
+const MAX_SIZE_DIGITS: u8 = 16;
 
 /// The body is not a valid chunked body.
 #[derive(Debug, PartialEq, Eq)]
@@ -104,7 +104,7 @@ impl ChunkScanner {
             (ChunkState::Trailer, b'\r') => ChunkState::TrailerLf,
             (ChunkState::TrailerStart | ChunkState::Trailer, b'\t' | b' '..=b'~' | 0x80..) => {
                 self.trailer_bytes += 1;
-                if self.trailer_bytes > TRAILER_BYTES_MAX {
+                if self.trailer_bytes > MAX_TRAILER_BYTES {
                     return Err(InvalidChunk);
                 }
                 ChunkState::Trailer
@@ -117,7 +117,7 @@ impl ChunkScanner {
 
     fn push_digit(&mut self, byte: u8) -> Result<ChunkState, InvalidChunk> {
         self.digits += 1;
-        if self.digits > DIGITS_MAX {
+        if self.digits > MAX_SIZE_DIGITS {
             return Err(InvalidChunk);
         }
         let digit = char::from(byte).to_digit(16).ok_or(InvalidChunk)?;

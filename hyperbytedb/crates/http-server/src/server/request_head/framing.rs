@@ -10,13 +10,13 @@ use crate::layers::HeadError;
 /// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The number of empty lines that are skipped before a head, because some clients add one after a body.
-const EMPTY_LINES_MAX: u8 = 4;
+const MAX_EMPTY_LINES: u8 = 4;
 
 /// Size limits for request heads.
 #[derive(Debug, Clone, Copy)]
 pub struct HeadLimits {
-    pub bytes: usize,
-    pub headers: usize,
+    pub max_bytes: usize,
+    pub max_headers: usize,
 }
 
 /// The number of bytes that may be forwarded unchanged, and the reason why the scan stopped there.
@@ -57,16 +57,16 @@ enum FramingState {
     /// In a head; holds the number of bytes already searched for its end.
     Head(usize),
     /// In a fixed-length body; holds the number of remaining bytes.
-    Length(u64),
-    Chunks(ChunkScanner),
+    FixedBody(u64),
+    ChunkedBody(ChunkScanner),
     /// HTTP/2: all bytes are forwarded unchanged.
-    Opaque,
+    Passthrough,
     Ended,
 }
 
 /// Tracks whether a connection's byte stream is in a head or a body.
 #[derive(Debug)]
-pub struct Framing {
+pub struct FramingTracker {
     limits: HeadLimits,
     state: FramingState,
     /// The number of complete heads.
@@ -74,7 +74,7 @@ pub struct Framing {
     empty_lines: u8,
 }
 
-impl Framing {
+impl FramingTracker {
     pub fn new(limits: HeadLimits) -> Self {
         Self {
             limits,
@@ -98,7 +98,7 @@ impl Framing {
     pub fn is_in_body(&self) -> bool {
         matches!(
             self.state,
-            FramingState::Length(_) | FramingState::Chunks(_)
+            FramingState::FixedBody(_) | FramingState::ChunkedBody(_)
         )
     }
 
@@ -117,9 +117,9 @@ impl Framing {
                 break StopReason::Incomplete;
             }
             match &mut self.state {
-                FramingState::Opaque => offset = bytes.len(),
+                FramingState::Passthrough => offset = bytes.len(),
                 FramingState::Ended => break StopReason::Incomplete,
-                FramingState::Length(remaining) => {
+                FramingState::FixedBody(remaining) => {
                     let count = rest
                         .len()
                         .min(usize::try_from(*remaining).unwrap_or(usize::MAX));
@@ -129,7 +129,7 @@ impl Framing {
                         self.state = FramingState::Head(0);
                     }
                 }
-                FramingState::Chunks(scanner) => match scanner.scan(rest) {
+                FramingState::ChunkedBody(scanner) => match scanner.scan(rest) {
                     Ok(count) => {
                         offset += count;
                         if scanner.is_complete() {
@@ -146,7 +146,7 @@ impl Framing {
                     if rest[..length] != PREFACE[..length] {
                         self.state = FramingState::Head(0);
                     } else if length == PREFACE.len() {
-                        self.state = FramingState::Opaque;
+                        self.state = FramingState::Passthrough;
                     } else {
                         break StopReason::Incomplete;
                     }
@@ -168,7 +168,7 @@ impl Framing {
 
     /// The length of a head that is forwarded unchanged, or of an empty line before it.
     fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
-        if rest.starts_with(b"\r\n") && self.empty_lines < EMPTY_LINES_MAX {
+        if rest.starts_with(b"\r\n") && self.empty_lines < MAX_EMPTY_LINES {
             self.empty_lines += 1;
             return Ok(2);
         }
@@ -176,8 +176,10 @@ impl Framing {
             return Err(StopReason::Incomplete);
         }
         let Some(length) = parse::find_end(rest, searched_bytes) else {
-            if rest.len() >= self.limits.bytes {
-                return Err(StopReason::Rejected(HeadError::TooLarge(self.limits.bytes)));
+            if rest.len() >= self.limits.max_bytes {
+                return Err(StopReason::Rejected(HeadError::TooLarge(
+                    self.limits.max_bytes,
+                )));
             }
             self.state = FramingState::Head(rest.len());
             return Err(StopReason::Incomplete);
@@ -189,8 +191,8 @@ impl Framing {
         self.empty_lines = 0;
         self.state = match head.body {
             BodyFraming::Length(0) => FramingState::Head(0),
-            BodyFraming::Length(length) => FramingState::Length(length),
-            BodyFraming::Chunked => FramingState::Chunks(ChunkScanner::default()),
+            BodyFraming::Length(length) => FramingState::FixedBody(length),
+            BodyFraming::Chunked => FramingState::ChunkedBody(ChunkScanner::default()),
         };
         let (target, query) = match target {
             RequestTarget::Unchanged => return Ok(length),
@@ -210,10 +212,10 @@ impl Framing {
     }
 
     fn parse_head(&self, head: &[u8]) -> Result<(ParsedHead, RequestTarget), HeadError> {
-        if head.len() > self.limits.bytes {
-            return Err(HeadError::TooLarge(self.limits.bytes));
+        if head.len() > self.limits.max_bytes {
+            return Err(HeadError::TooLarge(self.limits.max_bytes));
         }
-        let parsed = parse::parse_head(head, self.limits.headers)?;
+        let parsed = parse::parse_head(head, self.limits.max_headers)?;
         let target = target::parse(&head[parsed.target.clone()])?;
         Ok((parsed, target))
     }

@@ -7,7 +7,7 @@ use memchr::{memchr, memchr_iter};
 use crate::layers::HeadError;
 
 /// The longest header name that the HTTP library accepts, in bytes.
-const NAME_BYTES_MAX: usize = u16::MAX as usize;
+const MAX_HEADER_NAME_BYTES: usize = u16::MAX as usize;
 
 /// The framing of a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,22 +86,22 @@ impl<'a> LineReader<'a> {
 /// target.
 fn parse_request_line(line: &[u8]) -> Result<(Range<usize>, bool), HeadError> {
     let malformed = HeadError::Malformed("invalid request line");
-    let begin = memchr(b' ', line).ok_or(malformed)? + 1;
-    let method = &line[..begin - 1];
+    let start = memchr(b' ', line).ok_or(malformed)? + 1;
+    let method = &line[..start - 1];
     if method.is_empty() || !method.iter().all(|byte| is_token(*byte)) {
         return Err(malformed);
     }
     let end = memchr::memrchr(b' ', line).ok_or(malformed)?;
-    if end <= begin {
+    if end <= start {
         return Err(malformed);
     }
     let is_http_11 = match &line[end + 1..] {
         b"HTTP/1.1" => true,
         b"HTTP/1.0" => false,
-        version if version.starts_with(b"HTTP/") => return Err(HeadError::Version),
+        version if version.starts_with(b"HTTP/") => return Err(HeadError::UnsupportedVersion),
         _ => return Err(malformed),
     };
-    Ok((begin..end, is_http_11))
+    Ok((start..end, is_http_11))
 }
 
 /// The headers that describe the body.
@@ -120,7 +120,7 @@ impl FramingHeaders {
         }
         let colon = memchr(b':', line).ok_or(HeadError::Malformed("a header without a colon"))?;
         let (name, value) = (&line[..colon], &line[colon + 1..]);
-        let has_valid_length = (1..=NAME_BYTES_MAX).contains(&name.len());
+        let has_valid_length = (1..=MAX_HEADER_NAME_BYTES).contains(&name.len());
         if !has_valid_length || !name.iter().all(|byte| is_token(*byte)) {
             return Err(HeadError::Malformed("empty or invalid header name"));
         }
@@ -176,7 +176,7 @@ impl FramingHeaders {
 }
 
 /// The bytes allowed in methods and header names.
-const TOKEN: [bool; 256] = {
+const IS_TOKEN_BYTE: [bool; 256] = {
     let mut token = [false; 256];
     let mut byte = 0;
     while byte < 256 {
@@ -191,7 +191,7 @@ const TOKEN: [bool; 256] = {
 };
 
 fn is_token(byte: u8) -> bool {
-    TOKEN[byte as usize]
+    IS_TOKEN_BYTE[byte as usize]
 }
 
 fn is_header_value_byte(byte: u8) -> bool {
@@ -291,7 +291,7 @@ mod tests {
             assert!(matches!(result, Err(HeadError::Malformed(_))), "{line}");
         }
         let http_2 = parse_framing("GET / HTTP/2.0\r\n\r\n");
-        assert_eq!(http_2, Err(HeadError::Version));
+        assert_eq!(http_2, Err(HeadError::UnsupportedVersion));
         let too_many_headers =
             parse_framing(&format!("GET / HTTP/1.1\r\n{}\r\n", "A: b\r\n".repeat(4)));
         assert_eq!(too_many_headers, Err(HeadError::TooManyHeaders(3)));

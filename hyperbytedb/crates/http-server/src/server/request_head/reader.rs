@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf, Take};
 use tokio::time::Sleep;
 
 use super::annotations::{AnnotationQueue, RequestAnnotation};
-use super::framing::{Framing, HeadLimits, StopReason};
+use super::framing::{FramingTracker, HeadLimits, StopReason};
 use crate::layers::HeadError;
 
 /// The size of each read while a head is incomplete.
@@ -25,22 +25,22 @@ const PASSTHROUGH_READ_BYTES: u64 = 64 << 10;
 const PLACEHOLDER_HEAD: &[u8] = b"GET / HTTP/1.1\r\nconnection: close\r\n\r\n";
 /// The time and the number of bytes for which a closing connection keeps reading from its client. Otherwise the system
 /// would reset the connection and discard the response.
-const LINGER: Duration = Duration::from_secs(1);
-const LINGER_BYTES_MAX: usize = 16 << 20;
+const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
+const MAX_LINGER_BYTES: usize = 16 << 20;
 
 /// Passes bytes through if the HTTP library can parse them, and replaces or refuses heads that it cannot.
 pub struct HeadReader<T> {
     /// The limit is set before each read into the library's buffer.
     stream: Take<T>,
-    framing: Framing,
+    framing: FramingTracker,
     annotations: Arc<AnnotationQueue>,
     header_timeout: Duration,
     /// Bytes that were read but not parsed: an incomplete head, or the bytes after a replaced one.
     unparsed: BytesMut,
     /// Bytes to return before anything else.
-    ready: BytesMut,
+    pending_output: BytesMut,
     state: ReaderState,
-    linger: Linger,
+    linger: LingerState,
 }
 
 /// The state of the reader.
@@ -54,7 +54,7 @@ enum ReaderState {
 }
 
 #[derive(Default)]
-struct Linger {
+struct LingerState {
     is_shut_down: bool,
     timer: Option<Pin<Box<Sleep>>>,
     bytes: usize,
@@ -70,13 +70,13 @@ impl<T: AsyncRead> HeadReader<T> {
     ) -> Self {
         Self {
             stream: stream.take(PASSTHROUGH_READ_BYTES),
-            framing: Framing::new(limits),
+            framing: FramingTracker::new(limits),
             annotations,
             header_timeout,
             unparsed: BytesMut::new(),
-            ready: BytesMut::new(),
+            pending_output: BytesMut::new(),
             state: ReaderState::Open,
-            linger: Linger::default(),
+            linger: LingerState::default(),
         }
     }
 
@@ -89,7 +89,7 @@ impl<T: AsyncRead> HeadReader<T> {
                 replacement,
             } => {
                 self.unparsed.extend_from_slice(&rest[length..]);
-                self.ready.extend_from_slice(&replacement.head);
+                self.pending_output.extend_from_slice(&replacement.head);
                 if let Some(query) = replacement.query {
                     self.annotations
                         .add(self.framing.head_count(), RequestAnnotation::Query(query));
@@ -108,7 +108,7 @@ impl<T: AsyncRead> HeadReader<T> {
             self.framing.head_count(),
             RequestAnnotation::Rejected(error),
         );
-        self.ready.extend_from_slice(PLACEHOLDER_HEAD);
+        self.pending_output.extend_from_slice(PLACEHOLDER_HEAD);
         self.unparsed.clear();
         self.state = ReaderState::Rejected;
     }
@@ -124,20 +124,20 @@ impl<T: AsyncRead> HeadReader<T> {
         }
         let mut rest = unparsed;
         let passed = rest.split_to(scan.bytes);
-        if self.ready.is_empty() {
-            self.ready = passed;
+        if self.pending_output.is_empty() {
+            self.pending_output = passed;
         } else {
-            self.ready.extend_from_slice(&passed)
+            self.pending_output.extend_from_slice(&passed);
         }
         self.handle_stop(&rest, scan.stop);
         true
     }
 
     /// Copies pending output into the library's buffer.
-    fn copy_ready(&mut self, out: &mut ReadBuf<'_>) {
-        let count = self.ready.len().min(out.remaining());
-        out.put_slice(&self.ready[..count]);
-        self.ready.advance(count);
+    fn copy_pending_output(&mut self, out: &mut ReadBuf<'_>) {
+        let count = self.pending_output.len().min(out.remaining());
+        out.put_slice(&self.pending_output[..count]);
+        self.pending_output.advance(count);
     }
 }
 
@@ -148,17 +148,17 @@ impl<T: AsyncRead + Unpin> HeadReader<T> {
         context: &mut Context<'_>,
         out: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<bool>> {
-        let before = out.filled().len();
+        let filled_before = out.filled().len();
         self.stream.set_limit(PASSTHROUGH_READ_BYTES);
         ready!(Pin::new(&mut self.stream).poll_read(context, out))?;
-        let received = &out.filled()[before..];
+        let received = &out.filled()[filled_before..];
         if received.is_empty() {
             return Poll::Ready(Ok(true));
         }
         let scan = self.framing.scan(received);
         if scan.bytes < received.len() || scan.stop != StopReason::Incomplete {
             self.handle_stop(&received[scan.bytes..], scan.stop);
-            out.set_filled(before + scan.bytes);
+            out.set_filled(filled_before + scan.bytes);
         }
         Poll::Ready(Ok(scan.bytes > 0))
     }
@@ -177,9 +177,9 @@ impl<T: AsyncRead + Unpin> HeadReader<T> {
         let linger = &mut self.linger;
         let timer = linger
             .timer
-            .get_or_insert_with(|| Box::pin(tokio::time::sleep(LINGER)));
+            .get_or_insert_with(|| Box::pin(tokio::time::sleep(LINGER_TIMEOUT)));
         let mut storage = [const { MaybeUninit::<u8>::uninit() }; READ_BYTES];
-        while timer.as_mut().poll(context).is_pending() && linger.bytes < LINGER_BYTES_MAX {
+        while timer.as_mut().poll(context).is_pending() && linger.bytes < MAX_LINGER_BYTES {
             let mut buffer = ReadBuf::uninit(&mut storage);
             match ready!(Pin::new(self.stream.get_mut()).poll_read(context, &mut buffer)) {
                 Ok(()) if buffer.filled().is_empty() => break,
@@ -200,8 +200,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for HeadReader<T> {
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
         loop {
-            if !this.ready.is_empty() {
-                this.copy_ready(out);
+            if !this.pending_output.is_empty() {
+                this.copy_pending_output(out);
                 return Poll::Ready(Ok(()));
             }
             match this.state {

@@ -8,7 +8,7 @@ use memchr::{memchr, memmem};
 use crate::layers::HeadError;
 
 /// The longest target that the HTTP library accepts, in bytes.
-pub const TARGET_BYTES_MAX: usize = (u16::MAX - 1) as usize;
+pub const MAX_TARGET_BYTES: usize = (u16::MAX - 1) as usize;
 
 /// The class of a byte in a target.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,18 +62,18 @@ pub fn parse(target: &[u8]) -> Result<RequestTarget, HeadError> {
     let is_plain = target
         .iter()
         .all(|byte| BYTE_CLASSES[*byte as usize] == ByteClass::Plain);
-    if is_plain && target.len() <= TARGET_BYTES_MAX {
+    if is_plain && target.len() <= MAX_TARGET_BYTES {
         check_form(target)?;
         return Ok(RequestTarget::Unchanged);
     }
     let query_start = memchr(b'?', target).unwrap_or(target.len());
     check_bytes(target, query_start)?;
     let path = percent_encode(target, 0..query_start);
-    if path.len() > TARGET_BYTES_MAX {
-        return Err(HeadError::PathTooLong(TARGET_BYTES_MAX));
+    if path.len() > MAX_TARGET_BYTES {
+        return Err(HeadError::PathTooLong(MAX_TARGET_BYTES));
     }
     let query = percent_encode(target, query_start..target.len());
-    if path.len() + query.len() > TARGET_BYTES_MAX {
+    if path.len() + query.len() > MAX_TARGET_BYTES {
         check_form(&[&path, b"?".as_slice()].concat())?;
         // Skips the question mark. Encoded bytes are ASCII.
         let query = query.into_iter().skip(1).map(char::from).collect();
@@ -170,16 +170,16 @@ mod tests {
 
     #[test]
     fn long_query_is_split_and_long_path_rejected() {
-        let query = format!("q={}<", "x".repeat(TARGET_BYTES_MAX));
+        let query = format!("q={}<", "x".repeat(MAX_TARGET_BYTES));
         let split = parse(format!("/query?{query}").as_bytes());
         let expected = query.replace('<', "%3C");
         assert_eq!(split, Ok(RequestTarget::Split("/query".into(), expected)));
-        let path = format!("/{}", "x".repeat(TARGET_BYTES_MAX));
+        let path = format!("/{}", "x".repeat(MAX_TARGET_BYTES));
         assert_eq!(
             parse(path.as_bytes()),
-            Err(HeadError::PathTooLong(TARGET_BYTES_MAX))
+            Err(HeadError::PathTooLong(MAX_TARGET_BYTES))
         );
-        let longest = format!("/?{}", "x".repeat(TARGET_BYTES_MAX - 2));
+        let longest = format!("/?{}", "x".repeat(MAX_TARGET_BYTES - 2));
         assert_eq!(parse(longest.as_bytes()), Ok(RequestTarget::Unchanged));
     }
 

@@ -22,8 +22,8 @@ use super::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
 use crate::layers::HeadError;
 
 const LIMITS: HeadLimits = HeadLimits {
-    bytes: 8 << 10,
-    headers: 100,
+    max_bytes: 8 << 10,
+    max_headers: 100,
 };
 
 /// Returns its chunks one at a time, then the end of the stream.
@@ -94,11 +94,11 @@ fn split_at_offsets(bytes: &[u8], mut offsets: Vec<usize>) -> Vec<Vec<u8>> {
     offsets.sort_unstable();
     offsets.dedup();
     let mut chunks = Vec::new();
-    let mut begin = 0;
+    let mut start = 0;
     for offset in offsets.into_iter().chain([bytes.len()]) {
-        if offset > begin {
-            chunks.push(bytes[begin..offset].to_vec());
-            begin = offset;
+        if offset > start {
+            chunks.push(bytes[start..offset].to_vec());
+            start = offset;
         }
     }
     chunks
@@ -210,9 +210,9 @@ proptest! {
 }
 
 /// Both directions of a connection: reads return the chunks, writes are discarded.
-struct Connection(HeadReader<ChunkedInput>);
+struct MockConnection(HeadReader<ChunkedInput>);
 
-impl AsyncRead for Connection {
+impl AsyncRead for MockConnection {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
@@ -222,7 +222,7 @@ impl AsyncRead for Connection {
     }
 }
 
-impl AsyncWrite for Connection {
+impl AsyncWrite for MockConnection {
     fn poll_write(
         self: Pin<&mut Self>,
         _context: &mut Context<'_>,
@@ -266,7 +266,7 @@ async fn requests_seen_by_hyper(chunks: Vec<Vec<u8>>) -> Vec<(String, Option<Str
         })
     };
     let connection = hyper::server::conn::http1::Builder::new()
-        .serve_connection(TokioIo::new(Connection(reader)), service);
+        .serve_connection(TokioIo::new(MockConnection(reader)), service);
     // The connection ends with an error when the input is cut off.
     let _result = connection.await;
     std::mem::take(&mut requests.lock())
@@ -297,10 +297,10 @@ fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
         let mut content = Vec::new();
         if field("transfer-encoding").is_some() {
             loop {
-                let Some(line) = body.windows(2).position(|window| window == b"\r\n") else {
+                let Some(line_end) = body.windows(2).position(|window| window == b"\r\n") else {
                     return requests;
                 };
-                let size = String::from_utf8_lossy(&body[..line]).into_owned();
+                let size = String::from_utf8_lossy(&body[..line_end]).into_owned();
                 let size = size
                     .split(';')
                     .next()
@@ -310,7 +310,7 @@ fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
                 let Ok(size) = usize::from_str_radix(&size, 16) else {
                     return requests;
                 };
-                body = &body[line + 2..];
+                body = &body[line_end + 2..];
                 if size == 0 {
                     break;
                 }
@@ -322,11 +322,11 @@ fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
             }
             // The trailer fields after the last chunk.
             loop {
-                let Some(line) = body.windows(2).position(|window| window == b"\r\n") else {
+                let Some(line_end) = body.windows(2).position(|window| window == b"\r\n") else {
                     return requests;
                 };
-                body = &body[line + 2..];
-                if line == 0 {
+                body = &body[line_end + 2..];
+                if line_end == 0 {
                     break;
                 }
             }
@@ -405,16 +405,19 @@ fn rejected_head_stays_in_order_and_stops_reading() {
 
 #[test]
 fn unterminated_head_is_rejected_at_size_limit() {
-    for bytes in [vec![b'a'; LIMITS.bytes], b"\r\n".repeat(LIMITS.bytes)] {
+    for bytes in [
+        vec![b'a'; LIMITS.max_bytes],
+        b"\r\n".repeat(LIMITS.max_bytes),
+    ] {
         let output = read_unsplit(&bytes);
         assert_eq!(output.end, "refused");
     }
-    let long = format!("GET /?{} HTTP/1.1\r\n\r\n", "x".repeat(LIMITS.bytes));
+    let long_head = format!("GET /?{} HTTP/1.1\r\n\r\n", "x".repeat(LIMITS.max_bytes));
     let output = read_chunks(
-        split_at_offsets(long.as_bytes(), (0..long.len()).collect()),
+        split_at_offsets(long_head.as_bytes(), (0..long_head.len()).collect()),
         10,
     );
-    assert!(is_rejected(&output, HeadError::TooLarge(LIMITS.bytes)));
+    assert!(is_rejected(&output, HeadError::TooLarge(LIMITS.max_bytes)));
 }
 
 #[test]

@@ -36,8 +36,8 @@ proptest! {
         let mut fast = Vec::new();
         if let Some(end) = scan.scan_plain(2, std::iter::empty(), &mut fast) {
             let mut slow = Vec::new();
-            prop_assert_eq!(scan.check(2), Ok(end));
-            prop_assert_eq!(scan.split(&scan.line[2..end], &mut slow), Ok(None));
+            prop_assert_eq!(scan.validate_fields(2), Ok(end));
+            prop_assert_eq!(scan.split_fields(&scan.line[2..end], &mut slow), Ok(None));
             let fast: Vec<_> = fast.iter().map(key_and_value).collect();
             let slow: Vec<_> = slow.iter().map(key_and_value).collect();
             prop_assert_eq!(fast, slow);

@@ -4,16 +4,16 @@ use super::*;
 
 /// The size of a batch's columns in bytes.
 fn column_bytes(batch: &Batch) -> usize {
-    let cell = |column: &FieldColumn| match &column.values {
+    let cell_bytes = |column: &FieldColumn| match &column.values {
         Values::Boolean(_) => 2,
         Values::String(_) => 5,
         _ => 9,
     };
-    let table = |table: &crate::batch::Table| {
-        let row: usize = table.fields.iter().map(cell).sum();
-        table.rows() * (row + 12)
+    let table_bytes = |table: &crate::batch::Table| {
+        let row_bytes: usize = table.fields.iter().map(cell_bytes).sum();
+        table.rows() * (row_bytes + 12)
     };
-    batch.tables.iter().map(table).sum()
+    batch.tables.iter().map(table_bytes).sum()
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn invalid_numbers_report_influxdb_errors() {
 
 #[test]
 fn invalid_timestamps_report_influxdb_errors() {
-    let range = "time outside range -9223372036854775806 - 9223372036854775806";
+    let range_error = "time outside range -9223372036854775806 - 9223372036854775806";
     for (time, reason) in [
         ("1\r1", "bad timestamp"),
         ("1\t", "bad timestamp"),
@@ -123,9 +123,9 @@ fn invalid_timestamps_report_influxdb_errors() {
         ("-", "strconv.ParseInt: parsing \"-\": invalid syntax"),
         ("1 2", "point is invalid"),
         ("1 # c", "point is invalid"),
-        ("9223372036854775807", range),
-        ("9223372036854775807 12", range),
-        ("-9223372036854775807", range),
+        ("9223372036854775807", range_error),
+        ("9223372036854775807 12", range_error),
+        ("-9223372036854775807", range_error),
         (
             "-92233720368547758078",
             "strconv.ParseInt: parsing \"-92233720368547758078\": value out of range",

@@ -5,7 +5,7 @@ use test_support::setting;
 
 use super::*;
 
-const PARTS: [&[u8]; 32] = [
+const FRAGMENTS: [&[u8]; 32] = [
     b"m",
     b",",
     b" ",
@@ -40,7 +40,7 @@ const PARTS: [&[u8]; 32] = [
     b"9223372036854775808",
 ];
 
-const SEEDS: [&[u8]; 4] = [
+const SEED_BODIES: [&[u8]; 4] = [
     b"cpu,host=a,region=b value=1i,other=2.5,on=t 1000000000\ncpu,host=b value=2i 5\n",
     b"m\\ x,t\\,k=v\\=w f\\ k=\"a \\\"b\\\" \\\\ c\",g=1u -5\n",
     b"m v=\"line\nbreak\",w=1 1\n# comment\n\n m v=2\n",
@@ -50,14 +50,14 @@ const SEEDS: [&[u8]; 4] = [
 fn random_body(rng: &mut SeededRng) -> Vec<u8> {
     if rng.below(4) == 0 {
         let count = rng.below(24);
-        let part = |_| PARTS[rng.below(PARTS.len())];
+        let part = |_| FRAGMENTS[rng.below(FRAGMENTS.len())];
         return (0..count).flat_map(part).copied().collect();
     }
-    let mut body = SEEDS[rng.below(SEEDS.len())].to_vec();
+    let mut body = SEED_BODIES[rng.below(SEED_BODIES.len())].to_vec();
     for _ in 0..1 + rng.below(4) {
         let start = rng.below(body.len() + 1);
         let end = (start + rng.below(4)).min(body.len());
-        let part = PARTS[rng.below(PARTS.len())];
+        let part = FRAGMENTS[rng.below(FRAGMENTS.len())];
         match rng.below(3) {
             0 => drop(body.splice(start..start, part.iter().copied())),
             1 => drop(body.splice(start..end, part.iter().copied())),

@@ -50,14 +50,14 @@ fn precision_scales_and_bounds_timestamps() {
 
 #[test]
 fn unknown_precision_is_rejected() {
-    let text = |error: InvalidPrecision| error.to_string();
+    let to_message = |error: InvalidPrecision| error.to_string();
     assert_eq!(
-        Precision::parse("us").map_err(text),
+        Precision::parse("us").map_err(to_message),
         Err("invalid precision \"us\" (use n, u, ms, s, m or h)".to_owned())
     );
     assert_eq!(Precision::parse_v2("us"), Ok(Precision::Microsecond));
     assert_eq!(
-        Precision::parse_v2("m").map_err(text),
+        Precision::parse_v2("m").map_err(to_message),
         Err("invalid precision \"m\" (use ns, us, ms or s)".to_owned())
     );
 }

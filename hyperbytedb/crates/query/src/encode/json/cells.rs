@@ -48,7 +48,7 @@ fn is_plain(byte: u8) -> bool {
 }
 
 /// Returns true if no byte needs an escape. The loop has no early exit, so that the compiler can vectorize it.
-fn are_plain(bytes: &[u8]) -> bool {
+fn all_plain(bytes: &[u8]) -> bool {
     bytes
         .iter()
         .fold(true, |plain, byte| plain & is_plain(*byte))
@@ -58,7 +58,7 @@ fn are_plain(bytes: &[u8]) -> bool {
 fn is_plain_text(texts: &StringArray) -> bool {
     let offsets = texts.value_offsets();
     let (from, to) = (offsets[0] as usize, offsets[texts.len()] as usize);
-    are_plain(&texts.value_data()[from..to])
+    all_plain(&texts.value_data()[from..to])
 }
 
 #[inline]
@@ -72,7 +72,7 @@ pub fn write_quoted(plain: &[u8], out: &mut Vec<u8>) {
 /// Appends a quoted and escaped string.
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
     let bytes = text.as_bytes();
-    if are_plain(bytes) {
+    if all_plain(bytes) {
         return write_quoted(bytes, out);
     }
     out.push(b'"');

@@ -25,8 +25,8 @@ pub fn fits_sql_limits(expr: &Expr) -> bool {
 }
 
 /// The number of leaves in the SQL of an expression; `None` if it is nested too deeply.
-fn count_leaves(expr: &Expr, levels: usize) -> Option<usize> {
-    let count_child = |child: &Expr| count_leaves(child, levels.checked_sub(1)?);
+fn count_leaves(expr: &Expr, max_depth: usize) -> Option<usize> {
+    let count_child = |child: &Expr| count_leaves(child, max_depth.checked_sub(1)?);
     Some(match expr {
         Expr::Paren(inner) => count_child(inner)?,
         Expr::Binary { op, lhs, rhs } => {
@@ -163,7 +163,7 @@ fn symbol(op: BinaryOp) -> &'static str {
 }
 
 fn push_match(
-    positive: bool,
+    should_match: bool,
     lhs: &Expr,
     rhs: &Expr,
     layout: &ColumnLayout,
@@ -177,7 +177,7 @@ fn push_match(
     let left = to_sql(lhs, layout)?;
     // In ClickHouse, a dot matches a newline by default. In Go, and therefore in InfluxDB, it does not.
     let pattern = literal(&format!("(?-s){pattern}"));
-    let negation = if positive { "" } else { "NOT " };
+    let negation = if should_match { "" } else { "NOT " };
     out.push_str(&format!("({negation}match({left}, {pattern}))"));
     Ok(())
 }

@@ -20,14 +20,14 @@ use crate::read::cost::MAX_SINGLE_THREAD_ROWS;
 use crate::read::layout::ColumnLayout;
 use crate::read::open::open_view;
 use crate::read::plan::base_plan;
-use crate::scan::{AggregateFunction, Batches, Scan, ScanOutput, ScanPlan, ScanReader};
+use crate::scan::{AggregateFunction, BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
 
 /// A [`ScanReader`] over the storage engine and the embedded ClickHouse.
 pub struct ClickHouseReader {
     engine: Arc<Engine>,
     pool: Arc<Pool>,
     /// The number of threads per query; 0 means one per core.
-    threads_max: usize,
+    max_threads: usize,
 }
 
 /// A scan that ClickHouse is executing.
@@ -53,11 +53,11 @@ impl Drop for RunningScan {
 
 impl ClickHouseReader {
     #[must_use]
-    pub fn new(engine: Arc<Engine>, pool: Arc<Pool>, threads_max: usize) -> Self {
+    pub fn new(engine: Arc<Engine>, pool: Arc<Pool>, max_threads: usize) -> Self {
         Self {
             engine,
             pool,
-            threads_max,
+            max_threads,
         }
     }
 
@@ -82,7 +82,7 @@ struct PreparedScan {
 }
 
 impl ScanReader for ClickHouseReader {
-    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<Batches, QueryError> {
+    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
         context.check()?;
         let prepared = self.prepare(scan, context)?;
         match prepared.filter(|p| !p.sql.is_empty()) {
@@ -107,7 +107,7 @@ impl ClickHouseReader {
         prepared: PreparedScan,
         scan: &Scan,
         context: &QueryContext,
-    ) -> Result<Batches, QueryError> {
+    ) -> Result<BatchStream, QueryError> {
         let PreparedScan {
             sql,
             tables,
@@ -196,16 +196,16 @@ impl ClickHouseReader {
 
 impl ClickHouseReader {
     fn settings(&self, rows: u64, context: &QueryContext, streamed: bool) -> String {
-        let threads = match self.threads_max {
+        let threads = match self.max_threads {
             _ if rows <= MAX_SINGLE_THREAD_ROWS => 1,
             0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
             threads => threads,
         };
         let mut settings = format!(
             "max_threads = {threads}, max_memory_usage = {}, max_bytes_before_external_sort = {}",
-            context.memory_bytes_max,
+            context.max_memory_bytes,
             // A sort that spills to disk also needs memory for merging.
-            context.memory_bytes_max / 3
+            context.max_memory_bytes / 3
         );
         // For a streamed query, ClickHouse would also count the time that the client takes to read.
         if let Some(time_left) = context.time_left().filter(|_| !streamed) {
@@ -219,22 +219,22 @@ impl ClickHouseReader {
 
 /// Returns true if a condition contains the same comparison twice.
 fn has_repeated_comparison(filter: &Expr) -> bool {
-    let (mut seen, mut repeats) = (HashSet::new(), false);
+    let (mut seen, mut has_repeat) = (HashSet::new(), false);
     filter.walk(&mut |expr| {
         if let Expr::Binary { op, .. } = expr
             && !matches!(op, BinaryOp::And | BinaryOp::Or)
         {
-            repeats |= !seen.insert(expr.to_string());
+            has_repeat |= !seen.insert(expr.to_string());
         }
     });
-    repeats
+    has_repeat
 }
 
 fn query_error(error: &ChdbError, context: &QueryContext) -> QueryError {
     match error {
         ChdbError::Timeout => QueryError::Timeout,
         ChdbError::Memory => QueryError::MemoryLimit {
-            limit_bytes: context.memory_bytes_max,
+            limit_bytes: context.max_memory_bytes,
         },
         other => QueryError::Internal(other.to_string()),
     }

@@ -203,7 +203,7 @@ fn select_files(
     };
     let path = format!(
         "{}/{relative_paths}",
-        view.root().to_string_lossy().trim_end_matches('/')
+        view.data_dir().to_string_lossy().trim_end_matches('/')
     );
     format!(
         "SELECT {} FROM file({}, Parquet, {}) AS s WHERE {}",
@@ -283,8 +283,8 @@ fn stream_reader(
             StreamedUnit::Run(view_run) => {
                 run = view_run;
                 match view.slice_run(&run, view.time, &columns) {
-                    Some(unit) => {
-                        owned = unit;
+                    Some(sliced) => {
+                        owned = sliced;
                         &owned
                     }
                     None => &run.rows,

@@ -44,9 +44,9 @@ pub type AccumulatorFactory = Box<dyn Fn() -> Box<dyn Accumulator> + Send + Sync
 
 /// Creates the accumulator for a call.
 #[must_use]
-pub fn accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
+pub fn new_accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
     use AggregateFunction::{Count, First, Max, Mean, Min, Sum};
-    if let Some(accumulator) = statistics::accumulator(call) {
+    if let Some(accumulator) = statistics::new_accumulator(call) {
         return accumulator;
     }
     match (call.function, call.field.field_type) {
@@ -297,7 +297,7 @@ trait SelectorType: Send + 'static {
     fn value(array: &Self::Array, row: usize) -> Self::Value;
     fn array(values: Vec<Option<Self::Value>>) -> ArrayRef;
     /// The first row with the smallest or the largest value, if it can be found faster than row by row.
-    fn extreme(
+    fn find_extreme(
         _array: &Self::Array,
         _range: Range<usize>,
         _selector: SelectorKind,
@@ -320,7 +320,7 @@ where
     fn array(values: Vec<Option<T::Native>>) -> ArrayRef {
         Arc::new(PrimitiveArray::<T>::from_iter(values))
     }
-    fn extreme(
+    fn find_extreme(
         array: &PrimitiveArray<T>,
         range: Range<usize>,
         selector: SelectorKind,
@@ -418,7 +418,7 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         match self.selector {
             SelectorKind::First => valid.next(),
             SelectorKind::Last => valid.next_back(),
-            _ if let Some(row) = P::extreme(array, range, self.selector) => Some(row),
+            _ if let Some(row) = P::find_extreme(array, range, self.selector) => Some(row),
             SelectorKind::Min | SelectorKind::Max => {
                 let mut best = valid.next()?;
                 let mut value = P::value(array, best);

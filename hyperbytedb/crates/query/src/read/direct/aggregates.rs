@@ -9,7 +9,7 @@ use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
 use storage::{Rows, SeriesId, TimeSpan, long_work};
 
-use super::accumulate::{Accumulator, AccumulatorFactory, accumulator, from_counts};
+use super::accumulate::{Accumulator, AccumulatorFactory, from_counts, new_accumulator};
 use super::counts::{self, KnownCounts};
 use super::first_last;
 use super::groups::{NO_GROUP, SeriesGroups};
@@ -47,10 +47,10 @@ struct AggregatePlan<'a> {
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
     groups: SeriesGroups,
-    rows: u64,
+    row_count: u64,
     bounds: TimeSpan,
     /// True if rows need not be read when their number is known.
-    only_counts: bool,
+    is_count_only: bool,
 }
 
 /// Computes the aggregates; `None` if there are none.
@@ -75,9 +75,9 @@ pub fn aggregate(
         calls,
         fields: calls.iter().map(field_index).collect(),
         groups: SeriesGroups::new(&units.view, &scan.dimensions),
-        rows: units.rows,
+        row_count: units.rows,
         bounds: time_bounds(units),
-        only_counts: counts::is_count_only(&scan.output) && !units.has_filter(),
+        is_count_only: counts::is_count_only(&scan.output) && !units.has_filter(),
     };
     if let Some(end) = units.end() {
         let mut total = plan.empty_partial();
@@ -114,11 +114,11 @@ impl AggregatePlan<'_> {
             slots: SlotTable::new(
                 self.groups.values.len(),
                 self.window,
-                self.rows,
+                self.row_count,
                 self.bounds,
                 self.scan.time.min,
             ),
-            accumulators: self.calls.iter().map(accumulator).collect(),
+            accumulators: self.calls.iter().map(new_accumulator).collect(),
             fields: self.fields.clone(),
         }
     }
@@ -142,7 +142,7 @@ impl AggregatePlan<'_> {
         if total
             .accumulators
             .iter()
-            .all(|call| call.is_order_independent())
+            .all(|accumulator| accumulator.is_order_independent())
         {
             return self.run_unordered_pass(total, new_partial, units, context);
         }
@@ -175,7 +175,7 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<PartialAggregate, QueryError> {
         let idle_partials = Mutex::new(vec![total]);
-        let (memory_limit, threads) = (context.memory_bytes_max, units.threads.max(1));
+        let (memory_limit, threads) = (context.max_memory_bytes, units.threads.max(1));
         map_units(&units.list, units.threads, context, |unit| {
             let idle = idle_partials.lock().pop();
             let mut partial = idle.unwrap_or_else(new_partial);
@@ -247,12 +247,12 @@ impl AggregatePlan<'_> {
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        if let Some(unit) = units.in_place(unit) {
+        if let Some(unit) = units.as_in_place_run(unit) {
             let bytes = ROW_BYTES + VALUE_BYTES * units.layout.column_ids().len() as u64;
             context.scan_budget.add(unit.rows, unit.rows * bytes);
             return self.aggregate_rows(partial, &unit.run.rows, unit.by_series(), units, context);
         }
-        if self.only_counts
+        if self.is_count_only
             && let ScanUnit::File(file) = unit
             && let Some(known_counts) = counts::count_file_part(units, file, &partial.fields)?
         {
@@ -291,13 +291,13 @@ impl AggregatePlan<'_> {
                 rows.push(*count as i64);
             }
         }
-        for (call, has_values) in partial
+        for (accumulator, has_values) in partial
             .accumulators
             .iter_mut()
             .zip(&known_counts.has_values)
         {
             if *has_values {
-                call.merge(from_counts(rows.clone()).as_ref(), &slots);
+                accumulator.merge(from_counts(rows.clone()).as_ref(), &slots);
             }
         }
     }
@@ -334,7 +334,7 @@ impl AggregatePlan<'_> {
         arrays: &[ArrayRef],
     ) {
         let mut from = range.start;
-        let (mut previous_end, mut length) = (None, 1);
+        let (mut previous_end, mut bucket_len) = (None, 1);
         while from < range.end {
             let (start, last) = match previous_end {
                 Some(previous_end) => partial.slots.bucket_after(previous_end, rows.times[from]),
@@ -342,11 +342,11 @@ impl AggregatePlan<'_> {
             };
             previous_end = Some(last);
             let rest = &rows.times[from..range.end];
-            length = end_of_bucket(rest, last, length);
-            let to = from + length;
+            bucket_len = count_bucket_rows(rest, last, bucket_len);
+            let to = from + bucket_len;
             let slot = partial.slots.slot(group, start);
-            for (call, array) in partial.accumulators.iter_mut().zip(arrays) {
-                call.update(slot, array, &rows.times, from..to);
+            for (accumulator, array) in partial.accumulators.iter_mut().zip(arrays) {
+                accumulator.update(slot, array, &rows.times, from..to);
             }
             from = to;
         }
@@ -416,7 +416,10 @@ impl AggregatePlan<'_> {
 impl PartialAggregate {
     /// The memory of the retained values, in bytes.
     fn bytes(&self) -> usize {
-        self.accumulators.iter().map(|call| call.bytes()).sum()
+        self.accumulators
+            .iter()
+            .map(|accumulator| accumulator.bytes())
+            .sum()
     }
 }
 
@@ -439,7 +442,7 @@ fn field_arrays(
 
 /// Counts the leading `times` (ascending) that are at most `last`. The buckets of a regular series have equal lengths,
 /// so the previous length is a good `guess`. The guess must not be 0.
-fn end_of_bucket(times: &[i64], last: i64, guess: usize) -> usize {
+fn count_bucket_rows(times: &[i64], last: i64, guess: usize) -> usize {
     if matches!(times.get(guess - 1..), Some([inside, outside, ..]) if *inside <= last && last < *outside)
     {
         return guess;
@@ -469,15 +472,15 @@ pub fn batch_from_arrays(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryErro
 
 #[cfg(test)]
 mod tests {
-    use super::end_of_bucket;
+    use super::count_bucket_rows;
 
     #[test]
-    fn end_of_bucket_is_correct_for_any_guess() {
+    fn count_bucket_rows_is_correct_for_any_guess() {
         let times: Vec<i64> = (0..100).collect();
         for last in 0..120 {
             for guess in 1..120 {
                 assert_eq!(
-                    end_of_bucket(&times, last, guess),
+                    count_bucket_rows(&times, last, guess),
                     (last as usize + 1).min(100)
                 );
             }

@@ -41,7 +41,7 @@ pub fn count_file_part(
     let mut has_values = Vec::with_capacity(fields.len());
     for field in fields {
         let presence = match field {
-            Some(index) => presence(units, unit, &units.layout.fields[*index])?,
+            Some(index) => field_presence(units, unit, &units.layout.fields[*index])?,
             None => ColumnPresence::None,
         };
         if presence == ColumnPresence::Some {
@@ -58,14 +58,14 @@ pub fn count_file_part(
 }
 
 /// Determines whether all, some or none of the rows have a value of a field in any of its columns.
-fn presence(
+fn field_presence(
     units: &ScanUnits,
     unit: &FilePart,
     field: &FieldColumn,
 ) -> Result<ColumnPresence, QueryError> {
     let mut combined = ColumnPresence::None;
     for (column, _, _) in &field.columns {
-        match units.view.presence(unit, *column)? {
+        match units.view.column_presence(unit, *column)? {
             ColumnPresence::All => return Ok(ColumnPresence::All),
             ColumnPresence::Some => combined = ColumnPresence::Some,
             ColumnPresence::None => {}

@@ -9,24 +9,24 @@ const MAX_COUNTERS: usize = 1 << 16;
 /// The number of counters that is allowed even for very few values.
 const MIN_COUNTERS: usize = 16;
 
-pub trait Number: Copy + Default + PartialOrd + Send + Sync + 'static {
+pub trait NumericValue: Copy + Default + PartialOrd + Send + Sync + 'static {
     /// The distance from `low` to this value; `None` for floats and for very large distances.
-    fn steps_above(self, low: Self) -> Option<usize>;
+    fn offset_from(self, low: Self) -> Option<usize>;
     /// This value plus an offset.
-    fn add_steps(self, steps: usize) -> Self;
+    fn add_offset(self, steps: usize) -> Self;
     fn to_f64(self) -> f64;
     /// The difference between this value and a smaller one.
     fn minus(self, smaller: Self) -> f64;
 }
 
-impl Number for i64 {
-    fn steps_above(self, low: i64) -> Option<usize> {
+impl NumericValue for i64 {
+    fn offset_from(self, low: i64) -> Option<usize> {
         usize::try_from(self.checked_sub(low)?).ok()
     }
     fn minus(self, smaller: i64) -> f64 {
         self.wrapping_sub(smaller) as f64
     }
-    fn add_steps(self, steps: usize) -> i64 {
+    fn add_offset(self, steps: usize) -> i64 {
         self.wrapping_add_unsigned(steps as u64)
     }
     fn to_f64(self) -> f64 {
@@ -34,14 +34,14 @@ impl Number for i64 {
     }
 }
 
-impl Number for u64 {
-    fn steps_above(self, low: u64) -> Option<usize> {
+impl NumericValue for u64 {
+    fn offset_from(self, low: u64) -> Option<usize> {
         usize::try_from(self.checked_sub(low)?).ok()
     }
     fn minus(self, smaller: u64) -> f64 {
         self.wrapping_sub(smaller) as f64
     }
-    fn add_steps(self, steps: usize) -> u64 {
+    fn add_offset(self, steps: usize) -> u64 {
         self.wrapping_add(steps as u64)
     }
     fn to_f64(self) -> f64 {
@@ -49,14 +49,14 @@ impl Number for u64 {
     }
 }
 
-impl Number for f64 {
-    fn steps_above(self, _low: f64) -> Option<usize> {
+impl NumericValue for f64 {
+    fn offset_from(self, _low: f64) -> Option<usize> {
         None
     }
     fn minus(self, smaller: f64) -> f64 {
         self - smaller
     }
-    fn add_steps(self, _steps: usize) -> f64 {
+    fn add_offset(self, _steps: usize) -> f64 {
         self
     }
     fn to_f64(self) -> f64 {
@@ -75,11 +75,11 @@ pub struct ValueDistribution<V> {
     total: usize,
 }
 
-fn compare<V: Number>(a: &V, b: &V) -> Ordering {
+fn compare<V: NumericValue>(a: &V, b: &V) -> Ordering {
     a.partial_cmp(b).unwrap_or(Ordering::Equal)
 }
 
-impl<V: Number> ValueDistribution<V> {
+impl<V: NumericValue> ValueDistribution<V> {
     pub fn len(&self) -> usize {
         self.total
     }
@@ -97,7 +97,7 @@ impl<V: Number> ValueDistribution<V> {
             let (low, counts) = (self.low, self.counts.as_mut_slice());
             for value in values {
                 // `ensure_counters` has created the counter.
-                if let Some(count) = value.steps_above(low).and_then(|step| counts.get_mut(step)) {
+                if let Some(count) = value.offset_from(low).and_then(|step| counts.get_mut(step)) {
                     *count += 1;
                 }
             }
@@ -111,9 +111,9 @@ impl<V: Number> ValueDistribution<V> {
         if other.counts.is_empty() {
             return self.add(&other.list);
         }
-        let high = other.low.add_steps(other.counts.len() - 1);
+        let high = other.low.add_offset(other.counts.len() - 1);
         if self.ensure_counters(other.low, high, other.total) {
-            let from = other.low.steps_above(self.low).unwrap_or_default();
+            let from = other.low.offset_from(self.low).unwrap_or_default();
             for (count, other_count) in self.counts[from..].iter_mut().zip(&other.counts) {
                 *count += other_count;
             }
@@ -131,15 +131,15 @@ impl<V: Number> ValueDistribution<V> {
         }
         let (mut from, mut to) = (low, high);
         if let Some(last) = self.counts.len().checked_sub(1) {
-            let end = self.low.add_steps(last);
+            let end = self.low.add_offset(last);
             from = if self.low < low { self.low } else { low };
             to = if end > high { end } else { high };
         }
         let max_counters = (2 * (self.total + new_values)).clamp(MIN_COUNTERS, MAX_COUNTERS);
-        match to.steps_above(from).filter(|steps| *steps < max_counters) {
+        match to.offset_from(from).filter(|steps| *steps < max_counters) {
             Some(steps) => {
                 if !self.counts.is_empty() {
-                    let prepended = self.low.steps_above(from).unwrap_or_default();
+                    let prepended = self.low.offset_from(from).unwrap_or_default();
                     self.counts.splice(0..0, std::iter::repeat_n(0, prepended));
                 }
                 self.low = from;
@@ -159,7 +159,7 @@ impl<V: Number> ValueDistribution<V> {
         let counts = self.counts.iter().enumerate();
         counts.flat_map(|(step, count)| {
             std::iter::repeat_n(
-                self.low.add_steps(step),
+                self.low.add_offset(step),
                 usize::try_from(*count).unwrap_or(0),
             )
         })
@@ -172,7 +172,7 @@ impl<V: Number> ValueDistribution<V> {
             for (step, count) in self.counts.iter().enumerate() {
                 let cumulative = smaller_count + usize::try_from(*count).unwrap_or(usize::MAX);
                 if rank < cumulative {
-                    return (self.low.add_steps(step), smaller_count);
+                    return (self.low.add_offset(step), smaller_count);
                 }
                 smaller_count = cumulative;
             }
@@ -191,7 +191,7 @@ impl<V: Number> ValueDistribution<V> {
             let mut steps = self.counts.iter().enumerate();
             let (step, _) = steps.find(|(_, count)| *count == max_count)?;
             let is_unique = steps.all(|(_, count)| count != max_count);
-            return is_unique.then(|| self.low.add_steps(step));
+            return is_unique.then(|| self.low.add_offset(step));
         }
         self.list.sort_unstable_by(compare);
         let runs = || self.list.chunk_by(|a, b| a == b);
@@ -223,29 +223,29 @@ mod tests {
         #[test]
         fn distribution_matches_sorted_list(parts in prop::collection::vec(
             (prop::collection::vec(value(), 0..40), any::<bool>()), 0..6)) {
-            let (mut tally, mut sorted) = (ValueDistribution::default(), Vec::new());
+            let (mut distribution, mut sorted) = (ValueDistribution::default(), Vec::new());
             for (values, via_merge) in parts {
                 if via_merge {
                     let mut other = ValueDistribution::default();
                     other.add(&values);
-                    tally.merge_from(&other);
+                    distribution.merge_from(&other);
                 } else {
-                    tally.add(&values);
+                    distribution.add(&values);
                 }
                 sorted.extend(values);
             }
             sorted.sort_unstable();
-            prop_assert_eq!(tally.len(), sorted.len());
+            prop_assert_eq!(distribution.len(), sorted.len());
             for (rank, value) in sorted.iter().enumerate() {
                 let smaller = sorted.partition_point(|other| other < value);
-                prop_assert_eq!(tally.value_at_rank(rank), (*value, smaller));
+                prop_assert_eq!(distribution.value_at_rank(rank), (*value, smaller));
             }
             let runs = || sorted.chunk_by(|a, b| a == b);
             let max_count = runs().map(<[i64]>::len).max();
             let modes: Vec<i64> = runs().filter(|run| Some(run.len()) == max_count).map(|run| run[0]).collect();
-            prop_assert_eq!(tally.mode(), modes.first().copied().filter(|_| modes.len() == 1));
+            prop_assert_eq!(distribution.mode(), modes.first().copied().filter(|_| modes.len() == 1));
             sorted.dedup();
-            prop_assert_eq!(tally.distinct_count(), sorted.len());
+            prop_assert_eq!(distribution.distinct_count(), sorted.len());
         }
     }
 }

@@ -150,7 +150,7 @@ impl FilterTerm {
             references.push(reference);
             Some(references.len() - 1)
         };
-        let expression = Expression::condition(term, &mut lookup)?;
+        let expression = Expression::compile_condition(term, &mut lookup)?;
         Ok(Self {
             expression,
             references,

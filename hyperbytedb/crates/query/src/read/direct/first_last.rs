@@ -58,12 +58,12 @@ pub fn required_end(output: &ScanOutput) -> Option<SeriesEnd> {
 
 /// The cost of reading the first or last row of this many series, in rows.
 #[must_use]
-pub fn cost(series: u64) -> u64 {
-    series * SINGLE_ROW_COST
+pub fn read_cost(series_count: u64) -> u64 {
+    series_count * SINGLE_ROW_COST
 }
 
 /// A source that may contain the first or last rows of a series.
-pub enum EndSource {
+pub enum RowSource {
     File(Arc<FileHandle>),
     Run(SortedRun),
     /// A time slice in which sources overlap.
@@ -82,10 +82,10 @@ pub fn read(
     end: SeriesEnd,
     context: &QueryContext,
 ) -> Result<Vec<Arc<Rows>>, QueryError> {
-    let columns = units.layout.column_ids().len();
+    let column_count = units.layout.column_ids().len();
     let sources = sources_by_closeness(&units.view, end);
     let mut view = units.view.clone();
-    let mut completed = CompletedSeries::new(end, columns);
+    let mut completed = CompletedSeries::new(end, column_count);
     let mut result = Vec::new();
     let mut total_cost = 0;
     for (closeness, source) in sources {
@@ -122,7 +122,7 @@ pub fn read(
 }
 
 /// The candidate sources, each with its closeness to `end`, closest first.
-pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSource)> {
+pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSource)> {
     let unmerged_ranges = view.unmerged_ranges();
     let source_closeness = |source: TimeSpan| {
         let overlaps = unmerged_ranges
@@ -137,12 +137,12 @@ pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSou
     let mut sources = Vec::new();
     for file in &view.files {
         if let Some(closeness) = source_closeness(file.time_span()) {
-            sources.push((closeness, EndSource::File(file.clone())));
+            sources.push((closeness, RowSource::File(file.clone())));
         }
     }
     for run in &view.runs {
         if let Some(closeness) = source_closeness(run.time_span()) {
-            sources.push((closeness, EndSource::Run(run.clone())));
+            sources.push((closeness, RowSource::Run(run.clone())));
         }
     }
     for slice in view.merge_slices() {
@@ -150,21 +150,21 @@ pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, EndSou
             SeriesEnd::First => slice.first,
             SeriesEnd::Last => slice.last,
         };
-        sources.push((end.closeness(closest_time), EndSource::Slice(slice)));
+        sources.push((end.closeness(closest_time), RowSource::Slice(slice)));
     }
     sources.sort_by_key(|(closeness, _)| std::cmp::Reverse(*closeness));
     sources
 }
 
 /// Splits a source into units, restricted to the series of the view.
-pub fn split_source(view: &ReadView, source: EndSource) -> Result<Vec<ScanUnit>, QueryError> {
+pub fn split_source(view: &ReadView, source: RowSource) -> Result<Vec<ScanUnit>, QueryError> {
     Ok(match source {
-        EndSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
-        EndSource::Run(run) => {
+        RowSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
+        RowSource::Run(run) => {
             let units = view.run_parts(&run, UNIT_ROWS);
             units.into_iter().map(ScanUnit::Run).collect()
         }
-        EndSource::File(file) => {
+        RowSource::File(file) => {
             let units = view.file_parts(&file, UNIT_ROWS)?;
             units.into_iter().map(ScanUnit::File).collect()
         }
@@ -174,7 +174,7 @@ pub fn split_source(view: &ReadView, source: EndSource) -> Result<Vec<ScanUnit>,
 /// The cost of reading a unit, in rows.
 pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
     match unit {
-        ScanUnit::File(unit) => cost(unit.series_count() as u64),
+        ScanUnit::File(unit) => read_cost(unit.series_count() as u64),
         ScanUnit::Merge(unit) => unit.rows,
         // Rows in memory need no decoding.
         ScanUnit::Run(unit) => unit.ranges.len() as u64,
@@ -185,23 +185,23 @@ pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
 /// Tracks the series whose first or last values have been found.
 struct CompletedSeries {
     end: SeriesEnd,
-    columns: usize,
+    column_count: usize,
     /// For each series, the closeness at which all of its columns have a value.
     closeness: HashMap<SeriesId, i64>,
 }
 
 impl CompletedSeries {
-    fn new(end: SeriesEnd, columns: usize) -> Self {
+    fn new(end: SeriesEnd, column_count: usize) -> Self {
         Self {
             end,
-            columns,
+            column_count,
             closeness: HashMap::new(),
         }
     }
 
     /// Records the rows that were read.
     fn record(&mut self, rows: &Rows) {
-        if rows.columns.len() < self.columns {
+        if rows.columns.len() < self.column_count {
             return;
         }
         for (series, range) in rows.by_series() {
@@ -266,7 +266,7 @@ pub fn read_run_ends(unit: &RunPart, end: SeriesEnd, columns: &[ColumnId]) -> Op
 }
 
 /// Returns true if each series has a row outside the merge windows with a value in every column.
-fn covers_all_series(rows: &Rows, series: usize, windows: &[TimeSpan]) -> bool {
+fn covers_all_series(rows: &Rows, series_count: usize, windows: &[TimeSpan]) -> bool {
     let is_merged = |time: &i64| windows.iter().any(|window| window.contains(*time));
     if rows.times.iter().any(is_merged) {
         return false;
@@ -286,7 +286,7 @@ fn covers_all_series(rows: &Rows, series: usize, windows: &[TimeSpan]) -> bool {
         }
         series_seen += 1;
     }
-    series_seen == series
+    series_seen == series_count
 }
 
 #[cfg(test)]

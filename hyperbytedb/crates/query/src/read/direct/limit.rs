@@ -128,7 +128,7 @@ impl LimitScan {
         );
         let mut limit = self.limit;
         loop {
-            let ends = remaining.ends(self.end == SeriesEnd::Last, limit);
+            let ends = remaining.take_end_rows(self.end == SeriesEnd::Last, limit);
             let rows = ends.read(view, columns)?;
             let complete = self.complete_series(&rows, &remaining, &ends);
             let incomplete = remaining
@@ -183,7 +183,7 @@ fn has_value(rows: &Rows, row: usize) -> bool {
 /// A subset of the series and rows of one source.
 trait SourcePart: Sized {
     fn series_rows(&self) -> Vec<(SeriesId, u64)>;
-    fn ends(&self, last: bool, rows: u64) -> Self;
+    fn take_end_rows(&self, last: bool, rows: u64) -> Self;
     fn for_series(&self, series: &SeriesSet) -> Self;
     /// Reads its rows that need no merging.
     fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError>;
@@ -194,7 +194,7 @@ impl SourcePart for FilePart {
         self.series_rows().collect()
     }
 
-    fn ends(&self, last: bool, rows: u64) -> Self {
+    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
         self.first_or_last_rows(last, rows)
     }
 
@@ -217,7 +217,7 @@ impl SourcePart for RunPart {
         self.series_rows()
     }
 
-    fn ends(&self, last: bool, rows: u64) -> Self {
+    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
         self.first_or_last_rows(last, rows)
     }
 

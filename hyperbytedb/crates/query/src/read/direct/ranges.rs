@@ -15,12 +15,12 @@ use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::RANGE_ROWS;
-use crate::scan::{Batches, Scan, ScanOutput, TimeBounds};
+use crate::scan::{BatchStream, Scan, ScanOutput, TimeBounds};
 
 /// The maximum number of rows in a range that is filtered by fields. The filter usually removes most of them.
 const FILTERED_RANGE_ROWS: u64 = 8 * RANGE_ROWS;
 /// Ranges that exceed the memory limit are not split below this number of rows.
-const RANGE_ROWS_MIN: u64 = 1_000;
+const MIN_RANGE_ROWS: u64 = 1_000;
 /// The factor by which ranges shrink if the filtered rows of one exceed the memory limit.
 const SHRINK_FACTOR: u64 = 4;
 /// The approximate number of rows in the first range if the rows of each group are limited.
@@ -28,10 +28,10 @@ const FIRST_RANGE_ROWS: u64 = 50_000;
 /// The factor by which each next range of a limited scan may grow.
 const GROWTH_FACTOR: u64 = 4;
 
-struct BatchRange {
+struct ScanRange {
     groups: Range<usize>,
     time: TimeBounds,
-    rows_max: u64,
+    max_rows: u64,
 }
 
 /// Reads a scan range by range.
@@ -44,9 +44,9 @@ struct RangeReader {
     /// The series of each group, sorted.
     members: Vec<Vec<SeriesId>>,
     /// The remaining ranges in reverse order.
-    pending: Vec<BatchRange>,
+    pending: Vec<ScanRange>,
     /// The batches of the current range.
-    batches: Batches,
+    batches: BatchStream,
     /// The group that is read in time slices, and the number of rows that remain until its limit.
     limited_group: Option<(usize, u64)>,
 }
@@ -58,20 +58,20 @@ pub fn read_in_ranges(
     all_units: &ScanUnits,
     threads: usize,
     context: &QueryContext,
-) -> Batches {
+) -> BatchStream {
     let members = match scan.dimensions.as_slice() {
         [] => vec![Vec::new()],
         dimensions => group_members(&SeriesGroups::new(&all_units.view, dimensions), all_units),
     };
-    let rows_max = match &scan.output {
+    let max_rows = match &scan.output {
         ScanOutput::Rows { limit: Some(_), .. } => FIRST_RANGE_ROWS,
         _ if all_units.has_filter() => FILTERED_RANGE_ROWS,
         _ => RANGE_ROWS,
     };
-    let full_range = BatchRange {
+    let full_range = ScanRange {
         groups: 0..members.len(),
         time: scan.time,
-        rows_max,
+        max_rows,
     };
     Box::new(RangeReader {
         engine,
@@ -119,7 +119,7 @@ impl Iterator for RangeReader {
 
 impl RangeReader {
     /// Opens a range, or splits it and schedules the parts.
-    fn open_range(&mut self, range: BatchRange) -> Result<(), QueryError> {
+    fn open_range(&mut self, range: ScanRange) -> Result<(), QueryError> {
         self.context.check()?;
         let Some(limit) = self.remaining_limit(&range) else {
             return Ok(());
@@ -140,7 +140,7 @@ impl RangeReader {
         };
         // Pages of a file are selected as a whole, so a time slice may have far fewer rows than its units.
         let estimated_rows = units.rows.min(units.view.estimated_rows());
-        if estimated_rows > range.rows_max {
+        if estimated_rows > range.max_rows {
             let parts = self.split(&range, &units, estimated_rows);
             if parts.len() > 1 {
                 self.pending.extend(parts.into_iter().rev());
@@ -151,12 +151,12 @@ impl RangeReader {
             match read_sorted_rows(&scan, fields, tags, limit, &units, &self.context) {
                 Ok(batches) => self.batches = batches,
                 Err(error @ QueryError::MemoryLimit { .. }) => {
-                    let smaller = BatchRange {
-                        rows_max: estimated_rows / SHRINK_FACTOR,
+                    let smaller = ScanRange {
+                        max_rows: estimated_rows / SHRINK_FACTOR,
                         ..range
                     };
                     let parts = self.split(&smaller, &units, estimated_rows);
-                    if smaller.rows_max < RANGE_ROWS_MIN || parts.len() < 2 {
+                    if smaller.max_rows < MIN_RANGE_ROWS || parts.len() < 2 {
                         return Err(error);
                     }
                     self.pending.extend(parts.into_iter().rev());
@@ -169,7 +169,7 @@ impl RangeReader {
 
     /// The row limit for the groups of a range; `None` if its group has reached the limit.
     #[allow(clippy::option_option)]
-    fn remaining_limit(&mut self, range: &BatchRange) -> Option<Option<u64>> {
+    fn remaining_limit(&mut self, range: &ScanRange) -> Option<Option<u64>> {
         let ScanOutput::Rows {
             limit: Some(limit), ..
         } = self.scan.output
@@ -190,14 +190,14 @@ impl RangeReader {
     }
 
     /// Splits a range that is too large, in reading order.
-    fn split(&self, range: &BatchRange, units: &ScanUnits, rows: u64) -> Vec<BatchRange> {
-        let count = rows / range.rows_max + 1;
+    fn split(&self, range: &ScanRange, units: &ScanUnits, rows: u64) -> Vec<ScanRange> {
+        let count = rows / range.max_rows + 1;
         let groups = range.groups.len();
         if groups > 1 {
             let step = (groups as u64 / count).max(1) as usize;
             let starts = range.groups.clone().step_by(step);
             return starts
-                .map(|start| BatchRange {
+                .map(|start| ScanRange {
                     groups: start..(start + step).min(range.groups.end),
                     ..*range
                 })
@@ -207,10 +207,10 @@ impl RangeReader {
         if self.scan.descending {
             slices.reverse();
         }
-        let new_range = |time: TimeSpan, rows_max| BatchRange {
+        let new_range = |time: TimeSpan, max_rows| ScanRange {
             groups: range.groups.clone(),
             time: time.into(),
-            rows_max,
+            max_rows,
         };
         match (&self.scan.output, slices.as_slice()) {
             // The first slice is usually sufficient. If it is not, the rest is split again.
@@ -220,12 +220,15 @@ impl RangeReader {
                 } else {
                     TimeSpan::new(head.last + 1, tail.last)
                 };
-                let larger = range.rows_max.saturating_mul(GROWTH_FACTOR).min(RANGE_ROWS);
-                vec![new_range(*head, range.rows_max), new_range(rest, larger)]
+                let next_max_rows = range.max_rows.saturating_mul(GROWTH_FACTOR).min(RANGE_ROWS);
+                vec![
+                    new_range(*head, range.max_rows),
+                    new_range(rest, next_max_rows),
+                ]
             }
             _ => slices
                 .into_iter()
-                .map(|slice| new_range(slice, range.rows_max))
+                .map(|slice| new_range(slice, range.max_rows))
                 .collect(),
         }
     }

@@ -20,7 +20,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column::arrow_error;
 use crate::read::field::field_array;
-use crate::scan::{Batches, FieldRef, Scan, ScanOutput};
+use crate::scan::{BatchStream, FieldRef, Scan, ScanOutput};
 
 /// The number of rows per batch, small enough to stay in the cache until the encoder reads them.
 const BATCH_ROWS: usize = 4_096;
@@ -66,7 +66,7 @@ pub fn read_sorted_rows(
     limit: Option<u64>,
     units: &ScanUnits,
     context: &QueryContext,
-) -> Result<Batches, QueryError> {
+) -> Result<BatchStream, QueryError> {
     let groups = SeriesGroups::new(&units.view, &scan.dimensions);
     let used_bytes = AtomicUsize::new(0);
     let select_rows = |rows: Vec<Arc<Rows>>| {
@@ -168,19 +168,19 @@ impl UnitRows {
         }
     }
 
-    fn take_rows(self, take_rows: Vec<u32>) -> Self {
+    fn take_rows(self, row_indices: Vec<u32>) -> Self {
         let fields = &self.fields;
-        let indices = UInt32Array::from(take_rows.clone());
+        let indices = UInt32Array::from(row_indices.clone());
         let take_column = |column: &ArrayRef| {
             // `take` fails only for invalid indices, and these are from the same column.
             take(column, &indices, None).unwrap_or_else(|_| column.clone())
         };
         Self {
-            series: take_rows
+            series: row_indices
                 .iter()
                 .map(|row| self.series[*row as usize])
                 .collect(),
-            times: take_rows
+            times: row_indices
                 .iter()
                 .map(|row| self.times[*row as usize])
                 .collect(),
@@ -191,9 +191,9 @@ impl UnitRows {
 
 /// Fails if a query exceeds its memory limit.
 pub fn check_memory(bytes: usize, context: &QueryContext) -> Result<(), QueryError> {
-    if bytes > context.memory_bytes_max {
+    if bytes > context.max_memory_bytes {
         return Err(QueryError::MemoryLimit {
-            limit_bytes: context.memory_bytes_max,
+            limit_bytes: context.max_memory_bytes,
         });
     }
     Ok(())
@@ -201,10 +201,10 @@ pub fn check_memory(bytes: usize, context: &QueryContext) -> Result<(), QueryErr
 
 impl SeriesRanks {
     fn new(buffers: &[UnitRows], view: &ReadView, scan: &Scan, tags: &[String]) -> Self {
-        let texts = scan.output.leading_text_columns();
-        let (leading_tags, text_columns) = match leading_tag_columns(&scan.output, &texts) {
+        let text_indices = scan.output.leading_text_columns();
+        let (leading_tags, text_columns) = match leading_tag_columns(&scan.output, &text_indices) {
             Some(tags) => (tags, Vec::new()),
-            None => (Vec::new(), texts),
+            None => (Vec::new(), text_indices),
         };
         let series_runs = buffers
             .iter()
@@ -255,16 +255,24 @@ impl SeriesRanks {
 }
 
 /// The leading text columns if all of them are tags. In that case they determine the order of the series themselves.
-fn leading_tag_columns<'a>(output: &'a ScanOutput, texts: &[usize]) -> Option<Vec<&'a String>> {
+fn leading_tag_columns<'a>(
+    output: &'a ScanOutput,
+    text_indices: &[usize],
+) -> Option<Vec<&'a String>> {
     let ScanOutput::Rows { fields, tags, .. } = output else {
         return None;
     };
     let tag = |index: &usize| tags.get(index.checked_sub(fields.len())?);
-    texts.iter().map(tag).collect()
+    text_indices.iter().map(tag).collect()
 }
 
 /// Compares rows with equal times by text columns. A missing value is the smallest.
-fn compare_texts(a: &RowRef, b: &RowRef, buffers: &[UnitRows], ranks: &SeriesRanks) -> Ordering {
+fn compare_text_columns(
+    a: &RowRef,
+    b: &RowRef,
+    buffers: &[UnitRows],
+    ranks: &SeriesRanks,
+) -> Ordering {
     let text = |row_ref: &RowRef, index: usize| {
         let fields = &buffers[row_ref.unit as usize].fields;
         let (column, row) = match index.checked_sub(fields.len()) {
@@ -328,7 +336,7 @@ fn sort_rows(
     if !ranks.text_columns.is_empty() {
         let is_tie = |a: &RowRef, b: &RowRef| (a.group, a.time) == (b.group, b.time);
         for ties in row_refs.chunk_by_mut(is_tie).filter(|ties| ties.len() > 1) {
-            ties.sort_by(|a, b| compare_texts(a, b, buffers, ranks));
+            ties.sort_by(|a, b| compare_text_columns(a, b, buffers, ranks));
         }
     }
     if scan.descending {
@@ -338,10 +346,14 @@ fn sort_rows(
     }
     if let Some(limit) = limit {
         let mut count = 0;
-        let mut last = NO_GROUP;
+        let mut last_group = NO_GROUP;
         row_refs.retain(|row_ref| {
-            count = if row_ref.group == last { count + 1 } else { 1 };
-            last = row_ref.group;
+            count = if row_ref.group == last_group {
+                count + 1
+            } else {
+                1
+            };
+            last_group = row_ref.group;
             count <= limit
         });
     }
@@ -368,8 +380,8 @@ fn build_batch(
         .iter()
         .map(|row_ref| (row_ref.unit as usize, row_ref.row as usize))
         .collect();
-    let fields = buffers.first().map_or(0, |rows| rows.fields.len());
-    for index in 0..fields {
+    let field_count = buffers.first().map_or(0, |rows| rows.fields.len());
+    for index in 0..field_count {
         let sources: Vec<&dyn Array> = buffers
             .iter()
             .map(|rows| rows.fields[index].as_ref())

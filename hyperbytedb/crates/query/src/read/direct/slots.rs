@@ -17,7 +17,7 @@ pub struct SlotTable {
     window: Option<BucketInterval>,
     /// The start of the first bucket.
     origin: i64,
-    buckets: usize,
+    bucket_count: usize,
     /// The number of each slot plus one, or 0 for none. Untouched zero pages take no memory.
     dense: Vec<u32>,
     sparse: HashMap<(u32, i64), u32>,
@@ -41,13 +41,13 @@ impl SlotTable {
     /// window, each group has a single bucket that starts at `min_time`.
     #[must_use]
     pub fn new(
-        groups: usize,
+        group_count: usize,
         window: Option<BucketInterval>,
         rows: u64,
         bounds: TimeSpan,
         min_time: i64,
     ) -> Self {
-        let (origin, buckets) = match window {
+        let (origin, bucket_count) = match window {
             None => (min_time, 1),
             Some(window) => {
                 let origin = bucket_start(window, bounds.first);
@@ -57,13 +57,13 @@ impl SlotTable {
             }
         };
         let row_count = usize::try_from(rows).unwrap_or(usize::MAX);
-        let cells = groups
-            .checked_mul(buckets)
+        let cells = group_count
+            .checked_mul(bucket_count)
             .filter(|cells| *cells <= row_count.clamp(MAX_MOSTLY_EMPTY_CELLS, MAX_DENSE_CELLS));
         Self {
             window,
             origin,
-            buckets,
+            bucket_count,
             dense: vec![0; cells.unwrap_or(0)],
             sparse: HashMap::new(),
             keys: Vec::new(),
@@ -108,7 +108,7 @@ impl SlotTable {
                     (distance / window.every.cast_unsigned()) as usize
                 }
             };
-            let cell = &mut self.dense[group as usize * self.buckets + bucket];
+            let cell = &mut self.dense[group as usize * self.bucket_count + bucket];
             if *cell == 0 {
                 *cell = next_slot + 1;
             }
@@ -146,7 +146,7 @@ impl SlotTable {
             return order;
         }
         let mut order = Vec::with_capacity(self.keys.len());
-        for group in self.dense.chunks(self.buckets) {
+        for group in self.dense.chunks(self.bucket_count) {
             let start = order.len();
             let occupied = group.iter().filter(|slot| **slot != 0);
             order.extend(occupied.map(|slot| *slot as usize - 1));

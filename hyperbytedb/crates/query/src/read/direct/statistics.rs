@@ -9,7 +9,7 @@ use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, Float64Array, Int64Array,
 use points::FieldType;
 
 use super::accumulate::{Accumulator, AccumulatorFactory, slot_mut};
-use super::distribution::{Number, ValueDistribution};
+use super::distribution::{NumericValue, ValueDistribution};
 use crate::scan::{AggregateCall, AggregateFunction, Percent};
 
 /// The statistic to compute.
@@ -23,7 +23,7 @@ enum DistributionStatistic {
 
 /// Creates the accumulator for a call; `None` if the function does not depend on the distribution.
 #[must_use]
-pub fn accumulator(call: &AggregateCall) -> Option<Box<dyn Accumulator>> {
+pub fn new_accumulator(call: &AggregateCall) -> Option<Box<dyn Accumulator>> {
     Some(match call.field.field_type {
         FieldType::Float => typed_accumulator::<Float64Type>(call.function)?,
         FieldType::Unsigned => typed_accumulator::<UInt64Type>(call.function)?,
@@ -31,7 +31,7 @@ pub fn accumulator(call: &AggregateCall) -> Option<Box<dyn Accumulator>> {
     })
 }
 
-fn typed_accumulator<T: ArrowPrimitiveType<Native: Number>>(
+fn typed_accumulator<T: ArrowPrimitiveType<Native: NumericValue>>(
     function: AggregateFunction,
 ) -> Option<Box<dyn Accumulator>> {
     let statistic = match function {
@@ -74,7 +74,7 @@ struct DistributionAccumulator<T: ArrowPrimitiveType> {
     slots: Vec<ValueDistribution<T::Native>>,
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> DistributionAccumulator<T> {
+impl<T: ArrowPrimitiveType<Native: NumericValue>> DistributionAccumulator<T> {
     fn map_slots<R>(
         &mut self,
         order: &[usize],
@@ -90,7 +90,7 @@ impl<T: ArrowPrimitiveType<Native: Number>> DistributionAccumulator<T> {
     }
 }
 
-fn median<V: Number>(distribution: &mut ValueDistribution<V>) -> f64 {
+fn median<V: NumericValue>(distribution: &mut ValueDistribution<V>) -> f64 {
     let middle = distribution.len() / 2;
     let (upper, _) = distribution.value_at_rank(middle);
     if distribution.len() % 2 == 1 {
@@ -100,7 +100,7 @@ fn median<V: Number>(distribution: &mut ValueDistribution<V>) -> f64 {
     lower.to_f64() + upper.minus(lower) / 2.0
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for DistributionAccumulator<T> {
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for DistributionAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
         let distribution = slot_mut(&mut self.slots, slot);
         for_each_valid_slice::<T>(values, range, &mut |values| distribution.add(values));
@@ -179,7 +179,7 @@ struct TimeAccumulator<T: ArrowPrimitiveType> {
     slots: Vec<Vec<i64>>,
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for TimeAccumulator<T> {
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for TimeAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
         let Some((target, _)) = self.targets.get(slot).copied().flatten() else {
             return;
@@ -231,7 +231,7 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for TimeAccumulator<T> {
 struct Moments {
     count: f64,
     mean: f64,
-    squares: f64,
+    sum_of_squares: f64,
 }
 
 /// The number of floats to add in parallel, so that the compiler can use SIMD instructions.
@@ -249,7 +249,7 @@ fn sum_by<V: Copy>(values: &[V], to_term: impl Fn(V) -> f64) -> f64 {
 }
 
 impl Moments {
-    fn from_values<V: Number>(values: &[V]) -> Self {
+    fn from_values<V: NumericValue>(values: &[V]) -> Self {
         let count = values.len() as f64;
         // Sums the differences from the first value, so that the mean of equal values is exactly that value.
         let first = values.first().map_or(0.0, |value| value.to_f64());
@@ -258,7 +258,7 @@ impl Moments {
         Self {
             count,
             mean,
-            squares: sum_by(values, square),
+            sum_of_squares: sum_by(values, square),
         }
     }
 
@@ -271,7 +271,8 @@ impl Moments {
         let count = self.count + other.count;
         let distance = other.mean - self.mean;
         self.mean += distance * other.count / count;
-        self.squares += other.squares + distance * distance * self.count * other.count / count;
+        self.sum_of_squares +=
+            other.sum_of_squares + distance * distance * self.count * other.count / count;
         self.count = count;
     }
 }
@@ -279,19 +280,19 @@ impl Moments {
 /// Accumulates `stddev`.
 struct StddevAccumulator<T> {
     slots: Vec<Moments>,
-    kind: std::marker::PhantomData<fn() -> T>,
+    marker: std::marker::PhantomData<fn() -> T>,
 }
 
 impl<T> Default for StddevAccumulator<T> {
     fn default() -> Self {
         Self {
             slots: Vec::new(),
-            kind: std::marker::PhantomData,
+            marker: std::marker::PhantomData,
         }
     }
 }
 
-impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for StddevAccumulator<T> {
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for StddevAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
         let moments = slot_mut(&mut self.slots, slot);
         for_each_valid_slice::<T>(values, range, &mut |values| {
@@ -318,7 +319,7 @@ impl<T: ArrowPrimitiveType<Native: Number>> Accumulator for StddevAccumulator<T>
                 .get(*slot)
                 .filter(|moments| moments.count > 0.0)?;
             // A single value yields 0 / 0, which is NaN.
-            Some((moments.squares / (moments.count - 1.0)).sqrt())
+            Some((moments.sum_of_squares / (moments.count - 1.0)).sqrt())
         };
         vec![Arc::new(
             order.iter().map(deviation).collect::<Float64Array>(),
@@ -344,9 +345,9 @@ mod tests {
         for count in [6, 1, 360, 9] {
             moments.add(Moments::from_values(&vec![21.3; count]));
         }
-        assert_eq!((moments.count, moments.squares), (376.0, 0.0));
+        assert_eq!((moments.count, moments.sum_of_squares), (376.0, 0.0));
         let mut parts = Moments::from_values(&[1_i64, 2]);
         parts.add(Moments::from_values(&[3_i64, 6]));
-        assert_eq!((parts.mean, parts.squares), (3.0, 14.0));
+        assert_eq!((parts.mean, parts.sum_of_squares), (3.0, 14.0));
     }
 }

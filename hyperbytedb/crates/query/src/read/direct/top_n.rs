@@ -4,7 +4,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 
-use super::distribution::Number;
+use super::distribution::NumericValue;
 use super::slots::bucket_start;
 use crate::scan::{BucketInterval, TopN};
 
@@ -56,7 +56,7 @@ fn bucket_run_lengths(series: &[u32], times: &[i64], window: Option<BucketInterv
     lengths
 }
 
-fn typed_candidate_rows<T: ArrowPrimitiveType<Native: Number>>(
+fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
     array: &arrow_array::PrimitiveArray<T>,
     run_lengths: Vec<usize>,
     top_n: TopN,
@@ -84,7 +84,7 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: Number>>(
     candidates
 }
 
-fn nth_best<V: Number>(rows: &mut [(V, u32)], top_n: TopN) -> (V, u32) {
+fn nth_best<V: NumericValue>(rows: &mut [(V, u32)], top_n: TopN) -> (V, u32) {
     let compare = |(a, _): &(V, u32), (b, _): &(V, u32)| {
         let order = a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal);
         if top_n.bottom { order } else { order.reverse() }

@@ -58,7 +58,7 @@ pub struct ScanUnits {
 }
 
 impl ScanUnits {
-    /// Lists the units of a scan for at most `threads_max` threads, optionally restricted to some series in any order;
+    /// Lists the units of a scan for at most `max_threads` threads, optionally restricted to some series in any order;
     /// `None` if the measurement does not exist.
     ///
     /// # Errors
@@ -68,7 +68,7 @@ impl ScanUnits {
         engine: &Engine,
         scan: &Scan,
         series: Option<Vec<SeriesId>>,
-        threads_max: usize,
+        max_threads: usize,
         budget: &ScanBudget,
     ) -> Result<Option<Self>, QueryError> {
         let Some((mut view, fully_filtered)) = open_view(engine, scan, budget)? else {
@@ -87,10 +87,10 @@ impl ScanUnits {
             None => None,
         };
         let end = required_end(&scan.output).filter(|_| filter.is_none());
-        let values = |rows: u64| rows * layout.fields.len().max(1) as u64;
-        let threads = |rows: u64| match values(rows) {
+        let value_count = |rows: u64| rows * layout.fields.len().max(1) as u64;
+        let thread_count = |rows: u64| match value_count(rows) {
             0..MIN_PARALLEL_VALUES => 1,
-            _ => threads_max,
+            _ => max_threads,
         };
         let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
         if end.is_none() && limit_scan.is_none() {
@@ -98,7 +98,7 @@ impl ScanUnits {
         }
         view.skip_duplicate_free_overlaps();
         let (list, rows) = match end {
-            Some(_) => (Vec::new(), first_last::cost(view.series().len())),
+            Some(_) => (Vec::new(), first_last::read_cost(view.series().len())),
             None if let Some(limit_scan) = limit_scan => (Vec::new(), limit_scan.max_rows(&view)),
             // Rows that are only counted need not fit into the cache together.
             None if filter.is_none() && counts::is_count_only(&scan.output) => {
@@ -107,15 +107,15 @@ impl ScanUnits {
             None => {
                 let unit_rows = rows_per_unit(layout.fields.len());
                 let (list, rows) = Self::list_units(&view, view.read_plan(unit_rows)?, unit_rows)?;
-                if list.len() < threads(rows) {
-                    let rows_per_thread = rows.div_ceil(threads(rows) as u64);
+                if list.len() < thread_count(rows) {
+                    let rows_per_thread = rows.div_ceil(thread_count(rows) as u64);
                     Self::list_units(&view, view.read_plan(rows_per_thread)?, rows_per_thread)?
                 } else {
                     (list, rows)
                 }
             }
         };
-        let threads = threads(rows);
+        let threads = thread_count(rows);
         Ok(Some(Self {
             view,
             layout,
@@ -128,16 +128,16 @@ impl ScanUnits {
         }))
     }
 
-    /// Lists all units of the view, with about `rows_max` rows each, and returns the approximate total row count.
+    /// Lists all units of the view, with about `max_rows` rows each, and returns the approximate total row count.
     fn list_units(
         view: &ReadView,
         plan: ReadPlan,
-        rows_max: u64,
+        max_rows: u64,
     ) -> Result<(Vec<ScanUnit>, u64), QueryError> {
         let mut list = Vec::new();
         let mut rows = plan.run_rows;
         for file in &plan.files {
-            for unit in view.file_parts(file, rows_max)? {
+            for unit in view.file_parts(file, max_rows)? {
                 rows += unit.rows;
                 list.push(ScanUnit::File(unit));
             }
@@ -147,7 +147,7 @@ impl ScanUnits {
             list.push(ScanUnit::Merge(unit));
         }
         for run in &view.runs {
-            for unit in view.run_parts(run, rows_max) {
+            for unit in view.run_parts(run, max_rows) {
                 rows += unit.rows;
                 list.push(ScanUnit::Run(unit));
             }
@@ -267,7 +267,7 @@ impl ScanUnits {
 
     /// Returns a unit that can be read in place: it is in memory, and none of its rows must be filtered.
     #[must_use]
-    pub fn in_place<'a>(&self, unit: &'a ScanUnit) -> Option<&'a RunPart> {
+    pub fn as_in_place_run<'a>(&self, unit: &'a ScanUnit) -> Option<&'a RunPart> {
         match unit {
             ScanUnit::Run(unit) if self.end.is_none() && self.filter.is_none() => Some(unit),
             _ => None,
@@ -292,7 +292,7 @@ impl ScanUnits {
 /// # Errors
 /// The first error of any unit, or that of a stopped query.
 pub fn map_units<T: Send>(
-    list: &[ScanUnit],
+    units: &[ScanUnit],
     threads: usize,
     context: &QueryContext,
     work: impl Fn(&ScanUnit) -> Result<T, QueryError> + Sync,
@@ -301,27 +301,27 @@ pub fn map_units<T: Send>(
         context.check()?;
         work(unit)
     };
-    let threads = threads.min(list.len());
+    let threads = threads.min(units.len());
     if threads <= 1 {
-        return list.iter().map(run_unit).collect();
+        return units.iter().map(run_unit).collect();
     }
     let next = AtomicUsize::new(0);
     let results: Mutex<Vec<(usize, Result<T, QueryError>)>> = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
         for _ in 0..threads {
             scope.spawn(|| {
-                long_work::seek_idle_processor();
+                long_work::move_to_idle_processor();
                 long_work::begin();
                 loop {
                     let index = next.fetch_add(1, Ordering::Relaxed);
-                    let Some(unit) = list.get(index) else {
+                    let Some(unit) = units.get(index) else {
                         return;
                     };
                     let result = run_unit(unit);
                     let failed = result.is_err();
                     results.lock().push((index, result));
                     if failed {
-                        next.store(list.len(), Ordering::Relaxed);
+                        next.store(units.len(), Ordering::Relaxed);
                     }
                 }
             });

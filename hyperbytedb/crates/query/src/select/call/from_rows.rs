@@ -7,7 +7,7 @@ use influxql::ast::DataType;
 use super::{GroupStream, GroupValues, Grouping, LeafCall};
 use crate::aggregate::{EndOfOutput, GroupReducer, ReduceFunction};
 use crate::blocks::GroupSeries;
-use crate::blocks::{Block, Blocks, PeekableBlocks};
+use crate::blocks::{Block, BlockStream, PeekableBlocks};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::Column;
@@ -46,7 +46,7 @@ pub(super) fn compute_groups<'a>(
         ascending: grouping.ascending,
         limit: None,
         interval: grouping.interval,
-        keeps_types: false,
+        allow_mixed_types: false,
         sorted_by_time: true,
         bounded_columns: match first.buckets.every {
             0 => bounded_columns,
@@ -88,7 +88,7 @@ fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
 /// Computes leaf calls from rows sorted by group and time. `inputs` pairs each call with the index of its value
 /// column, and `aux` holds the indices of the auxiliary columns.
 pub(super) fn reduce_groups<'a>(
-    rows: Blocks<'a>,
+    rows: BlockStream<'a>,
     inputs: Vec<(LeafCall, usize)>,
     aux: Vec<usize>,
     grouping: &Grouping,

@@ -20,7 +20,7 @@ use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput};
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
-/// Returns true if the reader can compute a leaf call, given a statement that satisfies [`has_single_tables`]. It
+/// Returns true if the reader can compute a leaf call, given a statement that satisfies [`has_one_table_per_measurement`]. It
 /// cannot for subqueries, values that are cast after reading, or buckets shifted by a daylight saving change.
 pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
     let tables_only = select
@@ -32,12 +32,12 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         // A bucket without a percentile ends the output, and that can only be decided across all tables.
         ReduceFunction::Percentile(percent) => {
             let is_single_source = || percent.can_have_value() && select.sources.len() == 1;
-            is_number(leaf) && (percent.always_has_value() || is_single_source())
+            has_numeric_input(leaf) && (percent.always_has_value() || is_single_source())
         }
         ReduceFunction::Stddev
         | ReduceFunction::Median
         | ReduceFunction::CountDistinct
-        | ReduceFunction::Mode => is_number(leaf),
+        | ReduceFunction::Mode => has_numeric_input(leaf),
         other => !reader_functions(other).is_empty(),
     };
     let needs_cast = |source: &PlanSource| match (source, leaf.input.data_type) {
@@ -55,7 +55,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
 }
 
 /// Returns true if each measurement of a statement has only one table. A reader cannot combine several.
-pub(super) fn has_single_tables(select: &SelectPlan) -> bool {
+pub(super) fn has_one_table_per_measurement(select: &SelectPlan) -> bool {
     let mut measurements = HashSet::new();
     select.sources.iter().all(|source| match source {
         PlanSource::Table(table) => measurements.insert(&table.name.measurement),
@@ -72,7 +72,7 @@ fn retains_values(leaf: &LeafCall) -> bool {
             .any(|function| !function.has_constant_state())
 }
 
-fn is_number(leaf: &LeafCall) -> bool {
+fn has_numeric_input(leaf: &LeafCall) -> bool {
     matches!(
         leaf.input.data_type,
         Some(DataType::Float | DataType::Integer | DataType::Unsigned)
@@ -157,7 +157,7 @@ pub(super) fn compute_groups<'a>(
     let select = select.clone();
     let scans = scans.clone();
     let grouping = grouping.clone();
-    let open = move |table: SourceTable| -> GroupStream<'a> {
+    let table_groups = move |table: SourceTable| -> GroupStream<'a> {
         let compute_from_rows = |table: SourceTable| -> GroupStream<'a> {
             let table_plan = select.with_sources(vec![PlanSource::Table(table)]);
             let leaves: Vec<&LeafCall> = leaves.iter().collect();
@@ -180,7 +180,9 @@ pub(super) fn compute_groups<'a>(
             Err(error) => Box::new(std::iter::once(Err(error))),
         }
     };
-    Ok(Box::new(tables.into_iter().flatten().flat_map(open)))
+    Ok(Box::new(
+        tables.into_iter().flatten().flat_map(table_groups),
+    ))
 }
 
 /// Returns `None` if a function cannot be computed without the rows of a bucket.
@@ -192,8 +194,8 @@ fn push_down_table<'a>(
     scans: &ScanContext<'a>,
 ) -> Result<Option<GroupStream<'a>>, QueryError> {
     let filter = match for_table(condition, &table.info)? {
-        TableFilter::Nothing => return Ok(Some(Box::new(std::iter::empty()))),
-        TableFilter::All => None,
+        TableFilter::MatchNone => return Ok(Some(Box::new(std::iter::empty()))),
+        TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(expr),
     };
     let (calls, leaf_columns, value_count_pairs) = plan_reader_calls(table, leaves);
@@ -233,7 +235,7 @@ fn push_down_table<'a>(
     let unbounded = first.buckets.every == 0 && first.buckets.time.min <= MIN_TIME;
     let budget = scans.budget.clone();
     Ok(Some(Box::new(std::iter::from_fn(move || {
-        let group = || -> Result<Option<GroupValues>, QueryError> {
+        let next_group = || -> Result<Option<GroupValues>, QueryError> {
             let Some(key) = blocks.peek_key()? else {
                 return Ok(None);
             };
@@ -256,8 +258,8 @@ fn push_down_table<'a>(
                 leaves,
             }))
         };
-        let mut group = group;
-        group().transpose()
+        let mut next_group = next_group;
+        next_group().transpose()
     }))))
 }
 
@@ -329,8 +331,8 @@ fn extract_series(
         LeafColumns::Missing(data_type) => return Ok(GroupSeries::empty(*data_type, 0)),
         LeafColumns::Value(index) => column(*index)?,
         LeafColumns::ValueAndTime(index) => {
-            if let Column::Integer(points) = column(index + 1)? {
-                times = points.values().to_vec();
+            if let Column::Integer(point_times) = column(index + 1)? {
+                times = point_times.values().to_vec();
             }
             column(*index)?
         }

@@ -26,7 +26,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall, aux: &[ColumnReq
         column.data_type == Some(DataType::Tag) && by_columns.contains(&index)
     };
     aux.iter().enumerate().all(is_grouping_tag)
-        && pushdown::has_single_tables(select)
+        && pushdown::has_one_table_per_measurement(select)
         && pushdown::is_pushable(select, leaf)
 }
 

@@ -17,7 +17,7 @@ use crate::statement_summary::StatementRecorder;
 pub(super) mod names {
     pub const INFO: &str = "hyperbytedb_info";
     pub const UPTIME: &str = "hyperbytedb_uptime_seconds";
-    pub const RESIDENT: &str = "hyperbytedb_memory_resident_bytes";
+    pub const RESIDENT_BYTES: &str = "hyperbytedb_memory_resident_bytes";
     pub const HEALTHY: &str = "hyperbytedb_healthy";
     pub const DISK_FREE: &str = "hyperbytedb_disk_free_bytes";
     pub const DISK_FREE_MIN: &str = "hyperbytedb_disk_free_limit_bytes";
@@ -27,13 +27,13 @@ pub(super) mod names {
     pub const POINTS_DROPPED: &str = "hyperbytedb_ingestion_points_dropped_total";
     pub const PROMETHEUS_WRITES: &str = "hyperbytedb_prometheus_write_requests_total";
     pub const PROMETHEUS_READS: &str = "hyperbytedb_prometheus_read_requests_total";
-    pub const WAL_LAST: &str = "hyperbytedb_wal_last_sequence";
-    pub const WAL_FLUSHED: &str = "hyperbytedb_wal_flushed_sequence";
+    pub const WAL_LAST_SEQUENCE: &str = "hyperbytedb_wal_last_sequence";
+    pub const WAL_FLUSHED_SEQUENCE: &str = "hyperbytedb_wal_flushed_sequence";
     pub const WAL_BACKLOG: &str = "hyperbytedb_wal_backlog_entries";
     pub const COMMITS_WAITING: &str = "hyperbytedb_wal_queue_entries";
     pub const COMMITS_WAITING_MAX: &str = "hyperbytedb_wal_queue_limit_entries";
-    pub const MEMTABLE: &str = "hyperbytedb_memtable_bytes";
-    pub const MEMTABLE_MAX: &str = "hyperbytedb_memtable_limit_bytes";
+    pub const MEMTABLE_BYTES: &str = "hyperbytedb_memtable_bytes";
+    pub const MEMTABLE_BYTES_MAX: &str = "hyperbytedb_memtable_limit_bytes";
     pub const FLUSHING: &str = "hyperbytedb_flush_running";
     pub const COMPACTIONS_RUNNING: &str = "hyperbytedb_compaction_running";
     pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged";
@@ -61,7 +61,7 @@ pub(super) mod names {
     pub const QUERIES_RUNNING: &str = "hyperbytedb_queries_running";
     pub const QUERIES_MAX: &str = "hyperbytedb_queries_limit";
     pub const QUERIES_WAITING: &str = "hyperbytedb_queries_waiting";
-    pub const CHDB_SIZE: &str = "hyperbytedb_chdb_connections";
+    pub const CHDB_CONNECTIONS: &str = "hyperbytedb_chdb_connections";
     pub const CHDB_BUSY: &str = "hyperbytedb_chdb_connections_busy";
     pub const CHDB_WAITING: &str = "hyperbytedb_chdb_scans_waiting";
     pub const STATEMENTS: &str = "hyperbytedb_statement_digests";
@@ -138,7 +138,7 @@ fn update_process_metrics(sources: &MetricSources) {
     ];
     gauge!(names::INFO, &labels).set(1.0);
     set_gauge(names::UPTIME, sources.diagnostics.uptime_seconds());
-    set_gauge(names::RESIDENT, resident_bytes());
+    set_gauge(names::RESIDENT_BYTES, resident_bytes());
     for (disk, directory) in &sources.disks {
         // If a directory is gone, its last value stays. Failing writes reveal the problem.
         if let Ok(stats) = rustix::fs::statvfs(directory) {
@@ -181,8 +181,8 @@ fn update_counters(stats: &Statistics) {
 
 fn update_engine_metrics(status: &EngineStatus) {
     set_gauge(names::HEALTHY, u64::from(!status.flush_failed));
-    set_gauge(names::MEMTABLE, status.unflushed_bytes as u64);
-    set_gauge(names::MEMTABLE_MAX, status.unflushed_bytes_max as u64);
+    set_gauge(names::MEMTABLE_BYTES, status.unflushed_bytes as u64);
+    set_gauge(names::MEMTABLE_BYTES_MAX, status.unflushed_bytes_max as u64);
     set_gauge(names::COMMITS_WAITING, status.commits_waiting as u64);
     set_gauge(
         names::COMMITS_WAITING_MAX,
@@ -198,7 +198,7 @@ fn update_engine_metrics(status: &EngineStatus) {
     set_gauge(names::FILES_ORPHANED, status.orphaned_files as u64);
     set_gauge(names::CLOCK_SUSPECT, u64::from(status.clock_suspect));
     set_gauge(names::SERIES_MAX, status.series_max as u64);
-    set_gauge(names::FOOTERS, status.footers as u64);
+    set_gauge(names::FOOTERS, status.cached_footers as u64);
     set_gauge(names::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);
     set_gauge(names::FOOTER_BYTES, status.footer_bytes as u64);
     let pages = status.page_cache;
@@ -207,12 +207,12 @@ fn update_engine_metrics(status: &EngineStatus) {
     counter!(names::PAGE_HITS).absolute(pages.hits);
     counter!(names::PAGE_MISSES).absolute(pages.misses);
     if let Some(positions) = status.positions {
-        set_gauge(names::WAL_LAST, positions.visible);
-        set_gauge(names::WAL_FLUSHED, positions.flushed);
+        set_gauge(names::WAL_LAST_SEQUENCE, positions.visible);
+        set_gauge(names::WAL_FLUSHED_SEQUENCE, positions.flushed);
         let backlog = positions.visible.saturating_sub(positions.flushed);
         set_gauge(names::WAL_BACKLOG, backlog);
     }
-    if let Some(contents) = &status.contents {
+    if let Some(contents) = &status.content_stats {
         update_data_metrics(contents);
     }
 }
@@ -238,7 +238,7 @@ fn update_query_metrics(sources: &MetricSources) {
     set_gauge(names::QUERIES_MAX, load.running_max as u64);
     set_gauge(names::QUERIES_WAITING, load.waiting as u64);
     let pool = sources.pool.status();
-    set_gauge(names::CHDB_SIZE, pool.connections as u64);
+    set_gauge(names::CHDB_CONNECTIONS, pool.connections as u64);
     set_gauge(names::CHDB_BUSY, pool.busy as u64);
     set_gauge(names::CHDB_WAITING, pool.waiting as u64);
     let (entries, limit) = match sources.statements.entries() {

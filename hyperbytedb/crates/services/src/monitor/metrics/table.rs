@@ -74,7 +74,10 @@ pub const METRICS: &[Metric] = &[
         "Always 1. The labels contain the version and the node ID.",
     ),
     gauge(names::UPTIME, "Seconds since the process started."),
-    gauge(names::RESIDENT, "Resident memory of the process in bytes."),
+    gauge(
+        names::RESIDENT_BYTES,
+        "Resident memory of the process in bytes.",
+    ),
     gauge(
         names::HEALTHY,
         "1 if the node is healthy, 0 if its most recent flush failed.",
@@ -90,11 +93,11 @@ pub const METRICS: &[Metric] = &[
         "Minimum free bytes on these disks (storage.disk_min_free_mb). Below it, writes are rejected.",
     ),
     gauge(
-        server::CERTIFICATE_EXPIRES,
+        server::CERTIFICATE_EXPIRY,
         "Expiry time of the certificate in server.tls_cert_path as a Unix timestamp in seconds. 0 without TLS.",
     ),
     gauge(
-        server::BACKUP_TAKEN,
+        server::LAST_BACKUP_TIME,
         "Time of the last completed backup since the process started, as a Unix timestamp in \
          seconds. 0 if there is none.",
     ),
@@ -188,11 +191,11 @@ pub const METRICS: &[Metric] = &[
         "Writes per group commit.",
     ),
     gauge(
-        names::WAL_LAST,
+        names::WAL_LAST_SEQUENCE,
         "Sequence number of the last WAL entry. Its points are visible to queries.",
     ),
     gauge(
-        names::WAL_FLUSHED,
+        names::WAL_FLUSHED_SEQUENCE,
         "Sequence number of the last WAL entry that is completely flushed to data files.",
     ),
     gauge(
@@ -205,11 +208,11 @@ pub const METRICS: &[Metric] = &[
         "Maximum number of writes that can wait for the WAL.",
     ),
     gauge(
-        names::MEMTABLE,
+        names::MEMTABLE_BYTES,
         "Size of the memtables (unflushed points) in bytes.",
     ),
     gauge(
-        names::MEMTABLE_MAX,
+        names::MEMTABLE_BYTES_MAX,
         "Memtable size in bytes at which writes stall and then fail with 503 (storage.cache_max_memory_mb).",
     ),
     counter(
@@ -410,7 +413,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(names::QUERIES_WAITING, "Query requests waiting to execute."),
     gauge(
-        names::CHDB_SIZE,
+        names::CHDB_CONNECTIONS,
         "Connections to the embedded ClickHouse (chdb.pool_size).",
     ),
     gauge(
@@ -530,8 +533,12 @@ mod tests {
         for metric in METRICS {
             let name = metric.name;
             assert!(name.starts_with("hyperbytedb_"), "{name}");
-            let total = name.ends_with("_total");
-            assert_eq!(total, metric.kind == MetricKind::Counter, "{name}");
+            let has_total_suffix = name.ends_with("_total");
+            assert_eq!(
+                has_total_suffix,
+                metric.kind == MetricKind::Counter,
+                "{name}"
+            );
             assert!(metric.help.ends_with('.'), "{name}");
             if let MetricKind::Histogram(buckets) = metric.kind {
                 assert!(buckets.is_sorted() && buckets.len() < 20, "{name}");

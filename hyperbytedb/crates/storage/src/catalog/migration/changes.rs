@@ -104,7 +104,7 @@ impl Migration {
     fn record_client_change(&mut self, change: &SchemaChange) -> Result<()> {
         match change {
             SchemaChange::CreateDatabase { name, .. } => {
-                self.database(name).ownership.mark_created_by_client()
+                self.database(name).ownership.mark_created_by_client();
             }
             SchemaChange::DropDatabase { name } => {
                 self.database(name).ownership = Ownership::Dropped;

@@ -30,16 +30,16 @@ fn version(now_ms: u64, counter: u64) -> Version {
 
 /// A table of files whose rows are times, each with the version of its write.
 #[derive(Default)]
-struct Model {
+struct TableModel {
     files: Vec<(FileInfo, BTreeMap<i64, Version>)>,
     next_id: u64,
-    written: u64,
-    rewritten: u64,
+    rows_written: u64,
+    rows_rewritten: u64,
     /// The version of the last write at each time.
     expected: BTreeMap<i64, Version>,
 }
 
-impl Model {
+impl TableModel {
     fn add(&mut self, rows: BTreeMap<i64, Version>) {
         let (Some(min), Some(max)) = (rows.keys().min(), rows.keys().max()) else {
             return;
@@ -68,19 +68,19 @@ impl Model {
             let partition = partitions.entry(time.div_euclid(span)).or_default();
             partition.insert(*time, *version);
             self.expected.insert(*time, *version);
-            self.written += 1;
+            self.rows_written += 1;
         }
         for rows in partitions.into_values() {
             self.add(rows);
         }
     }
 
-    fn infos(&self) -> Vec<FileInfo> {
+    fn file_infos(&self) -> Vec<FileInfo> {
         self.files.iter().map(|(info, _)| *info).collect()
     }
 
-    fn step(&mut self, now_ms: u64, limits: &CompactionLimits) -> bool {
-        let Some(job) = plan(&self.infos(), now_ms, false, limits) else {
+    fn compact_once(&mut self, now_ms: u64, limits: &CompactionLimits) -> bool {
+        let Some(job) = plan(&self.file_infos(), now_ms, false, limits) else {
             return false;
         };
         let (inputs, others) = std::mem::take(&mut self.files)
@@ -100,7 +100,7 @@ impl Model {
                 }
             }
         }
-        self.rewritten += merged.len() as u64;
+        self.rows_rewritten += merged.len() as u64;
         let layout = job.layout;
         let mut outputs: BTreeMap<u64, BTreeMap<i64, (Version, Version)>> = BTreeMap::new();
         for (time, row) in merged {
@@ -143,8 +143,8 @@ impl Model {
 
 /// Applies writes of a few points each in the given order, with compactions in between, until nothing is left to
 /// compact.
-fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
-    let mut model = Model::default();
+fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, bool) {
+    let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     let mut is_correct = true;
     let mut unflushed = Vec::new();
@@ -161,7 +161,7 @@ fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
             model.flush(&std::mem::take(&mut unflushed), span);
         }
         for _ in 0..*action / 2 {
-            model.step(now_ms, &limits(*action > 6, target_bytes));
+            model.compact_once(now_ms, &limits(*action > 6, target_bytes));
             is_correct &= model.is_correct();
         }
         now_ms += match action {
@@ -174,7 +174,7 @@ fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (Model, bool) {
     now_ms += 2 * MAX_LATE_ROW_DELAY_MS;
     for round in 0.. {
         assert!(round < 2_000, "planning does not end");
-        if !model.step(now_ms, &limits(false, target_bytes)) {
+        if !model.compact_once(now_ms, &limits(false, target_bytes)) {
             break;
         }
         is_correct &= model.is_correct();
@@ -206,12 +206,12 @@ proptest! {
     ) {
         let (model, is_correct) = run_history(&writes, target_bytes);
         prop_assert!(is_correct && model.is_correct());
-        let mut times: Vec<TimeSpan> = model.infos().iter().map(FileInfo::time).collect();
+        let mut times: Vec<TimeSpan> = model.file_infos().iter().map(FileInfo::time_range).collect();
         times.sort_unstable();
         prop_assert!(times.windows(2).all(|pair| pair[0].last < pair[1].first), "{:?}", times);
         let limits = limits(false, target_bytes);
-        let picker = Picker {
-            files: &model.infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,
+        let picker = CompactionPicker {
+            files: &model.file_infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,
         };
         for group in picker.slots() {
             prop_assert!(picker.is_fully_compacted(&group), "{:?}", group.files);
@@ -241,13 +241,13 @@ fn files_with_versions(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<Fil
 fn can_compact(versions: &[(u64, u64)], times: &[(i64, i64)], keep_versions: bool) -> bool {
     let files = files_with_versions(versions, times);
     let limits = limits(false, 4_000);
-    let picker = Picker {
+    let picker = CompactionPicker {
         files: &files,
         now_ms: 0,
         keep_versions,
         limits: &limits,
     };
-    let slot = Slot { level: 0, index: 0 };
+    let slot = TimeSlot { level: 0, index: 0 };
     picker
         .build_job(CompactionKind::Final, slot, &files[..2])
         .is_some()
@@ -270,14 +270,34 @@ fn wide_slot_compaction_includes_interleaved_files() {
 
 #[test]
 fn interleaved_file_prevents_compaction() {
-    let same = [(0, 9); 3];
-    assert!(!can_compact(&[(10, 10), (30, 30), (20, 20)], &same, false));
+    let same_times = [(0, 9); 3];
+    assert!(!can_compact(
+        &[(10, 10), (30, 30), (20, 20)],
+        &same_times,
+        false
+    ));
     // Rows that keep their versions can be compacted with any others.
-    assert!(can_compact(&[(10, 10), (30, 30), (20, 20)], &same, true));
-    assert!(can_compact(&[(10, 10), (20, 20), (30, 30)], &same, false));
-    assert!(can_compact(&[(20, 20), (30, 30), (10, 10)], &same, false));
+    assert!(can_compact(
+        &[(10, 10), (30, 30), (20, 20)],
+        &same_times,
+        true
+    ));
+    assert!(can_compact(
+        &[(10, 10), (20, 20), (30, 30)],
+        &same_times,
+        false
+    ));
+    assert!(can_compact(
+        &[(20, 20), (30, 30), (10, 10)],
+        &same_times,
+        false
+    ));
     // The third file's version range overlaps that of the inputs from below.
-    assert!(!can_compact(&[(10, 10), (30, 30), (5, 20)], &same, false));
+    assert!(!can_compact(
+        &[(10, 10), (30, 30), (5, 20)],
+        &same_times,
+        false
+    ));
     // The third file is in the time gap between the inputs, or outside their time range.
     let (gap, outside) = ([(0, 3), (6, 9), (4, 5)], [(0, 3), (6, 9), (10, 12)]);
     assert!(!can_compact(&[(10, 10), (30, 30), (20, 20)], &gap, false));
@@ -293,7 +313,7 @@ fn interleaved_file_prevents_compaction() {
 
 #[test]
 fn steady_writes_have_low_write_amplification() {
-    let mut model = Model::default();
+    let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     // Ten rows per flush and ten flushes per partition, for forty partitions.
     for flush in 0..400_i64 {
@@ -301,13 +321,13 @@ fn steady_writes_have_low_write_amplification() {
             .map(|row| (flush * 10 + row, version(now_ms, 1)))
             .collect();
         model.flush(&points, PARTITION);
-        while model.step(now_ms, &limits(false, 4_000)) {}
+        while model.compact_once(now_ms, &limits(false, 4_000)) {}
         now_ms += 10 * MINUTE_MS;
     }
     now_ms += 3 * WIDEN_AFTER_MS;
-    while model.step(now_ms, &limits(false, 4_000)) {}
+    while model.compact_once(now_ms, &limits(false, 4_000)) {}
     assert!(model.is_correct());
-    let amplification = model.rewritten as f64 / model.written as f64;
+    let amplification = model.rows_rewritten as f64 / model.rows_written as f64;
     assert!(
         amplification <= 4.0,
         "each row is rewritten {amplification} times"
@@ -317,7 +337,7 @@ fn steady_writes_have_low_write_amplification() {
         target_bytes: 40_000,
         ..limits(false, 4_000)
     };
-    while model.step(now_ms, &larger) {}
+    while model.compact_once(now_ms, &larger) {}
     assert_eq!(model.files.len(), 5, "eight partitions each");
     assert!(model.is_correct());
 }
@@ -342,7 +362,7 @@ fn kinds_have_metric_names() {
 /// Many points are written in time order, and each flush overlaps the previous one a little.
 #[test]
 fn many_large_files_have_low_write_amplification() {
-    let mut model = Model::default();
+    let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     let limits = CompactionLimits {
         partition_ns: 100_000,
@@ -353,13 +373,13 @@ fn many_large_files_have_low_write_amplification() {
             .map(|row| (flush * 480 + row * 10, version(now_ms, 1)))
             .collect();
         model.flush(&points, limits.partition_ns);
-        while model.step(now_ms, &limits) {}
+        while model.compact_once(now_ms, &limits) {}
         now_ms += MINUTE_MS;
     }
     now_ms += 3 * WIDEN_AFTER_MS;
-    while model.step(now_ms, &limits) {}
+    while model.compact_once(now_ms, &limits) {}
     assert!(model.is_correct());
-    let amplification = model.rewritten as f64 / model.written as f64;
+    let amplification = model.rows_rewritten as f64 / model.rows_written as f64;
     assert!(
         amplification <= 4.0,
         "each row is rewritten {amplification} times"
@@ -371,7 +391,7 @@ fn many_large_files_have_low_write_amplification() {
 /// A few late rows in every partition do not cause everything to be rewritten.
 #[test]
 fn late_rows_in_all_partitions_are_compacted_cheaply() {
-    let mut model = Model::default();
+    let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     for partition in 0..64_i64 {
         let points: Vec<(i64, Version)> = (0..100)
@@ -385,10 +405,10 @@ fn late_rows_in_all_partitions_are_compacted_cheaply() {
         .collect();
     model.flush(&late, 64 * PARTITION);
     now_ms += 3 * WIDEN_AFTER_MS;
-    while model.step(now_ms, &limits(false, 1_000)) {}
+    while model.compact_once(now_ms, &limits(false, 1_000)) {}
     assert!(model.is_correct());
     assert_eq!(model.files.len(), 64);
-    let amplification = model.rewritten as f64 / model.written as f64;
+    let amplification = model.rows_rewritten as f64 / model.rows_written as f64;
     assert!(
         amplification <= 1.1,
         "each row is rewritten {amplification} times"

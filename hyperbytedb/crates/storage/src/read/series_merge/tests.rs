@@ -153,7 +153,10 @@ impl TombstoneFilter for ModelTombstones<'_> {
     }
     fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
         let field = &columns()[column as usize].name;
-        let mut tombstones = self.0.iter().filter(|tombstone| tombstone.has_field(field));
+        let mut tombstones = self
+            .0
+            .iter()
+            .filter(|tombstone| tombstone.applies_to_field(field));
         tombstones.any(|tombstone| is_hidden(tombstone, series, time, version))
     }
     fn may_hide(&self) -> bool {
@@ -184,8 +187,8 @@ fn point_map(rows: &Rows) -> PointMap {
     points
 }
 
-fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
-    let footer = data.footer(file).unwrap();
+fn read_all(data_files: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
+    let footer = data_files.footer(file).unwrap();
     let all_time = TimeSpan::ALL;
     let ranges = crate::parquet::read::select_rows(&footer, all_time, index, None);
     let projection: Vec<(ColumnId, String)> = (0..)
@@ -193,14 +196,15 @@ fn read_all(data: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
         .filter(|(_, column)| file.columns.contains(column))
         .map(|(id, column)| (id, column.physical))
         .collect();
-    data.read(
-        file,
-        &footer,
-        &projection,
-        (&ranges, all_time),
-        ReadMode::Uncached,
-    )
-    .unwrap()
+    data_files
+        .read(
+            file,
+            &footer,
+            &projection,
+            (&ranges, all_time),
+            ReadMode::Uncached,
+        )
+        .unwrap()
 }
 
 /// Merges files and a run into one file by a streaming merge, and returns its contents.
@@ -232,7 +236,7 @@ fn merge_to_file(
         clean_seq: 0,
         partition_ns: None,
     };
-    let mut writer = merge_spec.data.writer(spec).unwrap();
+    let mut writer = merge_spec.data_files.writer(spec).unwrap();
     let max_batch_rows = merge_spec.max_rows as usize
         + (merge_spec.files.len() + merge_spec.runs.len()) * 2 * PAGE_ROWS;
     let mut merger = SeriesMerger::new(merge_spec).unwrap();
@@ -249,12 +253,12 @@ fn merge_to_file(
     writer.finish().unwrap()
 }
 
-fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_rows: usize) {
+fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_rows: usize) {
     let mut rng = SeededRng::new(seed);
     let directory = tempfile::tempdir().unwrap();
     let store = LocalStore::open(Path::new(directory.path()), Arc::new(NoFaults)).unwrap();
-    let data = DataFiles::new(store, 1 << 20, 0);
-    let (purge, _purged) = crossbeam_channel::unbounded();
+    let data_files = DataFiles::new(store, 1 << 20, 0);
+    let (purge_queue, _purge_receiver) = crossbeam_channel::unbounded();
     let mut index = SeriesIndex::default();
     for host_index in 0..HOSTS {
         index.insert(&encode_key(&host(host_index)));
@@ -278,8 +282,8 @@ fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_r
             clean_seq: 0,
             partition_ns: None,
         };
-        let entry = data.write(&contents).unwrap();
-        handles.push(Arc::new(FileHandle::new(entry, purge.clone())));
+        let entry = data_files.write(&contents).unwrap();
+        handles.push(Arc::new(FileHandle::new(entry, purge_queue.clone())));
         expected.push(if keep_versions {
             rows
         } else {
@@ -304,7 +308,7 @@ fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_r
     let runs: [(&Rows, SeriesKeyFn<'_>); 1] = [(&run, &series_key)];
     for keep_versions in [true, false] {
         let spec = SeriesMergeSpec {
-            data: &data,
+            data_files: &data_files,
             files: &handles,
             runs: &runs,
             filter: None,
@@ -323,14 +327,12 @@ fn check(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_r
         assert_eq!(file.max_version, expected.version_bounds().1);
         assert_eq!(file.series, expected.by_series().count() as u64);
         assert_eq!(file.tag_keys, ["host"]);
-        let actual = read_all(&data, &file, &index);
-        let (actual, expected) = if keep_versions {
-            (point_map(&actual), point_map(&expected))
+        let actual = read_all(&data_files, &file, &index);
+        let actual = point_map(&actual);
+        let expected = if keep_versions {
+            point_map(&expected)
         } else {
-            (
-                point_map(&actual),
-                point_map(&unversioned(expected.clone())),
-            )
+            point_map(&unversioned(expected.clone()))
         };
         let mismatch = actual
             .iter()
@@ -350,7 +352,7 @@ proptest! {
         seed in any::<u64>(), files in 0..6_usize,
         max_rows in prop_oneof![Just(1_u64), 1..80_u64], group_rows in 1..60_usize,
     ) {
-        check(seed, false, files, max_rows, group_rows);
+        check_merge(seed, false, files, max_rows, group_rows);
     }
 }
 
@@ -358,6 +360,6 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 6, ..ProptestConfig::default() })]
     #[test]
     fn long_series_is_merged_in_time_slices(seed in any::<u64>(), files in 1..4_usize) {
-        check(seed, true, files, 9_000, 20_000);
+        check_merge(seed, true, files, 9_000, 20_000);
     }
 }

@@ -13,13 +13,13 @@ fn open(path: &Path) -> Wal {
 /// An incompressible entry of about `bytes` bytes.
 fn entry(number: u64, bytes: usize) -> Vec<u8> {
     let mut state = number.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1;
-    let mut noise = || {
+    let mut random_char = || {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
         char::from(b' ' + (state % 94) as u8)
     };
-    let text: String = (0..bytes).map(|_| noise()).collect();
+    let text: String = (0..bytes).map(|_| random_char()).collect();
     let table = Table {
         measurement: "m".into(),
         series: vec![TagSet::default()],
@@ -196,12 +196,12 @@ fn replay_crosses_segments_in_order_from_any_position() {
 fn legacy_wal_is_replayed_and_truncation_frees_space() {
     let directory = tempfile::tempdir().unwrap();
     {
-        let kv = Kv::open(directory.path(), KvPurpose::Wal, Arc::new(NoFaults)).unwrap();
+        let kv = KvStore::open(directory.path(), KvPurpose::Wal, Arc::new(NoFaults)).unwrap();
         for number in 1..=300_u64 {
             let entry = entry(number, MIB);
             kv.write_into(
                 DEFAULT_FAMILY,
-                [(key(number), entry.as_slice())].into_iter(),
+                [(entry_key(number), entry.as_slice())].into_iter(),
                 false,
             )
             .unwrap();

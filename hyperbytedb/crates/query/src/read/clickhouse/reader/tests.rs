@@ -36,7 +36,7 @@ fn engine_with_rows(directory: &std::path::Path) -> Arc<Engine> {
             }],
         },
         origin: WriteOrigin::Local,
-        returns_stored: false,
+        return_stored: false,
         options: Default::default(),
     };
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
@@ -79,7 +79,7 @@ fn read_view_is_held_until_scan_ends() {
     let reader = ClickHouseReader::new(engine, pool, 1);
     let context = crate::tests::context();
 
-    let start = || -> (Weak<ReadView>, Batches) {
+    let start = || -> (Weak<ReadView>, BatchStream) {
         let prepared = reader.prepare(&scan(), &context).expect("prepared");
         let prepared = prepared.expect("there is such a table");
         let view = Arc::downgrade(&prepared.view);

@@ -39,17 +39,17 @@ fn pack(values: &[u32], width: usize, out: &mut Vec<u8>) {
     let groups = values.len().div_ceil(8);
     push_varint(out, (groups as u64) << 1 | 1);
     let end = out.len() + groups * width;
-    let (mut word, mut filled) = (0_u64, 0);
+    let (mut word, mut bit_count) = (0_u64, 0);
     for value in values {
-        word |= u64::from(*value) << filled;
-        filled += width;
-        while filled >= 8 {
+        word |= u64::from(*value) << bit_count;
+        bit_count += width;
+        while bit_count >= 8 {
             out.push(word as u8);
             word >>= 8;
-            filled -= 8;
+            bit_count -= 8;
         }
     }
-    if filled > 0 {
+    if bit_count > 0 {
         out.push(word as u8);
     }
     out.resize(end, 0);

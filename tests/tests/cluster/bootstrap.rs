@@ -8,9 +8,9 @@ use std::time::Duration;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::{Cluster, binary, wait};
 
-fn wait_for_count(cluster: &Cluster, query: &str, rows: u64) {
+fn wait_for_count(cluster: &Cluster, query: &str, count: u64) {
     cluster.wait_converged("d", query, |response| {
-        response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(rows)
+        response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
     });
 }
 
@@ -57,14 +57,14 @@ fn first_standalone_node_seeds_cluster_and_second_stays_out() {
     assert_eq!(third.rows("d", "SELECT v FROM new").len(), 0);
     // It stays outside the cluster, keeps its data, accepts writes and does not disturb the others.
     third.write("d", "apart v=1 1700000000000000000");
-    let disturbed = wait::within(Duration::from_secs(6), || {
+    let changed_state = wait::within(Duration::from_secs(6), || {
         let states = cluster.nodes[..2].iter().map(|node| {
             let metric = |name| node.replicator_metric(name);
             (metric("raft_term"), metric("gaps"))
         });
         { states }.find(|state| *state != (Some(term), Some(0.0)))
     });
-    assert_eq!(disturbed, None, "term and gaps, before {term} and 0");
+    assert_eq!(changed_state, None, "term and gaps, before {term} and 0");
     for index in [0, 1] {
         assert_eq!(
             cluster.client(index).rows("d", "SELECT v FROM apart").len(),
@@ -133,7 +133,7 @@ fn members_can_be_added_removed_and_readded() {
         cluster.nodes[index].start();
     }
     cluster.wait_for_leader();
-    cluster.create_database_at(0, "d");
+    cluster.create_database_via(0, "d");
     cluster.nodes[3].start();
     let added = cluster_command(&cluster, 1, &["add-node", "4", &addresses[3]]);
     assert!(added.status.success(), "{added:?}");
@@ -148,10 +148,10 @@ fn members_can_be_added_removed_and_readded() {
         cluster.nodes[index].start_replicator();
     }
     cluster.wait_for_leader();
-    let unknown = cluster_command(&cluster, 0, &["remove-node", "3"]);
-    let stderr = String::from_utf8_lossy(&unknown.stderr).into_owned();
+    let rejection = cluster_command(&cluster, 0, &["remove-node", "3"]);
+    let stderr = String::from_utf8_lossy(&rejection.stderr).into_owned();
     assert!(
-        !unknown.status.success() && stderr.contains(&addresses[2]),
+        !rejection.status.success() && stderr.contains(&addresses[2]),
         "{stderr}"
     );
     let removed = cluster_command(&cluster, 0, &["remove-node", "3", &addresses[2]]);
@@ -161,17 +161,17 @@ fn members_can_be_added_removed_and_readded() {
     // With its old data, it may not rejoin, and refuses writes that would reach no other node.
     cluster.nodes[2].start();
     wait::until("its writes are refused", RECOVERY_TIMEOUT, || {
-        let written = cluster
+        let reply = cluster
             .client(2)
             .send("POST", "/write?db=d", &[], "m v=2 2")
             .ok()?;
-        (written.status == 503 && written.text().contains("was removed")).then_some(())
+        (reply.status == 503 && reply.text().contains("was removed")).then_some(())
     });
     cluster.nodes[2].kill();
 
     // After its data is deleted and it is added again, it is a member.
-    for part in ["data", "wal", "meta", "replicator"] {
-        fs::remove_dir_all(cluster.nodes[2].sandbox.path().join(part)).unwrap();
+    for subdir in ["data", "wal", "meta", "replicator"] {
+        fs::remove_dir_all(cluster.nodes[2].sandbox.path().join(subdir)).unwrap();
     }
     cluster.nodes[2].start();
     let added = cluster_command(&cluster, 0, &["add-node", "3", &addresses[2]]);
@@ -192,7 +192,7 @@ fn members_can_be_added_removed_and_readded() {
 fn drained_leader_does_not_regain_leadership() {
     let mut cluster = Cluster::start(4);
     cluster.create_database("d");
-    for drained in [false, true] {
+    for is_last_round in [false, true] {
         // A database still reports the last leader for a while after its replicator has stopped.
         let leader = wait::until("the leader is drained", RECOVERY_TIMEOUT, || {
             let leader = cluster.leader();
@@ -202,7 +202,7 @@ fn drained_leader_does_not_regain_leadership() {
         wait::until("another node leads", RECOVERY_TIMEOUT, || {
             (cluster.leader() != leader).then_some(())
         });
-        if drained {
+        if is_last_round {
             break;
         }
         // After a restart of all nodes, the first one is again ahead of the others.
@@ -246,8 +246,8 @@ fn force_new_cluster_recovers_from_last_node() {
     });
     cluster.nodes[1].kill();
     for index in [1, 2] {
-        for part in ["data", "wal", "meta", "replicator"] {
-            fs::remove_dir_all(cluster.nodes[index].sandbox.path().join(part)).unwrap();
+        for subdir in ["data", "wal", "meta", "replicator"] {
+            fs::remove_dir_all(cluster.nodes[index].sandbox.path().join(subdir)).unwrap();
         }
         cluster.nodes[index].start();
     }

@@ -28,11 +28,11 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn warning_is_due_at_once_then_every_minute() {
-        let mut reminder = WarningThrottle::default();
+    async fn warning_is_due_immediately_then_every_minute() {
+        let mut throttle = WarningThrottle::default();
         let mut due_seconds = Vec::new();
         for second in 0..130 {
-            if reminder.is_due() {
+            if throttle.is_due() {
                 due_seconds.push(second);
             }
             tokio::time::advance(Duration::from_secs(1)).await;

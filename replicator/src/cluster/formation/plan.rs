@@ -216,7 +216,7 @@ fn founders<'a>(view: &'a FormationView<'_>) -> Vec<&'a str> {
 
 /// Whether enough nodes are bootstrapping for one of them to initialize Raft.
 #[must_use]
-pub fn is_ready(view: &FormationView<'_>) -> bool {
+pub fn has_enough_founders(view: &FormationView<'_>) -> bool {
     founders(view).len() >= required_founders(view)
 }
 

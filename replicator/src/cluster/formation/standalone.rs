@@ -85,8 +85,8 @@ pub async fn bootstrap(
 
 /// Applies an empty first entry, after which the Raft log can begin.
 async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, RaftStartError> {
-    let first = LogId::new(CommittedLeaderId::new(1, raft_id), 0);
-    let position: RaftPosition = to_position(&first);
+    let log_id = LogId::new(CommittedLeaderId::new(1, raft_id), 0);
+    let position: RaftPosition = to_position(&log_id);
     let entry = LogEntry {
         at: Some(position),
         payload: Some(Payload::Blank(Blank {})),
@@ -95,7 +95,7 @@ async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, Raft
     let request = ApplyRequest {
         entries: vec![entry],
     };
-    let applied = node.database.apply(request).await;
-    applied.map_err(RaftStartError::Database)?;
-    Ok(first)
+    let result = node.database.apply(request).await;
+    result.map_err(RaftStartError::Database)?;
+    Ok(log_id)
 }

@@ -9,19 +9,19 @@ use proto::config::fingerprint;
 use proto::v1::RaftPhase;
 use tokio::time::Instant;
 
-use super::plan::{FormationStep, FormationView, PeerView, is_ready, next_step};
+use super::plan::{FormationStep, FormationView, PeerView, has_enough_founders, next_step};
 use super::standalone;
 use crate::cluster::{RaftStartError, restart, start, stop};
 use crate::database_monitor::refresh_state;
 use crate::database_monitor::was_rolled_back;
-use crate::heartbeat::introduction::introduction;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::peer::directory::Heartbeat;
 use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::RaftNode;
-use crate::reminder::WarningThrottle;
+use crate::throttle::WarningThrottle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3);
@@ -46,7 +46,10 @@ impl FormationTimers {
             any_peer_in(RaftPhase::Formed),
             any_peer_in(RaftPhase::Begun),
         );
-        view.ready_ms = elapsed_ms_while(&mut self.ready_since, is_founding && is_ready(view));
+        view.ready_ms = elapsed_ms_while(
+            &mut self.ready_since,
+            is_founding && has_enough_founders(view),
+        );
         view.excluded_ms = elapsed_ms_while(&mut self.excluded_since, is_founding && is_formed);
         let has_no_cluster = is_rejoining && !is_formed && !has_begun;
         view.rejoin_wait_ms = elapsed_ms_while(&mut self.rejoining_since, has_no_cluster);
@@ -111,7 +114,7 @@ pub async fn run(
         }
         restart(&node, identity, &raft_log).await?;
     }
-    let (mut timers, mut reminder) = (FormationTimers::default(), WarningThrottle::default());
+    let (mut timers, mut throttle) = (FormationTimers::default(), WarningThrottle::default());
     let started_at = Instant::now();
     loop {
         let phase = current_phase(identity.as_ref(), &raft_log)?;
@@ -146,7 +149,7 @@ pub async fn run(
                 is_rejoining = true;
             }
             FormationStep::Blocked(messages) => {
-                if reminder.is_due() {
+                if throttle.is_due() {
                     for message in messages {
                         tracing::error!("this node is not in a cluster: {message}");
                     }
@@ -232,7 +235,7 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
         phase,
         seeds: &node.seeds,
         is_rejoining,
-        has_schema: introduction(node).has_own_schema,
+        has_schema: local_introduction(node).has_own_schema,
         has_contacted_all: all_have_db_id && node.directory.has_contacted_all(),
         requires_all_seeds: node.config.cluster.found_with_all,
         peers: peers

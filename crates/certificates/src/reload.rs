@@ -87,7 +87,7 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
     /// Loads the current files. If they cannot be used, the old value is kept.
     pub fn reload(&self) {
         let stamps = FileStamp::from_paths(&self.files);
-        let result = PemContents::read(&self.files).and_then(|content| (self.build)(&content));
+        let result = PemContents::read(&self.files).and_then(|contents| (self.build)(&contents));
         let mut state = self.state.write();
         state.last_attempted = stamps;
         match result {
@@ -96,7 +96,7 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
                 tracing::info!("certificates reloaded");
             }
             Err(error) => {
-                tracing::error!(%error, "cannot reload certificates; keeping the current ones")
+                tracing::error!(%error, "cannot reload certificates; keeping the current ones");
             }
         }
     }
@@ -129,9 +129,9 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
             let this = self.clone();
             let task = tokio::task::spawn_blocking(move || {
                 if is_hangup {
-                    this.reload()
+                    this.reload();
                 } else {
-                    this.reload_if_changed()
+                    this.reload_if_changed();
                 }
             });
             if let Err(error) = task.await {
@@ -177,8 +177,8 @@ mod tests {
         let write = |text: &str| std::fs::write(&file, text).unwrap();
         let path = file.clone();
         write("first");
-        let reloadable = Reloadable::load(vec![file.clone()], move |content| {
-            match content.bytes(&path) {
+        let reloadable = Reloadable::load(vec![file.clone()], move |contents| {
+            match contents.bytes(&path) {
                 b"broken" => Err(TlsError::invalid_content(&path, "is broken")),
                 bytes => Ok(bytes.to_vec()),
             }

@@ -12,18 +12,18 @@ use process_tests::InfluxDb;
 use process_tests::node::find_files;
 use serde_json::{Value, json};
 
-use crate::migrate_model::change::{AUTOGEN, Change, Delete, Point, Series, Write};
-use crate::migrate_model::generate::{DAY, FIELDS, Generator, MONDAY};
+use crate::migrate_model::change::{AUTOGEN, Change, DeleteRequest, Point, Series, WriteRequest};
+use crate::migrate_model::generate::{ChangeGenerator, DAY, FIELDS, MONDAY};
 use crate::migrate_model::session::{CommandOutcome, Session, text};
-use crate::migrate_model::target::{ADMIN, Target};
+use crate::migrate_model::target::{ADMIN, MigrationTarget};
 
 const WEEK: i64 = 7 * DAY;
 const SHARDS: usize = 2;
 const HOSTS: [&str; 3] = ["a", "b", "c"];
 const POINTS_PER_SERIES: usize = 40;
-const STEP: i64 = 60_000_000_000;
+const POINT_INTERVAL: i64 = 60_000_000_000;
 /// The database without a fault in its data.
-const INTACT: &str = "intact";
+const INTACT_DATABASE: &str = "intact";
 const FLIPPED_BITS: usize = 7;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ enum Side {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Extent {
+enum FaultExtent {
     Point,
     Series,
     Shard,
@@ -42,14 +42,14 @@ enum Extent {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum FaultAction {
     ChangeValue,
-    Add(Extent),
-    Remove(Extent),
+    Add(FaultExtent),
+    Remove(FaultExtent),
 }
 
 /// The data faults, each with the phrase that `verify` must report for it.
 const FAULT_KINDS: [(Side, FaultAction, &str); 11] = {
-    use Extent::{Point, Series, Shard};
     use FaultAction::{Add, ChangeValue, Remove};
+    use FaultExtent::{Point, Series, Shard};
     [
         (Side::New, ChangeValue, "changed on the node by a client"),
         (Side::New, Remove(Point), "deleted on the node by a client"),
@@ -71,13 +71,13 @@ struct Fault {
     database: String,
     change: String,
     /// The prefix of each reported line: the shard, then the series and field if only one is affected.
-    subject: String,
+    expected_prefix: String,
     expected_phrase: &'static str,
 }
 
-struct Round {
-    generator: Generator,
-    target: Target,
+struct FaultRound {
+    generator: ChangeGenerator,
+    target: MigrationTarget,
     /// The faults that `verify` did not report properly.
     failures: Vec<String>,
 }
@@ -88,20 +88,22 @@ pub fn run(seed: u64) {
         client: influxdb.client(),
         login: ADMIN,
     };
-    let mut round = Round {
-        generator: Generator::new(seed),
-        target: Target::start(1, false),
+    let mut round = FaultRound {
+        generator: ChangeGenerator::new(seed),
+        target: MigrationTarget::start(1, false),
         failures: Vec::new(),
     };
-    let contents: Vec<Write> = (0..FAULT_KINDS.len())
+    let contents: Vec<WriteRequest> = (0..FAULT_KINDS.len())
         .map(|index| round.populate(old, &format!("fault{index}")))
         .collect();
-    round.populate(old, INTACT);
+    round.populate(old, INTACT_DATABASE);
     let backups = tempfile::tempdir().unwrap();
     let [before, after] = ["before", "after"].map(|name| backups.path().join(name));
     influxdb.back_up(&before, None);
-    round.migrate("run", path(&before), None).assert_success();
-    (round.migrate("verify", path(&before), None)).assert_success();
+    round
+        .migrate("run", path_str(&before), None)
+        .assert_success();
+    (round.migrate("verify", path_str(&before), None)).assert_success();
 
     for _ in 0..FLIPPED_BITS {
         round.flip_bit(&before);
@@ -111,26 +113,26 @@ pub fn run(seed: u64) {
     let faults: Vec<Fault> = (FAULT_KINDS.into_iter().zip(&contents))
         .map(|(kind, content)| round.plant(old, kind, content))
         .collect();
-    let intact_shard = shard_id(old, INTACT, round.generator.random.below(SHARDS));
+    let intact_shard = shard_id(old, INTACT_DATABASE, round.generator.rng.below(SHARDS));
     round.verify_faults(old.client.url(), &faults);
     influxdb.back_up(&after, None);
-    round.verify_faults(path(&after), &faults);
+    round.verify_faults(path_str(&after), &faults);
     let directory = influxdb.stop();
-    round.verify_faults(path(directory.path()), &faults);
+    round.verify_faults(path_str(directory.path()), &faults);
     round.remove_shard_directory(directory.path(), intact_shard);
     assert!(round.failures.is_empty(), "{}", round.failures.join("\n"));
 }
 
-impl Round {
-    fn migrate(&self, verb: &str, source: &str, database: Option<&str>) -> CommandOutcome {
-        let arguments = ["migrate", verb, "--from", source];
+impl FaultRound {
+    fn migrate(&self, subcommand: &str, source: &str, database: Option<&str>) -> CommandOutcome {
+        let arguments = ["migrate", subcommand, "--from", source];
         let mut command = self.target.command(0, &arguments, "--to");
         command.args(database.iter().flat_map(|name| ["--db", name]));
-        CommandOutcome::from_run(&mut command)
+        CommandOutcome::run(&mut command)
     }
 
     /// Creates a database, and returns its points.
-    fn populate(&mut self, old: Session, database: &str) -> Write {
+    fn populate(&mut self, old: Session, database: &str) -> WriteRequest {
         let mut points = Vec::new();
         for shard in 0..SHARDS as i64 {
             for host in HOSTS {
@@ -143,12 +145,12 @@ impl Round {
                             rack: String::new(),
                         },
                         fields: fields.to_vec(),
-                        time: MONDAY + shard * WEEK + index * STEP,
+                        time: MONDAY + shard * WEEK + index * POINT_INTERVAL,
                     });
                 }
             }
         }
-        let write = Write {
+        let write = WriteRequest {
             database: database.to_string(),
             policy: AUTOGEN.to_string(),
             points,
@@ -162,23 +164,23 @@ impl Round {
         &mut self,
         old: Session,
         (side, action, expected_phrase): (Side, FaultAction, &'static str),
-        content: &Write,
+        content: &WriteRequest,
     ) -> Fault {
         let mut point = self.generator.pick(&content.points);
         let (field, mut value) = self.generator.pick(&point.fields);
         match action {
             FaultAction::ChangeValue => value = minimally_changed(&value),
-            FaultAction::Add(Extent::Point) => point.time += 1,
-            FaultAction::Add(Extent::Series) => point.series.host = "added".to_string(),
-            FaultAction::Add(Extent::Shard) => point.time += SHARDS as i64 * WEEK,
+            FaultAction::Add(FaultExtent::Point) => point.time += 1,
+            FaultAction::Add(FaultExtent::Series) => point.series.host = "added".to_string(),
+            FaultAction::Add(FaultExtent::Shard) => point.time += SHARDS as i64 * WEEK,
             FaultAction::Remove(_) => {}
         }
         point.fields = vec![(field.clone(), value)];
         let change = match action {
             FaultAction::Remove(extent) => {
-                Change::Delete(removal(&content.database, &point, extent))
+                Change::Delete(delete_request(&content.database, &point, extent))
             }
-            _ => Change::Write(Write {
+            _ => Change::Write(WriteRequest {
                 points: vec![point.clone()],
                 ..content.clone()
             }),
@@ -189,32 +191,32 @@ impl Round {
             Side::New => self.target.session(0).apply(&change),
         }
         let shard = shard_id(old, &content.database, week);
-        let subject = match action {
-            FaultAction::Remove(Extent::Shard) => format!("shard {shard}: "),
+        let expected_prefix = match action {
+            FaultAction::Remove(FaultExtent::Shard) => format!("shard {shard}: "),
             FaultAction::Remove(_) => format!("shard {shard}: {} ", point.series),
             _ => format!("shard {shard}: {} {field} ", point.series),
         };
         Fault {
             database: content.database.clone(),
             change: format!("{side:?}: {change}"),
-            subject,
+            expected_prefix,
             expected_phrase,
         }
     }
 
     fn verify_faults(&mut self, source: &str, faults: &[Fault]) {
-        (self.migrate("verify", source, Some(INTACT))).assert_success();
+        (self.migrate("verify", source, Some(INTACT_DATABASE))).assert_success();
         for fault in faults {
             let outcome = self.migrate("verify", source, Some(&fault.database));
             let lines = outcome.text.lines();
             let mut findings = lines.filter(|line| line.contains(" cpu,host=")).peekable();
             let is_named = findings.peek().is_some()
                 && findings.all(|line| {
-                    line.contains(&fault.subject) && line.contains(fault.expected_phrase)
+                    line.contains(&fault.expected_prefix) && line.contains(fault.expected_phrase)
                 });
             let description = format!(
                 "{} (in {}, from {source}; expected `{}… {}`)",
-                fault.change, fault.database, fault.subject, fault.expected_phrase
+                fault.change, fault.database, fault.expected_prefix, fault.expected_phrase
             );
             self.check_outcome(&description, &outcome, 5, is_named);
         }
@@ -240,8 +242,8 @@ impl Round {
         let name = archive.file_name().unwrap().to_str().unwrap();
         // The name is TIME.sID.tar.gz.
         let shard = &name.split('.').nth(1).unwrap()[1..];
-        let outcome = self.migrate("verify", path(archive.parent().unwrap()), None);
-        let is_named = outcome.text.contains(name) || names_shard(&outcome.text, shard);
+        let outcome = self.migrate("verify", path_str(archive.parent().unwrap()), None);
+        let is_named = outcome.text.contains(name) || mentions_shard(&outcome.text, shard);
         self.check_outcome(&format!("{fault} {name}"), &outcome, 3, is_named);
     }
 
@@ -256,10 +258,10 @@ impl Round {
         let (bit, corrupted) = loop {
             // Headers and checksums are a small part of the file, so they are picked more often.
             let bits = original.len() * 8;
-            let bit = match self.generator.random.below(6) {
-                0 => self.generator.random.below(32 * 8),
-                1 => bits - 1 - self.generator.random.below(16 * 8),
-                _ => self.generator.random.below(bits),
+            let bit = match self.generator.rng.below(6) {
+                0 => self.generator.rng.below(32 * 8),
+                1 => bits - 1 - self.generator.rng.below(16 * 8),
+                _ => self.generator.rng.below(bits),
             };
             let mut corrupted = original.clone();
             corrupted[bit / 8] ^= 1 << (bit % 8);
@@ -283,25 +285,26 @@ impl Round {
 
     fn remove_shard_directory(&mut self, directory: &Path, shard: u64) {
         for tree in ["data", "wal"] {
-            let shard_directory = directory.join(format!("{tree}/{INTACT}/{AUTOGEN}/{shard}"));
+            let shard_directory =
+                directory.join(format!("{tree}/{INTACT_DATABASE}/{AUTOGEN}/{shard}"));
             fs::remove_dir_all(shard_directory).unwrap();
         }
-        let outcome = self.migrate("verify", path(directory), Some(INTACT));
-        let is_named = names_shard(&outcome.text, &shard.to_string());
+        let outcome = self.migrate("verify", path_str(directory), Some(INTACT_DATABASE));
+        let is_named = mentions_shard(&outcome.text, &shard.to_string());
         self.check_outcome(&format!("removed shard {shard}"), &outcome, 3, is_named);
     }
 }
 
 /// Builds the delete of a point, of its series within its shard, or of its whole shard.
-fn removal(database: &str, point: &Point, extent: Extent) -> Delete {
+fn delete_request(database: &str, point: &Point, extent: FaultExtent) -> DeleteRequest {
     let shard_start = point.time - (point.time - MONDAY) % WEEK;
-    Delete {
+    DeleteRequest {
         database: database.to_string(),
         measurement: Some(point.series.measurement.clone()),
-        host: (extent != Extent::Shard).then(|| point.series.host.clone()),
+        host: (extent != FaultExtent::Shard).then(|| point.series.host.clone()),
         time: Some(match extent {
-            Extent::Point => point.time..point.time + 1,
-            Extent::Series | Extent::Shard => shard_start..shard_start + WEEK,
+            FaultExtent::Point => point.time..point.time + 1,
+            FaultExtent::Series | FaultExtent::Shard => shard_start..shard_start + WEEK,
         }),
     }
 }
@@ -327,7 +330,7 @@ fn shard_id(old: Session, database: &str, week: usize) -> u64 {
     shard.unwrap()[0].as_u64().unwrap()
 }
 
-fn names_shard(output: &str, id: &str) -> bool {
+fn mentions_shard(output: &str, id: &str) -> bool {
     let mut after_word = output.split("shard ").skip(1);
     after_word.any(|rest| rest.split(|c: char| !c.is_ascii_digit()).next() == Some(id))
 }
@@ -339,6 +342,6 @@ fn gunzip(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(content)
 }
 
-fn path(path: &Path) -> &str {
+fn path_str(path: &Path) -> &str {
     path.to_str().unwrap()
 }
