@@ -99,7 +99,7 @@ fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String>
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["single_run", "--exact", "--ignored", "--nocapture"]);
     command.env("TEST_SEED", seed.to_string());
-    let output = command.env("SIM_LIE", format!("{bug:?}")).output().unwrap();
+    let output = command.env("SIM_BUG", format!("{bug:?}")).output().unwrap();
     let output_text = [output.stdout, output.stderr].concat();
     let output_text = String::from_utf8_lossy(&output_text).into_owned();
     if std::env::var_os("SIM_LOG").is_some() {
@@ -135,7 +135,7 @@ fn init_logging() {
 #[ignore = "run as a subprocess by the other tests"]
 fn single_run() {
     let seed = seed_or(0);
-    let bug = std::env::var("SIM_LIE").unwrap_or_default();
+    let bug = std::env::var("SIM_BUG").unwrap_or_default();
     let bug = InjectedBug::ALL
         .into_iter()
         .find(|candidate| format!("{candidate:?}") == bug);
