@@ -39,12 +39,17 @@
 //! files go first. The limits are exceeded only to include a pair of overlapping files, without which the job would
 //! make no progress, and to keep together files that were written together. A corrupt file is never an input.
 
+mod files;
+mod job;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::clock::Version;
+pub(crate) use files::FileInfo;
+use files::{SlotFiles, time_span, total_bytes, total_rows};
+pub(crate) use job::{CompactionJob, CompactionKind, OutputLayout};
+
 use crate::compaction::CompactionLimits;
-use crate::files::{FAN_OUT, FileHandle, TimeSlot};
-use crate::metrics::COMPACTION_KINDS;
+use crate::files::TimeSlot;
 use crate::time_span::TimeSpan;
 
 /// The maximum number of files that one compaction reads.
@@ -61,139 +66,6 @@ const LATE_ROW_RATIO: u64 = 16;
 const LATE_ROW_DELAY_MS: u64 = 24 * 3_600_000;
 /// The maximum wait of late rows, in milliseconds.
 const MAX_LATE_ROW_DELAY_MS: u64 = 30 * 24 * 3_600_000;
-
-/// The properties of a file that the picker needs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct FileInfo {
-    pub id: u64,
-    pub rows: u64,
-    pub bytes: u64,
-    pub series: u64,
-    pub min_time: i64,
-    pub max_time: i64,
-    pub min_version: Version,
-    pub max_version: Version,
-    /// When its latest row arrived, in milliseconds since 1970.
-    pub arrived_ms: u64,
-    /// The file cannot be read, so it stays as it is.
-    pub is_corrupt: bool,
-}
-
-impl FileInfo {
-    pub fn new(file: &FileHandle, is_corrupt: bool) -> Self {
-        Self {
-            id: file.id,
-            rows: file.rows,
-            bytes: file.bytes,
-            series: file.series,
-            min_time: file.min_time,
-            max_time: file.max_time,
-            min_version: file.min_version,
-            max_version: file.max_version,
-            arrived_ms: file.arrived_ms(),
-            is_corrupt,
-        }
-    }
-
-    fn sort_key(&self) -> (Version, u64) {
-        (self.max_version, self.id)
-    }
-
-    fn time_range(&self) -> TimeSpan {
-        TimeSpan::new(self.min_time, self.max_time)
-    }
-
-    fn overlaps(&self, time_range: TimeSpan) -> bool {
-        self.time_range().overlaps(time_range)
-    }
-}
-
-/// The reason for a compaction.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CompactionKind {
-    /// Compacts files of similar size while their slot receives writes.
-    Tier,
-    /// Compacts all files of an idle slot.
-    Final,
-    /// Compacts late rows with the files that they overlap.
-    LateRows,
-    /// Joins slots into a wider one.
-    Widen,
-    /// Splits a wide file into narrower ones, for example when many late rows overlap it.
-    Split,
-    /// Rewrites one file without its deleted points.
-    Purge,
-}
-
-impl CompactionKind {
-    /// The metric label. [`COMPACTION_KINDS`] lists the labels in the order of the variants.
-    pub fn name(self) -> &'static str {
-        COMPACTION_KINDS[self as usize]
-    }
-}
-
-/// Files that are to be rewritten, as one file or as several consecutive ones.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct CompactionJob {
-    pub kind: CompactionKind,
-    /// Ids of files.
-    pub inputs: Vec<u64>,
-    pub layout: OutputLayout,
-}
-
-/// Consecutive time spans, one per output file. The first file also gets all earlier rows, the last all later ones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct OutputLayout {
-    /// Nanoseconds since 1970.
-    pub start: i64,
-    /// The length of each span in nanoseconds.
-    pub length: i64,
-    pub file_count: u64,
-}
-
-impl OutputLayout {
-    /// One file for a slot.
-    pub fn single_file(slot: TimeSlot, partition_ns: i64) -> Self {
-        Self {
-            start: slot.start(partition_ns),
-            length: slot.length(partition_ns),
-            file_count: 1,
-        }
-    }
-
-    /// Splits a slot into the narrower ones that it consists of.
-    fn by_child_slots(slot: TimeSlot, partition_ns: i64) -> Self {
-        Self {
-            length: slot.length(partition_ns) / FAN_OUT,
-            file_count: FAN_OUT as u64,
-            ..Self::single_file(slot, partition_ns)
-        }
-    }
-
-    /// The start time of an output file.
-    pub fn start_time(&self, index: u64) -> i64 {
-        let index = i64::try_from(index).unwrap_or(i64::MAX);
-        self.start.saturating_add(self.length.saturating_mul(index))
-    }
-
-    /// The index of the output file that contains a time.
-    pub fn file_index(&self, time: i64) -> u64 {
-        let offset = i128::from(time) - i128::from(self.start);
-        let index = offset.div_euclid(self.length.max(1).into());
-        u64::try_from(index).unwrap_or(0).min(self.file_count - 1)
-    }
-
-    /// Splits a time range into `file_count` spans of equal length.
-    fn even(time: TimeSpan, file_count: u64) -> Self {
-        let span = i128::from(time.last) - i128::from(time.first) + 1;
-        let length = span.div_euclid(i128::from(file_count)) + 1;
-        Self {
-            start: time.first,
-            length: i64::try_from(length).unwrap_or(i64::MAX),
-            file_count,
-        }
-    }
-}
 
 /// The next compaction of a table, if one is due. Without `keep_versions`, all rows of a file count with its latest
 /// version, so files can only be compacted if no other file comes between them.
@@ -236,54 +108,6 @@ struct CompactionPicker<'a> {
     now_ms: u64,
     keep_versions: bool,
     limits: &'a CompactionLimits,
-}
-
-/// A slot with its files sorted by version. A corrupt file forms a group of its own, which separates the files
-/// before and after it.
-struct SlotFiles {
-    slot: TimeSlot,
-    files: Vec<FileInfo>,
-}
-
-fn total_bytes(files: &[FileInfo]) -> u64 {
-    files.iter().map(|file| file.bytes).sum()
-}
-
-fn total_rows(files: &[FileInfo]) -> u64 {
-    files.iter().map(|file| file.rows).sum()
-}
-
-/// The first and the last time of some files.
-fn time_span(files: &[FileInfo]) -> TimeSpan {
-    let from = files.iter().map(|file| file.min_time).min();
-    let to = files.iter().map(|file| file.max_time).max();
-    TimeSpan::new(from.unwrap_or(i64::MAX), to.unwrap_or(i64::MIN))
-}
-
-impl SlotFiles {
-    fn bytes(&self) -> u64 {
-        total_bytes(&self.files)
-    }
-
-    fn rows(&self) -> u64 {
-        total_rows(&self.files)
-    }
-
-    /// The files in time order, grouped by overlap.
-    fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
-        let mut by_time = self.files.clone();
-        by_time.sort_unstable_by_key(|file| (file.time_range(), file.id));
-        let mut overlap_groups: Vec<Vec<FileInfo>> = Vec::new();
-        let mut max_time = i64::MIN;
-        for file in by_time {
-            match overlap_groups.last_mut() {
-                Some(last) if file.min_time <= max_time => last.push(file),
-                _ => overlap_groups.push(vec![file]),
-            }
-            max_time = max_time.max(file.max_time);
-        }
-        overlap_groups
-    }
 }
 
 impl CompactionPicker<'_> {
@@ -502,6 +326,7 @@ impl CompactionPicker<'_> {
         }
         None
     }
+
     /// Compacts the files of idle slots if they overlap, are too many, or are too large.
     fn pick_final(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let is_due = |group: &&SlotFiles| self.is_idle(group) && !self.is_fully_compacted(group);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use super::*;
+use crate::clock::Version;
 
 /// Nanoseconds, short enough for small tests.
 const PARTITION: i64 = 100;

@@ -1,0 +1,99 @@
+//! What the picker knows about a table's files.
+
+use crate::clock::Version;
+use crate::files::{FileHandle, TimeSlot};
+use crate::time_span::TimeSpan;
+
+/// The properties of a file that the picker needs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct FileInfo {
+    pub id: u64,
+    pub rows: u64,
+    pub bytes: u64,
+    pub series: u64,
+    pub min_time: i64,
+    pub max_time: i64,
+    pub min_version: Version,
+    pub max_version: Version,
+    /// When its latest row arrived, in milliseconds since 1970.
+    pub arrived_ms: u64,
+    /// The file cannot be read, so it stays as it is.
+    pub is_corrupt: bool,
+}
+
+impl FileInfo {
+    pub fn new(file: &FileHandle, is_corrupt: bool) -> Self {
+        Self {
+            id: file.id,
+            rows: file.rows,
+            bytes: file.bytes,
+            series: file.series,
+            min_time: file.min_time,
+            max_time: file.max_time,
+            min_version: file.min_version,
+            max_version: file.max_version,
+            arrived_ms: file.arrived_ms(),
+            is_corrupt,
+        }
+    }
+
+    pub(super) fn sort_key(&self) -> (Version, u64) {
+        (self.max_version, self.id)
+    }
+
+    pub(super) fn time_range(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
+    }
+
+    pub(super) fn overlaps(&self, time_range: TimeSpan) -> bool {
+        self.time_range().overlaps(time_range)
+    }
+}
+
+/// A slot with its files sorted by version. A corrupt file forms a group of its own, which separates the files
+/// before and after it.
+pub(super) struct SlotFiles {
+    pub slot: TimeSlot,
+    pub files: Vec<FileInfo>,
+}
+
+pub(super) fn total_bytes(files: &[FileInfo]) -> u64 {
+    files.iter().map(|file| file.bytes).sum()
+}
+
+pub(super) fn total_rows(files: &[FileInfo]) -> u64 {
+    files.iter().map(|file| file.rows).sum()
+}
+
+/// The first and the last time of some files.
+pub(super) fn time_span(files: &[FileInfo]) -> TimeSpan {
+    let from = files.iter().map(|file| file.min_time).min();
+    let to = files.iter().map(|file| file.max_time).max();
+    TimeSpan::new(from.unwrap_or(i64::MAX), to.unwrap_or(i64::MIN))
+}
+
+impl SlotFiles {
+    pub(super) fn bytes(&self) -> u64 {
+        total_bytes(&self.files)
+    }
+
+    pub(super) fn rows(&self) -> u64 {
+        total_rows(&self.files)
+    }
+
+    /// The files in time order, grouped by overlap.
+    pub(super) fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
+        let mut by_time = self.files.clone();
+        by_time.sort_unstable_by_key(|file| (file.time_range(), file.id));
+        let mut overlap_groups: Vec<Vec<FileInfo>> = Vec::new();
+        let mut max_time = i64::MIN;
+        for file in by_time {
+            match overlap_groups.last_mut() {
+                Some(last) if file.min_time <= max_time => last.push(file),
+                _ => overlap_groups.push(vec![file]),
+            }
+            max_time = max_time.max(file.max_time);
+        }
+        overlap_groups
+    }
+}

@@ -1,0 +1,247 @@
+//! Opens the storage engine, and builds the services and routes on top of it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use auth::Authenticator;
+use chdb::Pool;
+use config::Config;
+use continuous_queries::ContinuousQueryList;
+use daemon::worker::Workers;
+use http_server::layers::AuthorizeLayer;
+use mirror::MirrorStatus;
+use parking_lot::Mutex;
+use query::read::{ClickHouseReader, DirectReader, DispatchingReader, ExecutorChoice};
+use query::schema::EngineSchema;
+use replication::{Cluster, SchemaChanger};
+use services::migration::MigrationService;
+use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
+use services::monitor::{Diagnostics, Statistics};
+use services::statement_summary::StatementRecorder;
+use services::statements::{QueryLimits, QueryService, QueryServiceParts};
+use services::subscriber::Subscriber;
+use services::write::WriteService;
+use storage::{Engine, Environment, RemoteStore, SchemaChange};
+use tower::Layer;
+
+use super::{AppError, settings};
+use crate::http::{ActiveBackups, CompactionQueue, Dispatcher, HttpGate, RouteBackends};
+
+/// The components shared by the services of a node.
+pub(super) struct SharedComponents {
+    pub engine: Arc<Engine>,
+    /// `None` for a standalone node.
+    pub cluster: Option<Arc<Cluster>>,
+    pool: Arc<Pool>,
+    pub subscriber: Subscriber,
+    pub statistics: Arc<Statistics>,
+    diagnostics: Arc<Diagnostics>,
+    statements: Arc<StatementRecorder>,
+    /// The state of the continuous queries.
+    pub continuous_queries: Arc<Mutex<continuous_queries::QueryRegistry>>,
+}
+
+impl SharedComponents {
+    /// A handle for applying schema changes.
+    pub fn schema_changer(&self) -> SchemaChanger {
+        SchemaChanger::new(self.engine.clone(), self.cluster.clone())
+    }
+}
+
+/// Builds the authenticator, which upgrades outdated password hashes in the background.
+fn build_authenticator(config: &Config, components: &SharedComponents) -> Authenticator {
+    let schema_changer = components.schema_changer();
+    Authenticator::new(
+        components.engine.clone(),
+        settings::auth(config),
+        move |rehashed| {
+            let result = schema_changer.apply(&SchemaChange::SetPassword {
+                name: rehashed.name,
+                hash: rehashed.new_hash,
+                expected_hash: Some(rehashed.old_hash),
+            });
+            if let Err(error) = result {
+                // The old hash stays valid, and the next login after a restart tries again.
+                tracing::info!(%error, "cannot upgrade a password hash; keeping the old one");
+            }
+        },
+    )
+}
+
+/// The services that handle requests below all middleware layers.
+pub struct NodeServices {
+    pub(super) components: SharedComponents,
+    pub(super) authenticator: Arc<Authenticator>,
+    pub(super) write: WriteService,
+    pub(super) query: QueryService,
+}
+
+impl NodeServices {
+    /// Opens the storage engine and the embedded ClickHouse.
+    pub fn open(config: &Config, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self, AppError> {
+        let meta_dir = Path::new(&config.storage.meta_dir);
+        if meta_dir.join("meta.db").exists() {
+            return Err(AppError::InfluxDbDirectory(meta_dir.into()));
+        }
+        let environment = Environment {
+            remote,
+            ..Environment::default()
+        };
+        let engine = Arc::new(Engine::open_with(config.engine(), environment)?);
+        // Inside a directory that the engine has locked, so that no other process uses it.
+        let scratch_dir = Path::new(&config.storage.meta_dir).join("chdb");
+        let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch_dir)?);
+        if settings::executor(config) == ExecutorChoice::ClickHouse {
+            pool.start()?;
+        }
+        let cluster = &config.cluster;
+        let cluster = cluster
+            .enabled
+            .then(|| Arc::new(Cluster::new(engine.clone(), cluster.clone())));
+        let statistics: Arc<Statistics> = Arc::default();
+        let components = SharedComponents {
+            subscriber: Subscriber::new(engine.clone(), statistics.clone()),
+            engine,
+            cluster,
+            pool,
+            statistics,
+            diagnostics: Arc::default(),
+            statements: Arc::new(settings::statement_recorder(config)),
+            continuous_queries: Arc::default(),
+        };
+        let write = WriteService::new(
+            components.engine.clone(),
+            components.cluster.clone(),
+            config.server.max_points_per_request,
+            config.write.unsigned_integers,
+            (components.subscriber.clone(), components.statistics.clone()),
+        );
+        Ok(Self {
+            authenticator: Arc::new(build_authenticator(config, &components)),
+            query: build_query_service(config, &components, write.clone()),
+            write,
+            components,
+        })
+    }
+
+    pub fn gate(&self, config: &Config) -> HttpGate {
+        HttpGate {
+            authenticator: self.authenticator.clone(),
+            engine: self.components.engine.clone(),
+            cluster: self.components.cluster.clone(),
+            peer_auth: settings::peer_auth(config),
+            public_routes: settings::public_routes(config),
+            statistics: self.components.statistics.clone(),
+        }
+    }
+
+    pub fn routes(
+        &self,
+        config: &Config,
+        workers: &mut Workers,
+        mirror: MirrorStatus,
+    ) -> Result<Dispatcher, AppError> {
+        let components = &self.components;
+        let scrape = init_metrics(config, workers, |node_id| MetricSources {
+            engine: components.engine.clone(),
+            pool: components.pool.clone(),
+            query_load: Arc::new({
+                let query = self.query.clone();
+                move || query.load()
+            }),
+            statements: components.statements.clone(),
+            statistics: components.statistics.clone(),
+            diagnostics: components.diagnostics.clone(),
+            node_id,
+            disks: [
+                ("data", &config.storage.data_dir),
+                ("wal", &config.storage.wal_dir),
+                ("meta", &config.storage.meta_dir),
+            ]
+            .map(|(disk, directory)| (disk, directory.into())),
+            disk_free_bytes_min: config.storage.disk_min_free_mb << 20,
+        })?;
+        Ok(Dispatcher::new(RouteBackends {
+            write: AuthorizeLayer.layer(self.write.clone()),
+            query: AuthorizeLayer.layer(self.query.clone()),
+            engine: components.engine.clone(),
+            cluster: components.cluster.clone(),
+            statistics: components.statistics.clone(),
+            diagnostics: components.diagnostics.clone(),
+            statements: components.statements.clone(),
+            continuous_queries: ContinuousQueryList {
+                engine: components.engine.clone(),
+                cluster: components.cluster.clone(),
+                queries: components.continuous_queries.clone(),
+            },
+            compactions: CompactionQueue::default(),
+            backups: ActiveBackups::default(),
+            migration: MigrationService::new(
+                components.engine.clone(),
+                components.schema_changer(),
+            ),
+            panicked_workers: workers.panicked(),
+            mirror,
+            scrape,
+            // Absolute, for programs with another working directory.
+            data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
+            console_enabled: config.console.enabled,
+            max_decompressed_body_bytes: config.server.decompressed_body_limit(),
+        }))
+    }
+}
+
+/// Builds the query service with its reader and limits.
+fn build_query_service(
+    config: &Config,
+    components: &SharedComponents,
+    write: WriteService,
+) -> QueryService {
+    let engine = &components.engine;
+    let max_threads = config.chdb.max_threads;
+    let reader = DispatchingReader::new(
+        DirectReader::new(engine.clone(), max_threads),
+        ClickHouseReader::new(engine.clone(), components.pool.clone(), max_threads),
+        settings::executor(config),
+    );
+    let limits = QueryLimits {
+        timeout: match config.server.query_timeout_secs {
+            0 => None,
+            seconds => Some(Duration::from_secs(seconds)),
+        },
+        memory_bytes_max: config.query.memory_max_mb << 20,
+        buckets_max: config.query.max_select_buckets,
+        rename_forwarding: Duration::from_secs(config.write.rename_forwarding_secs),
+        max_concurrent: match config.server.max_concurrent_queries {
+            0 => config.chdb.pool_size * 2,
+            limit => limit,
+        },
+    };
+    let parts = QueryServiceParts {
+        engine: engine.clone(),
+        changes: components.schema_changer(),
+        schema: Arc::new(EngineSchema::new(engine.clone())),
+        reader: Arc::new(reader),
+        write,
+        statistics: components.statistics.clone(),
+        diagnostics: components.diagnostics.clone(),
+        statements: components.statements.clone(),
+    };
+    QueryService::new(parts, limits)
+}
+
+/// Sets up metrics, if they are configured.
+fn init_metrics(
+    config: &Config,
+    workers: &mut Workers,
+    sources: impl FnOnce(u64) -> MetricSources,
+) -> Result<Option<ScrapeHandler>, AppError> {
+    if !config.metrics.enabled {
+        return Ok(None);
+    }
+    let handle = metrics::install().map_err(AppError::Metrics)?;
+    workers.start(MetricsUpkeep(handle.clone()));
+    let node_id = config.cluster.node_id.into();
+    Ok(Some(ScrapeHandler::new(handle, sources(node_id))))
+}
