@@ -142,7 +142,7 @@ fn crates_use_only_allowed_dependencies() {
 
 /// The engine and the format libraries know nothing of processes, logging set-up or the cluster protocol.
 #[test]
-fn core_libraries_use_no_process_crates() {
+fn core_libraries_do_not_depend_on_process_level_crates() {
     let core = [
         "chdb",
         "compare",

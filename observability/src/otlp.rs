@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn spans_truncate_long_texts_and_omit_log_events() {
+    fn long_texts_are_truncated_and_log_events_are_omitted_in_spans() {
         let spans = collect_spans(1.0, || {
             ::tracing::info_span!("request", path = "€".repeat(1000)).in_scope(|| {
                 ::tracing::error!(error = "secret", "secret");

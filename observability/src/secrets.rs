@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn redact_url_handles_valid_and_invalid_urls() {
+    fn credentials_are_redacted_in_valid_and_invalid_urls() {
         for (url, redacted) in [
             ("http://u:p@ss@host:port", "http://[REDACTED]@host:port"),
             ("https://u:a/b c#d@host", "https://[REDACTED]@host"),
@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn redact_urls_in_text_removes_only_credentials() {
+    fn only_credentials_are_redacted_from_urls_in_text() {
         assert_eq!(
             redact_urls_in("me@home: ALL 'http://u:p@a:1', 'udp://b:2?token=t'\n"),
             "me@home: ALL 'http://[REDACTED]@a:1', 'udp://b:2?token=[REDACTED]'\n"

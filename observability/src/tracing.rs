@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn filter_for_former_crate_applies_to_its_successors() {
+    fn log_filter_for_a_former_crate_is_applied_to_the_crates_that_replaced_it() {
         use ::tracing::{Level, enabled};
 
         let filter = parse_filter("info,auth=warn,node=debug").unwrap();

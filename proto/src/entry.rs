@@ -206,7 +206,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn header_round_trips_and_detects_truncation(parts in headers(), truncate_at in any::<prop::sample::Index>()) {
+        fn header_round_trips_and_truncated_header_is_rejected(parts in headers(), truncate_at in any::<prop::sample::Index>()) {
             let (payload, version, flags, kind, node, numbers, database, policy) = parts;
             let header = EntryHeader {
                 version,

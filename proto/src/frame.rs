@@ -218,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn truncated_body_fails_or_yields_prefix(frames in frames(), truncate_at in any::<prop::sample::Index>()) {
+        fn truncated_body_is_rejected_or_decodes_to_its_first_frames(frames in frames(), truncate_at in any::<prop::sample::Index>()) {
             prop_assume!(!frames.is_empty());
             let body = encode(&frames).unwrap();
             let truncate_at = truncate_at.index(body.bytes.len());

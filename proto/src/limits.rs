@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_errors_name_field_and_apply_accepts_unknown_change() {
+    fn exceeded_limit_is_reported_and_unknown_change_is_valid_only_if_committed() {
         let update = v1::ProgressUpdate {
             peers: vec![v1::PeerProgress::default(); MAX_MEMBERS + 1],
             ..Default::default()

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn log_filter_quiets_openraft_unless_named() {
+    fn openraft_logs_only_errors_unless_the_log_filter_mentions_it() {
         let quiet = "info,openraft=error,openraft::replication=off";
         assert_eq!(log_filter("info"), quiet);
         assert_eq!(log_filter("info,openraft=debug"), "info,openraft=debug");

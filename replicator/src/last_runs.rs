@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn latest_outcome_survives_report_without_outcome() {
+    fn latest_outcome_is_kept_when_a_later_run_has_no_outcome() {
         let failed_run = |at_ns, ended_ns| LastRun {
             outcome: Some(proto::v1::RunOutcome {
                 ended_ns,
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn newest_run_wins_unless_in_future() {
+    fn newest_run_is_kept_unless_its_time_is_in_the_future() {
         let mut runs = LastRuns::default();
         assert!(runs.merge(&[run("a", 5), run("b", 7)], 10));
         assert!(!runs.merge(&[run("a", 4), run("b", 7), run("b", 11)], 10));

@@ -339,7 +339,7 @@ async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
 
 /// In a cluster of two, neither node can do anything alone.
 #[tokio::test(flavor = "multi_thread")]
-async fn readding_moved_node_keeps_its_membership() {
+async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
     for count in [2, 3] {
         let mut cluster = TestCluster::start(count).await;
         let leader = cluster.wait_for_leader().await;

@@ -111,7 +111,7 @@ async fn ca_file_may_bundle_all_node_certificates() {
 }
 
 #[tokio::test]
-async fn load_error_names_unreadable_file() {
+async fn unreadable_ca_file_is_reported_with_its_path() {
     let directory = tempfile::tempdir().unwrap();
     let key_pair = create_certificate(directory.path(), "own", "IP:127.0.0.1");
     let message = load(&config(&key_pair, "/nowhere/ca.crt"))

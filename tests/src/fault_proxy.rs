@@ -213,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn proxy_blocks_delays_throttles_and_resets() {
+    fn proxy_can_block_delay_throttle_and_reset_a_connection() {
         let proxy = FaultProxy::start("127.0.0.1", &start_echo_server());
         let mut stream = TcpStream::connect(proxy.address()).expect("the proxy");
         let long_timeout = Duration::from_secs(10);

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_or_invalid_file_error_names_path() {
+    fn error_includes_path_when_file_is_missing_or_invalid() {
         let error = PemContents::read(&["/nowhere/chain.pem".into()]).unwrap_err();
         assert!(error.to_string().contains("/nowhere/chain.pem"), "{error}");
         let (path, empty) = pem_contents("nothing");

@@ -171,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn file_is_reloaded_once_stable_and_valid() {
+    fn file_is_reloaded_when_it_is_stable_and_valid() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("file");
         let write = |text: &str| std::fs::write(&file, text).unwrap();

@@ -563,7 +563,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lookup_matches_full_paths_and_id_segments() {
+    fn routes_are_found_by_full_path_including_id_segments() {
         assert_eq!(find("/write").unwrap().methods, "POST, OPTIONS");
         assert!(find("/writes").is_none());
         assert_eq!(

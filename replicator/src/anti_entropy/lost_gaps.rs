@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shared_gap_closes_after_fetching_from_all_members() {
+    fn gap_of_lost_wal_is_closed_after_fetching_from_all_members() {
         let gap = |wal_id| Gap {
             origin_node: 3,
             log_id: wal_id,

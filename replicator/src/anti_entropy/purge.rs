@@ -127,7 +127,7 @@ mod tests {
     use proto::v1::Sender;
 
     #[test]
-    fn slowest_member_limits_purge_version() {
+    fn purge_version_is_limited_by_the_slowest_member() {
         let peer = |address: &str, is_complete, replicated_version| Introduction {
             sender: Some(Sender {
                 cluster_addr: address.into(),

@@ -265,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_is_closed_by_wal_origin_or_complete_peer() {
+    fn gap_is_repaired_from_its_origin_node_or_a_complete_peer() {
         let gap = |wal_id, through| Gap {
             origin_node: 1,
             log_id: wal_id,

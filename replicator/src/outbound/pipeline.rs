@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_halves_body_size_and_success_grows_it() {
+    fn body_size_shrinks_after_failure_and_grows_after_success() {
         let mut flow = FlowControl::new(1 << 20);
         let delays: Vec<_> = (0..8)
             .map(|_| flow.record_failure(0.5).as_millis())

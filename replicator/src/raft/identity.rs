@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identity_round_trips_and_rejects_corrupt_file() {
+    fn identity_round_trips_and_corrupt_file_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("raft");
         assert_eq!(RaftIdentity::load(&path).unwrap(), None);

@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn message_names_unreachable_members_and_lost_logs() {
+    fn message_says_which_members_are_unreachable_or_have_lost_their_log() {
         use MemberState::{RaftLogLost, Reachable, Unreachable};
         assert_eq!(
             message_for(&[("a", Reachable), ("b", Unreachable), ("c", Unreachable)]),

@@ -277,7 +277,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejects_future_version_and_names_origin() {
+    fn future_version_is_rejected_with_the_address_of_its_origin() {
         let version = |ms: u64| ms << VERSION_BITS;
         let check = |version| check_version(version, "b:8086", 1_000_000, 10_000);
         assert_eq!(check(0), Ok(()), "internal changes have no version");

@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cursors_round_trip_and_reset_when_corrupt() {
+    fn cursors_are_reloaded_from_file_or_reset_if_it_is_corrupt() {
         let directory = tempfile::tempdir().unwrap();
         assert_eq!(CursorFile::load(directory.path()), CursorFile::default());
         let mut cursors = CursorFile::default();

@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn bodies_split_at_line_boundaries() {
+    fn bodies_are_split_at_line_boundaries() {
         let text = b"a 1\nb 2\nc 3\nd 4\ne 5";
         let bodies = split_into_bodies(text, 2, false).unwrap();
         assert_eq!(bodies.concat(), text);

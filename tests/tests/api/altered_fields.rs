@@ -80,18 +80,18 @@ fn check_alter_field(executor: &str) {
 }
 
 #[test]
-fn alter_field_casts_old_values_reversibly() {
+fn old_values_of_altered_field_are_cast_reversibly_by_direct_executor() {
     check_alter_field("direct");
 }
 
 #[test]
-fn alter_field_casts_old_values_with_clickhouse() {
+fn old_values_of_altered_field_are_cast_reversibly_by_clickhouse() {
     check_alter_field("clickhouse");
 }
 
 /// As in InfluxDB, a number outside the range of the requested type wraps around.
 #[test]
-fn select_casts_between_integer_and_unsigned() {
+fn select_can_cast_between_integer_and_unsigned() {
     let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
     let node = sandbox.start();
     let client = node.client();

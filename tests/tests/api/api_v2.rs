@@ -57,7 +57,7 @@ fn write_honors_bucket_and_precision() {
 }
 
 #[test]
-fn write_errors_match_influxdb_1_8() {
+fn write_errors_are_the_same_as_in_influxdb_1_8() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
@@ -110,7 +110,7 @@ fn write_errors_match_influxdb_1_8() {
 }
 
 #[test]
-fn flux_rejection_points_to_influxql() {
+fn flux_query_is_rejected_with_advice_to_use_influxql() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let flux = json!({"query": "from(bucket:\"db\")", "type": "flux"}).to_string();
@@ -333,7 +333,7 @@ fn delete_with_malformed_input_removes_nothing() {
 }
 
 #[test]
-fn buckets_list_retention_policies() {
+fn retention_policies_are_listed_as_buckets() {
     let (_sandbox, node) = populated_node();
     node.client().run("CREATE DATABASE second WITH DURATION 7d");
     let names = |parameters: &str| -> Vec<String> {
@@ -411,7 +411,7 @@ fn buckets_can_be_created_updated_and_dropped() {
 }
 
 #[test]
-fn ready_reports_start_time_and_uptime() {
+fn ready_endpoint_returns_start_time_and_uptime() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let reply = node.client().get("/ready");

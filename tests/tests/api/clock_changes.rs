@@ -167,12 +167,12 @@ fn check_dst_buckets(executor: &str) {
 }
 
 #[test]
-fn direct_executor_buckets_correctly_across_dst() {
+fn direct_executor_computes_correct_time_buckets_across_dst_changes() {
     check_dst_buckets("direct");
 }
 
 #[test]
-fn clickhouse_buckets_correctly_across_dst() {
+fn clickhouse_computes_correct_time_buckets_across_dst_changes() {
     check_dst_buckets("clickhouse");
 }
 
@@ -288,7 +288,7 @@ fn list_continuous_queries(client: &Client) -> Vec<Value> {
 }
 
 #[test]
-fn backfill_matches_select_for_any_interval_offset_and_zone() {
+fn backfill_agrees_with_select_for_any_interval_offset_and_zone() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     for default_seed in [1, 2] {
         let node = sandbox.start();
@@ -313,7 +313,7 @@ fn backfill_matches_select_for_any_interval_offset_and_zone() {
 }
 
 #[test]
-fn scheduled_runs_match_select_for_any_interval_offset_and_zone() {
+fn scheduled_runs_agree_with_select_for_any_interval_offset_and_zone() {
     let mut sandbox = Sandbox::new()
         .with("continuous_queries", "run_interval", "\"100ms\"")
         .with("continuous_queries", "catch_up_max", "\"100d\"");

@@ -63,12 +63,12 @@ fn check_multi_file_read(executor: &str) {
 }
 
 #[test]
-fn direct_executor_reads_all_files_or_names_missing_one() {
+fn direct_executor_reads_all_files_or_says_which_is_missing() {
     check_multi_file_read("direct");
 }
 
 #[test]
-fn clickhouse_reads_all_files_or_names_missing_one() {
+fn clickhouse_reads_all_files_or_says_which_is_missing() {
     check_multi_file_read("clickhouse");
 }
 

@@ -149,7 +149,7 @@ fn emptied_measurement_forgets_field_types() {
 }
 
 #[test]
-fn cast_selects_values_of_shadowed_type() {
+fn values_of_each_type_in_a_mixed_field_can_be_selected_with_a_cast() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

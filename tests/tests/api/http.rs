@@ -62,7 +62,7 @@ fn every_response_has_standard_headers() {
 }
 
 #[test]
-fn ping_and_health_report_version() {
+fn ping_and_health_responses_include_the_version() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let verbose = node.client().get("/ping?verbose=true").json();
@@ -253,7 +253,7 @@ fn request_bodies_may_be_compressed_and_chunked() {
 /// A client that sends everything before it reads must still receive the reason for the rejection, and can reuse the
 /// connection.
 #[test]
-fn rejected_write_drains_request_body() {
+fn connection_can_be_reused_after_a_large_write_is_rejected() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let address = node.url().trim_start_matches("http://");

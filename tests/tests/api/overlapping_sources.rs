@@ -77,7 +77,7 @@ fn query_per_host(client: &Client, statement: &str) -> Vec<(usize, u64, u64)> {
 }
 
 #[test]
-fn first_last_and_count_are_correct_across_sources() {
+fn first_last_and_count_are_correct_when_files_and_memtable_overlap() {
     let mut rng = SeededRng::new(seed());
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();

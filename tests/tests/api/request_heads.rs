@@ -211,7 +211,7 @@ fn ambiguous_request_closes_connection() {
 
 /// Responses to earlier pipelined requests are still sent when a later request head is rejected.
 #[test]
-fn rejected_head_keeps_pipelined_response_order() {
+fn earlier_pipelined_request_is_answered_before_bad_head_is_rejected() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let mut connection = RawConnection::connect(node.address()).unwrap();

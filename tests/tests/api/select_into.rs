@@ -75,7 +75,7 @@ fn database_copy_preserves_value_types() {
 }
 
 #[test]
-fn select_into_aggregates_handle_mixed_field_types() {
+fn select_into_can_aggregate_a_field_whose_type_differs_by_measurement() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

@@ -114,7 +114,7 @@ fn failures_are_counted_with_last_error() {
 }
 
 #[test]
-fn summary_caps_number_of_entries() {
+fn number_of_summary_entries_is_limited() {
     let node = start_with_data(&Sandbox::new());
     for batch in 0..1000 {
         let statements: Vec<String> = (0..100)

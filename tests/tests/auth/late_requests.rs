@@ -78,7 +78,7 @@ impl PendingRequest {
 }
 
 #[test]
-fn late_body_cannot_access_swapped_database() {
+fn request_with_late_body_is_denied_after_databases_are_swapped() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     let delete_all = r#"{"start":"1970-01-01T00:00:00Z","stop":"2000-01-01T00:00:00Z"}"#;
@@ -131,7 +131,7 @@ fn late_request_cannot_bootstrap_second_admin() {
 }
 
 #[test]
-fn queued_statement_cannot_access_swapped_database() {
+fn queued_statement_is_denied_after_databases_are_swapped() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     run(&node, "CREATE DATABASE large; GRANT READ ON large TO guest");
@@ -201,7 +201,7 @@ fn drop_user_warns_about_stopped_continuous_queries() {
 }
 
 #[test]
-fn recreating_dropped_users_continuous_query_fails() {
+fn continuous_query_of_dropped_user_must_be_dropped_before_it_is_recreated() {
     let sandbox = sandbox();
     let node = start(&sandbox);
     let create =

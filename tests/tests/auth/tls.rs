@@ -190,7 +190,7 @@ fn server_certificate(client: &HttpsClient) -> Vec<u8> {
 }
 
 #[test]
-fn certificate_reload_drops_no_requests() {
+fn no_request_fails_while_the_certificate_is_reloaded() {
     let directory = tempfile::tempdir().unwrap();
     let root = CertificateAuthority::new(directory.path(), "root");
     let [first, second, third] = ["first", "second", "third"]

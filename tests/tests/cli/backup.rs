@@ -260,7 +260,7 @@ fn s3_backup_restores_identical_node() {
 }
 
 #[test]
-fn single_database_restores_into_running_node() {
+fn single_database_can_be_restored_into_a_running_node() {
     let sandbox = Sandbox::new();
     let node = start_with_data(&sandbox);
     let expected = query_results(node.client());
@@ -292,7 +292,7 @@ fn single_database_restores_into_running_node() {
 }
 
 #[test]
-fn killed_import_resumes() {
+fn import_can_be_resumed_after_it_is_killed() {
     const LINES: usize = 100_000;
     let sandbox = Sandbox::new();
     let node = sandbox.start();

@@ -6,7 +6,7 @@ use std::process::Command;
 use process_tests::{Sandbox, tools};
 
 #[test]
-fn write_and_demo_commands_store_points() {
+fn points_are_stored_by_the_write_and_demo_commands() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -125,7 +125,7 @@ fn ineffective_options_are_rejected() {
 }
 
 #[test]
-fn migration_source_is_address_unless_directory_exists() {
+fn migration_source_is_read_as_an_address_unless_such_a_directory_exists() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -289,7 +289,7 @@ fn second_node_in_same_directories_fails_with_reason() {
 }
 
 #[test]
-fn health_checks_node_at_given_url() {
+fn health_command_uses_the_url_from_option_or_environment() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let mut command = sandbox.command(&["health", "--url", node.url()]);

@@ -325,7 +325,7 @@ fn internal_and_unselected_databases_are_ignored() {
 }
 
 #[test]
-fn rollup_with_fewer_tags_under_tsi1_is_harmless() {
+fn doctor_accepts_tsi1_differences_caused_by_a_rollup_with_fewer_tags() {
     let Some(pair) = ServerPair::populated(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]) else {
         return;
     };
@@ -344,7 +344,7 @@ fn rollup_with_fewer_tags_under_tsi1_is_harmless() {
 }
 
 #[test]
-fn access_denied_error_names_server_and_option() {
+fn doctor_says_which_server_denied_access_and_which_option_to_use() {
     let Some(mut pair) = ServerPair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
         return;
     };

@@ -65,7 +65,7 @@ fn sandbox_with_conf(text: &str, variables: &[&str]) -> Sandbox {
 const AUTH_CONF: &str = "[http]\nauth-enabled = true\n";
 
 #[test]
-fn influxdb_conf_auth_applies_and_secrets_are_not_logged() {
+fn auth_is_enabled_by_influxdb_conf_and_secrets_are_not_logged() {
     let text = "[meta]\ndir = '/nowhere'\n[HTTP]\nAuth-Enabled = true\nshared_secret = 'hunter2'\n\
                 [http.headers]\nX-Key = 'hunter2'\n";
     let admin = ["INFLUXDB_ADMIN_USER=root", "INFLUXDB_ADMIN_PASSWORD=x"];
@@ -102,7 +102,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
 }
 
 #[test]
-fn unsupported_restrictions_fail_startup() {
+fn startup_fails_when_influxdb_security_settings_cannot_be_honored() {
     let https_conf = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
     let cases: [(&str, &[&str], &str); 12] = [
         ("", &["INFLUXDB_CONFIG_PATH=missing.conf"], "missing.conf"),

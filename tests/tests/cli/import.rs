@@ -109,7 +109,7 @@ fn later_line_overwrites_earlier_one() {
 }
 
 #[test]
-fn importing_export_creates_all_policies() {
+fn all_policies_are_created_when_an_influxdb_export_is_imported() {
     let fixture = ImportFixture::new();
     let export = "# INFLUXDB EXPORT: 1677-09-21T00:12:43Z - 2262-04-11T23:47:16Z\r\n# DDL\r\n\
         CREATE DATABASE e WITH NAME autogen\r\nCREATE DATABASE e WITH NAME year\r\n# DML\r\n\
@@ -174,7 +174,7 @@ fn write_command_ignores_ddl_and_context_lines() {
 }
 
 #[test]
-fn line_protocol_imports_in_any_encoding() {
+fn line_protocol_can_be_imported_in_any_encoding() {
     let fixture = ImportFixture::new();
     let text =
         "w\u{e4}rme,ort=K\u{f6}ln state=\"open\",v=1 1\r\nw\u{e4}rme,ort=K\u{f6}ln v=2 2\r\n";
@@ -283,7 +283,7 @@ fn rejected_lines_are_counted_and_reported() {
 }
 
 #[test]
-fn truncated_file_imports_complete_lines() {
+fn complete_lines_of_a_truncated_file_are_imported() {
     let fixture = ImportFixture::new();
     let noise = |n: u64| n.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 11;
     let lines: String = (0..50_000)
@@ -317,7 +317,7 @@ fn truncated_file_imports_complete_lines() {
 const SAMPLE_CSV: &str = "Time,City,Temp,Note\n2026-01-31 12:00,K\u{f6}ln,1234.5,ok\n2026-01-31 13:00,K\u{f6}ln,,\n2026-01-31 14:00,K\u{f6}ln,0.5,\n";
 
 #[test]
-fn csv_imports_in_any_encoding_and_dialect() {
+fn csv_can_be_imported_in_any_encoding_and_dialect() {
     let fixture = ImportFixture::new();
     let german = "Wetter;;;\r\n;;;\r\nTime;City;Temp;Note\r\n31.01.2026 12:00;K\u{f6}ln;1.234,5;ok\r\n\
         31.01.2026 13:00;K\u{f6}ln;;\r\n31.01.2026 14:00;K\u{f6}ln;0,5;\r\n";
@@ -368,7 +368,7 @@ fn csv_imports_in_any_encoding_and_dialect() {
 }
 
 #[test]
-fn ambiguous_csv_writes_nothing_and_explains_why() {
+fn ambiguous_csv_is_rejected_with_an_explanation() {
     let fixture = ImportFixture::new();
     let path = fixture.write_file("dates.csv", "date,v\n01/02/2026,1\n03/04/2026,2\n");
     let options = ["--csv", "--measurement", "m"];
@@ -420,7 +420,7 @@ fn query_csv_output_can_be_imported() {
 }
 
 #[test]
-fn csv_summary_counts_values_and_data_loss_exits_with_3() {
+fn csv_import_prints_a_summary_and_exits_with_3_if_data_is_lost() {
     let fixture = ImportFixture::new();
     let rows = "time,a,b\n2026-01-31 12:00,1,\n2026-01-31 13:00,2,NaN\n2026-01-31 14:00,,\n\
         2026-01-31T12:00:00Z,1,5\n";
@@ -516,7 +516,7 @@ fn csv_summary_excludes_rejected_points() {
 }
 
 #[test]
-fn http_api_csv_imports_to_same_series() {
+fn csv_from_the_http_api_is_imported_into_the_same_series() {
     let fixture = ImportFixture::new();
     fixture.client().write(
         "d",
@@ -581,7 +581,7 @@ fn retention_policy_option_applies_to_every_format() {
 }
 
 #[test]
-fn resumed_import_keeps_options_and_failures() {
+fn resumed_import_requires_the_same_options_and_remembers_earlier_failures() {
     let fixture = ImportFixture::new();
     let rows: String = (0..25_000)
         .map(|n| format!("{},{n}\n", 1_769_860_800 + n))

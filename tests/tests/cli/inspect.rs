@@ -181,7 +181,7 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
 }
 
 #[test]
-fn inspect_verify_names_corrupt_file() {
+fn corrupt_file_is_reported_by_inspect_verify() {
     // A file replaced by compaction stays on disk for a moment, but verify no longer checks it.
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
     let node = start_with_data(&sandbox);

@@ -162,7 +162,7 @@ fn path_str(directory: &Path) -> &str {
 }
 
 #[test]
-fn migrates_from_files_backups_and_running_server() {
+fn data_can_be_migrated_from_files_backups_or_a_running_server() {
     let influxdb = InfluxDb::start().unwrap();
     populate(influxdb.client());
     let points = query_all(influxdb.client(), &POINT_QUERIES);
@@ -216,7 +216,7 @@ fn migrates_from_files_backups_and_running_server() {
 }
 
 #[test]
-fn passwords_survive_and_continuous_queries_wait_for_finish() {
+fn passwords_are_migrated_and_continuous_queries_are_created_only_by_finish() {
     let influxdb = InfluxDb::start().unwrap();
     populate(influxdb.client());
     let files = influxdb.stop();
@@ -257,7 +257,7 @@ fn passwords_survive_and_continuous_queries_wait_for_finish() {
 }
 
 #[test]
-fn verify_names_series_with_missing_point() {
+fn series_with_a_missing_point_is_reported_by_verify() {
     let influxdb = InfluxDb::start().unwrap();
     populate(influxdb.client());
     // A second start writes the WAL to files.
@@ -277,7 +277,7 @@ fn verify_names_series_with_missing_point() {
 }
 
 #[test]
-fn interrupted_run_resumes() {
+fn interrupted_migration_can_be_resumed() {
     let influxdb = InfluxDb::start().unwrap();
     populate(influxdb.client());
     let points = query_all(influxdb.client(), &POINT_QUERIES);
@@ -366,7 +366,7 @@ fn run_that_would_undo_newer_data_is_rejected() {
 }
 
 #[test]
-fn final_run_releases_dropped_fields_and_must_be_complete() {
+fn final_run_must_be_complete_and_removes_fields_dropped_in_influxdb() {
     let influxdb = InfluxDb::start().unwrap();
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", "k v=1i,w=1 1\nz v=1 1");

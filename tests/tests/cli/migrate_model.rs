@@ -32,11 +32,11 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
 }
 
 #[test]
-fn migration_under_random_changes_matches_ledger() {
+fn migrated_data_agrees_with_the_model_after_random_changes() {
     for_each_seed("MIGRATION_SEEDS", 3, scenario::run);
 }
 
 #[test]
-fn verify_names_each_planted_fault() {
+fn each_injected_fault_is_reported_by_verify() {
     for_each_seed("PLANTED_SEEDS", 2, planted_faults::run);
 }

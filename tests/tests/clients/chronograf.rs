@@ -31,7 +31,7 @@ fn ping_identifies_oss_build() {
 }
 
 #[test]
-fn host_page_multi_statement_query_works() {
+fn multi_statement_query_of_the_host_page_succeeds() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

@@ -14,7 +14,7 @@ fn curl(arguments: &[&str]) -> String {
 }
 
 #[test]
-fn curl_creates_writes_and_queries() {
+fn curl_can_create_a_database_and_write_and_query_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let url = |path: &str| format!("{}{path}", node.url());

@@ -66,7 +66,7 @@ fn query_editor_lists_policies() {
 
 /// Grafana's streaming parser depends on the order of the JSON members.
 #[test]
-fn panel_response_orders_columns_before_values() {
+fn columns_precede_values_in_the_response_to_a_panel_query() {
     let sandbox = Sandbox::new();
     let node = start_with_data(&sandbox);
     let client = node.client();

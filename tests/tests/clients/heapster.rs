@@ -8,7 +8,7 @@ use crate::replay::{assert_empty_result, assert_error, assert_written, send};
 /// The sink writes to the policy `default`, which InfluxDB has not created automatically since 1.0. On either server,
 /// users must create it first.
 #[test]
-fn sink_writes_once_default_policy_exists() {
+fn sink_can_write_only_after_a_policy_named_default_is_created() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

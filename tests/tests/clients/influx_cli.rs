@@ -16,7 +16,7 @@ fn influx(node: &Node, arguments: &[&str]) -> Option<String> {
 }
 
 #[test]
-fn cli_creates_inserts_and_selects() {
+fn cli_can_create_a_database_and_insert_and_select_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let Some(output) = influx(&node, &["-execute", "CREATE DATABASE cli"]) else {
@@ -61,7 +61,7 @@ fn cli_creates_inserts_and_selects() {
 }
 
 #[test]
-fn cli_imports_dump() {
+fn cli_can_import_a_dump() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let mut dump = String::from(

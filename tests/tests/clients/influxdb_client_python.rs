@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::script_path;
 
 #[test]
-fn library_writes_deletes_and_flux_error_suggests_influxql() {
+fn library_can_write_and_delete_and_is_told_to_use_influxql_instead_of_flux() {
     let python = match tools::python(&["influxdb-client==1.50.0"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("the Python library of 2.x", &reason),

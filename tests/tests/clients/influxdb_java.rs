@@ -9,7 +9,7 @@ use crate::replay::{
 
 /// The library uses MessagePack only with version 1.4 or later.
 #[test]
-fn library_pings_writes_and_queries() {
+fn library_can_ping_write_and_query() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -77,7 +77,7 @@ fn library_pings_writes_and_queries() {
 
 /// The library matches on the error message to decide whether to retry a batch.
 #[test]
-fn error_texts_match_library_retry_rules() {
+fn errors_contain_the_text_that_the_library_checks_before_retrying() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

@@ -7,7 +7,7 @@ use crate::replay::{FORM_CONTENT_TYPE, assert_empty_result, assert_written, send
 
 /// k6 chooses the API by the version in `/health`; the prefix `1.` selects the v1 API.
 #[test]
-fn output_detects_v1_creates_database_and_writes() {
+fn k6_can_detect_v1_create_a_database_and_write_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

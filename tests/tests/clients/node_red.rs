@@ -7,7 +7,7 @@ use serde_json::json;
 use crate::replay::{assert_written, rows, send};
 
 #[test]
-fn nodes_write_and_query_in_v1_and_v2_modes() {
+fn node_red_can_write_in_v1_and_v2_modes_and_query_the_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

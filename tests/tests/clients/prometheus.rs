@@ -11,7 +11,7 @@ use serde_json::json;
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
-fn remote_write_and_read_round_trip() {
+fn prometheus_can_use_remote_write_and_remote_read() {
     let program = match tools::find_program("prometheus", "prometheus") {
         Ok(program) => program,
         Err(reason) => return tools::cannot_run("Prometheus", &reason),

@@ -28,7 +28,7 @@ fn write(client: &Client, target: &str, lines: &str) -> Reply {
 }
 
 #[test]
-fn output_creates_database_and_writes() {
+fn output_plugin_can_create_a_database_and_write_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -104,7 +104,7 @@ fn errors_match_output_plugin_expectations() {
 }
 
 #[test]
-fn v2_output_writes() {
+fn v2_output_plugin_can_write_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

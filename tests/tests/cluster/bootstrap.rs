@@ -15,7 +15,7 @@ fn wait_for_count(cluster: &Cluster, query: &str, count: u64) {
 }
 
 #[test]
-fn first_standalone_node_seeds_cluster_and_second_stays_out() {
+fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     let mut cluster = Cluster::new(3);
     for index in [0, 2] {
         let node = &mut cluster.nodes[index];

@@ -132,7 +132,7 @@ fn disconnected_node_does_not_resurrect_dropped_field() {
 }
 
 #[test]
-fn delete_honors_casts_and_parentheses() {
+fn delete_condition_may_contain_tag_casts_and_parentheses() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

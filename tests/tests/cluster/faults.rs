@@ -178,7 +178,7 @@ fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet
 }
 
 #[test]
-fn random_faults_lose_no_write_and_undo_no_delete() {
+fn no_write_or_delete_is_lost_under_random_faults() {
     let Some(network) = Network::new("faults", NODES) else {
         return;
     };

@@ -103,7 +103,7 @@ fn import_rejects_only_lines_with_old_measurement_name() {
 }
 
 #[test]
-fn import_with_db_redirects_export_but_never_merges() {
+fn export_can_be_imported_under_another_name_but_databases_are_never_merged() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();
@@ -169,7 +169,7 @@ fn last_line_wins_across_old_and_new_names() {
 }
 
 #[test]
-fn old_name_forwards_to_replacement_of_its_target() {
+fn old_name_still_forwards_when_its_target_is_replaced() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     node.client().write("d", "x v=1 1");
@@ -192,7 +192,7 @@ fn old_name_forwards_to_replacement_of_its_target() {
 }
 
 #[test]
-fn no_op_deletes_and_write_blocking_alters_are_rejected() {
+fn delete_by_old_name_and_alter_that_would_block_writes_are_rejected() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
     let client = node.client();

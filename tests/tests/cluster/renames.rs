@@ -29,7 +29,7 @@ fn last_column(client: &Client, database: &str, statement: &str) -> Value {
 }
 
 #[test]
-fn data_follows_rename_and_old_names_accept_writes() {
+fn data_moves_to_the_new_name_and_writes_to_the_old_name_are_forwarded() {
     let sandbox = Sandbox::new();
     let node = start_with_renames(&sandbox);
     // Telegraf does this at startup.

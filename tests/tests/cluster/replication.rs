@@ -188,7 +188,7 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
 
 /// Points written to a recreated database must not be dropped with the old one, whichever nodes drop and create it.
 #[test]
-fn write_after_remote_database_recreation_survives() {
+fn write_is_kept_when_another_node_has_just_recreated_the_database() {
     let cluster = Cluster::start(3);
     cluster.create_database("d");
     for round in 1..=10 {
@@ -252,7 +252,7 @@ fn peer_lag_survives_replicator_restart() {
 
 /// Entries that cannot be stored for a peer stay in the database's WAL.
 #[test]
-fn full_hint_disk_loses_no_write() {
+fn no_write_is_lost_when_the_disk_for_hints_is_full() {
     let mut cluster = Cluster::new(2);
     let mount_point = cluster.nodes[0].sandbox.path().join("small");
     let disk = match SmallDisk::mount(&mount_point, 64) {
@@ -325,7 +325,7 @@ fn processes_that_are_killed_lose_no_acknowledged_write() {
 }
 
 #[test]
-fn oversized_batch_replicates() {
+fn batch_larger_than_the_message_limit_is_replicated() {
     let mut cluster = Cluster::new(2);
     cluster.nodes[1]
         .sandbox
@@ -368,7 +368,7 @@ fn write_sees_database_just_created_on_other_node() {
 
 /// Runs under load, and compares write latencies with and without the kills.
 #[test]
-fn repeated_replicator_kills_lose_no_write() {
+fn no_write_is_lost_when_the_replicator_is_killed_repeatedly() {
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");
     let kills = repetitions("CLUSTER_KILLS", 5);

@@ -42,7 +42,7 @@ fn nodes_start_in_any_order() {
 }
 
 #[test]
-fn mismatched_peer_lists_block_bootstrap_and_are_logged() {
+fn mismatch_of_peer_lists_prevents_bootstrap_and_is_logged() {
     let mut cluster = Cluster::new(3);
     // The second node knows only itself and the first.
     let first = format!("\"{}\"", cluster.nodes[0].address);
@@ -145,7 +145,7 @@ fn wiped_replicator_rejoins_as_new_member() {
 /// Simulates a client that knows all nodes. When a write fails, it tries the next node, and one of them must accept the
 /// write.
 #[test]
-fn rolling_restart_with_client_failover_drops_no_writes() {
+fn no_write_is_lost_during_a_rolling_restart_with_client_failover() {
     let mut cluster = Cluster::start(3);
     cluster.create_database("d");
     let urls = cluster.urls();

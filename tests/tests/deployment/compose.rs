@@ -200,7 +200,7 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
 }
 
 #[test]
-fn compose_services_survive_restarts_as_containers() {
+fn services_running_as_containers_survive_restarts() {
     let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let containers = match DockerRunner::new() {
         Ok(containers) => containers,
@@ -230,7 +230,7 @@ fn compose_services_survive_restarts_as_containers() {
 }
 
 #[test]
-fn compose_services_survive_restarts_as_processes() {
+fn services_running_as_processes_survive_restarts() {
     let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(processes) = ProcessRunner::new("processes of docker-compose.yml") {
         run_all(processes, |_| {});

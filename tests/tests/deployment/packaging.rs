@@ -316,7 +316,7 @@ fn docker_context_has_sources_and_no_local_files() {
 
 /// CI workflows cannot run here, but the targets that they call must exist.
 #[test]
-fn workflows_call_existing_make_targets() {
+fn every_make_target_used_by_a_workflow_exists() {
     let root = process_tests::tests_path("..");
     let makefile = std::fs::read_to_string(root.join("Makefile")).unwrap();
     let mut call_count = 0;

@@ -34,7 +34,7 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command:
 }
 
 #[test]
-fn nginx_config_passes_large_writes() {
+fn nginx_config_allows_large_writes() {
     let adapt_config = |server: &str| {
         let server = server.replace("/etc/nginx/", "");
         format!("events {{}}\npid nginx.pid;\nhttp {{\naccess_log off;\n{server}}}\n")
@@ -45,7 +45,7 @@ fn nginx_config_passes_large_writes() {
 }
 
 #[test]
-fn caddy_config_passes_large_writes() {
+fn caddy_config_allows_large_writes() {
     // Otherwise, Caddy would ask a CA for a certificate, which needs a public name.
     let adapt_config = |site: &str| {
         site.replace(

@@ -113,7 +113,7 @@ pub fn now_us() -> i64 {
 }
 
 #[test]
-fn widened_field_is_rewritten_outside_export_range() {
+fn files_outside_the_export_range_are_rewritten_when_a_field_is_widened() {
     let fixture = ExportedNode::start();
     fixture.write("m v=1i", JANUARY);
     fixture.export(&[]);
@@ -169,7 +169,7 @@ fn duckdb_distinguishes_fields_differing_only_in_case() {
 }
 
 #[test]
-fn reverting_type_change_repairs_killed_export() {
+fn next_export_repairs_a_killed_one_after_a_type_change_is_reverted() {
     let fixture = ExportedNode::start();
     fixture.write("m v=1i", JANUARY);
     fixture.write("m v=2i", FEBRUARY);
@@ -196,7 +196,7 @@ fn killed_export_leaves_no_visible_partial_file() {
 }
 
 #[test]
-fn microsecond_export_fails_on_expired_nanosecond_day() {
+fn export_in_microseconds_fails_if_an_expired_day_is_stored_in_nanoseconds() {
     let fixture = ExportedNode::start();
     fixture
         .node
@@ -214,7 +214,7 @@ fn microsecond_export_fails_on_expired_nanosecond_day() {
 }
 
 #[test]
-fn expired_day_in_bucket_is_converted_once() {
+fn expired_day_in_s3_is_converted_to_the_new_field_type_only_once() {
     let bucket = S3Service::s3s().expect("a bucket");
     let fixture = ExportedNode::start_in(bucket.configure(Sandbox::new()));
     let config = fixture.sandbox.write_config();

@@ -68,7 +68,7 @@ fn partly_expired_day_is_updated_and_keeps_expired_points() {
 }
 
 #[test]
-fn day_that_expired_between_exports_survives_lengthened_policy() {
+fn day_that_expired_between_exports_is_kept_when_retention_is_extended() {
     let (fixture, day) = (ExportedNode::start(), two_days_ago());
     fixture.write("m v=1", day - 8 * DAY_US);
     fixture.write("m v=2", day + DAY_US);
@@ -80,7 +80,7 @@ fn day_that_expired_between_exports_survives_lengthened_policy() {
 }
 
 #[test]
-fn expired_point_survives_point_in_same_microsecond() {
+fn expired_point_is_kept_when_another_is_written_in_the_same_microsecond() {
     let (fixture, day) = (ExportedNode::start(), two_days_ago());
     let write = |lines: &str| fixture.node.client().write("db", lines);
     write(&format!("m v=1 {day}001\nm v=2 {day}002"));
@@ -174,7 +174,7 @@ fn export_removes_deleted_days_only_within_its_selection() {
 }
 
 #[test]
-fn dropped_policy_keeps_possibly_expired_points() {
+fn points_that_may_have_expired_are_kept_when_their_policy_is_dropped() {
     let (fixture, day) = (ExportedNode::start(), two_days_ago());
     fixture.set_retention_days(30);
     fixture.write("m v=1", day - 8 * DAY_US);

@@ -77,7 +77,7 @@ fn node_with_deleted_host() -> (Sandbox, Node) {
 /// Runs the output of `hyperbytedb files` in the programs that it targets. Up to the time that the command reports,
 /// they must return the same counts as InfluxQL, even though some points are deleted and others are in memory.
 #[test]
-fn listed_files_match_node_query_results() {
+fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading listed files", &reason),
@@ -127,7 +127,7 @@ fn listed_files_match_node_query_results() {
 /// The bounds are half a microsecond away from points, so an engine that rounds would select different ones. The
 /// directory has a quote in its name.
 #[test]
-fn files_statement_selects_exact_time_range_in_all_engines() {
+fn sql_from_files_command_selects_the_exact_time_range_in_all_engines() {
     let fixture = copy::ExportedNode::start();
     let start_us = 1_600_000_000_000_000_i64;
     let times: Vec<i64> = (0..200).map(|ms| start_us + ms * 1000).collect();
@@ -168,7 +168,7 @@ fn files_statement_selects_exact_time_range_in_all_engines() {
 
 /// The files of the two days have different tags.
 #[test]
-fn files_statement_has_exact_end_and_uniform_missing_tags() {
+fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
     let fixture = copy::ExportedNode::start();
     fixture.write("m v=1", copy::JANUARY);
     fixture.write("m,t.\"`=a v=2", copy::FEBRUARY - 1);
@@ -215,7 +215,7 @@ fn files_statement_has_exact_end_and_uniform_missing_tags() {
 
 /// Repeats `hyperbytedb export --parquet` to the same location, which DuckDB reads as one table.
 #[test]
-fn repeated_parquet_export_tracks_node() {
+fn repeated_parquet_export_reflects_new_writes_and_deletes() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("reading a copy in Parquet", &reason),

@@ -178,7 +178,7 @@ fn replay_runs(client: &Client, case: &BackfillCase) {
 }
 
 #[test]
-fn backfill_matches_influxdb_runs() {
+fn backfill_gives_the_same_results_as_running_each_interval_in_influxdb() {
     let influxdb = InfluxDb::start().expect("InfluxDB");
     let sandbox = sandbox();
     let node = sandbox.start();
@@ -352,7 +352,7 @@ fn backfill_skips_intervals_beyond_target_retention() {
 }
 
 #[test]
-fn backfill_can_be_cancelled_and_ends_with_dropped_query() {
+fn backfill_stops_when_it_is_cancelled_or_its_query_is_dropped() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();

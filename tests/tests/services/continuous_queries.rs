@@ -102,7 +102,7 @@ fn target_series(client: &Client) -> Value {
 /// Points are written in advance, so that both servers find all of them when an interval ends. `CQ_SECONDS=120` extends
 /// the test and doubles the intervals.
 #[test]
-fn results_match_influxdb_across_kill() {
+fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     let seconds = setting::env_number("CQ_SECONDS", 8);
     let unit = if seconds < 60 { 1 } else { 2 };
     let influxdb = InfluxDb::start().expect("InfluxDB");
@@ -322,7 +322,7 @@ fn all_nodes_report_failure_and_recovery() {
 }
 
 #[test]
-fn run_spanning_two_field_types_computes_both() {
+fn run_computes_every_interval_when_the_field_type_differs_between_them() {
     const DAY: u64 = 86_400;
     let mut sandbox = Sandbox::new()
         .with("continuous_queries", "run_interval", "\"100ms\"")

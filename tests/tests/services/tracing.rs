@@ -146,7 +146,7 @@ fn unreachable_collector_does_not_affect_requests() {
 }
 
 #[test]
-fn log_level_changes_at_runtime() {
+fn log_level_can_be_changed_at_runtime() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

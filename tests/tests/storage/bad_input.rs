@@ -167,7 +167,7 @@ fn write_until_rejected(client: &Client, from: u32) -> (u32, u16, String) {
 }
 
 #[test]
-fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
+fn writes_are_rejected_when_wal_disk_is_full_and_earlier_ones_are_kept() {
     let mut sandbox = Sandbox::new();
     let disk = match SmallDisk::mount(&sandbox.path().join("small"), 100) {
         Ok(disk) => disk,
@@ -204,7 +204,7 @@ fn full_wal_disk_rejects_writes_and_keeps_accepted_ones() {
 }
 
 #[test]
-fn full_data_disk_delays_flush_without_loss() {
+fn no_accepted_write_is_lost_when_the_data_disk_is_full() {
     let mut sandbox = Sandbox::new()
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")

@@ -293,7 +293,7 @@ fn startup_does_not_wait_for_bucket_listing() {
 
 /// Once the bucket has accepted the files that filled the disk, the node must accept writes again.
 #[test]
-fn disk_filled_during_s3_outage_accepts_writes_afterwards() {
+fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk() {
     let Some(service) = S3Service::s3s() else {
         return;
     };

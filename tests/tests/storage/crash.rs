@@ -263,7 +263,7 @@ fn stored_prefix(node: &Node) -> u64 {
 
 /// Without fsync, a power loss may lose writes, but only the newest ones, and the node must start and continue.
 #[test]
-fn torn_wal_keeps_prefix_of_writes() {
+fn only_the_newest_writes_are_lost_when_the_wal_is_torn() {
     let sandbox =
         Sandbox::new()
             .with("wal", "sync", "\"off\"")

@@ -85,7 +85,7 @@ fn apply_load(
 }
 
 #[test]
-fn overload_is_partly_rejected_without_loss() {
+fn overloaded_node_rejects_some_writes_and_loses_no_accepted_ones() {
     // Fewer slots than there are writers, on any machine.
     let sandbox = Sandbox::new()
         .with("server", "max_concurrent_requests", "8")
@@ -261,7 +261,7 @@ fn connection_limit_closes_longest_idle_connection() {
 }
 
 #[test]
-fn rate_limit_rejects_with_json_and_exempts_probes() {
+fn rate_limiter_returns_json_errors_and_exempts_health_checks() {
     let sandbox = Sandbox::new().with("rate_limit", "enabled", "true").with(
         "rate_limit",
         "max_requests_per_second",
@@ -369,7 +369,7 @@ fn nearly_full_disk_rejects_writes_until_space_is_freed() {
 }
 
 #[test]
-fn exceeding_cardinality_limits_is_partial_write() {
+fn exceeding_a_cardinality_limit_causes_a_partial_write() {
     let sandbox = Sandbox::new()
         .with("cardinality", "max_tag_values_per_measurement", "3")
         .with("cardinality", "max_series_per_database", "5");

@@ -140,7 +140,7 @@ fn rejection_redacts_password() {
 }
 
 #[test]
-fn write_rejection_names_user_and_database() {
+fn error_for_rejected_write_includes_user_and_database() {
     let reader = user_identity(false, &[("r", Privilege::Read)]);
     assert_eq!(may_read(&reader, "r"), Ok(()));
     let message = may_write(&reader, "r").unwrap_err().to_string();
@@ -214,7 +214,7 @@ fn statement() -> impl Strategy<Value = GeneratedQuery> {
 
 proptest! {
     #[test]
-    fn generated_statements_require_grants(
+    fn random_statements_are_allowed_only_with_matching_grants(
         statements in prop::collection::vec(statement(), 1..3),
         grants in prop::collection::btree_map(0_u8..4, 0_u8..4, 0..5),
     ) {

@@ -246,7 +246,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn concurrent_logins_rehash_once() {
+    async fn password_is_rehashed_only_once_for_concurrent_logins() {
         let passwords = PasswordChecker::default();
         let old = bcrypt::hash("secret", 4).unwrap();
         assert!(!passwords.try_begin_rehash("me", "secret", &old));
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ambiguous_bcrypt_login_does_not_rehash() {
+    async fn password_is_not_rehashed_when_bcrypt_match_is_ambiguous() {
         let prefix = "é".repeat(BCRYPT_MAX_BYTES / 2);
         let long = format!("{prefix}right");
         let longest_exact = "x".repeat(BCRYPT_MAX_BYTES - 1);
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unknown_user_fails_check() {
+    async fn password_check_fails_for_unknown_user() {
         let passwords = PasswordChecker::default();
         assert_eq!(passwords.check("who", "", None).await, Ok(false));
         assert_eq!(passwords.cached_count(), 0);

@@ -489,7 +489,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn url_credentials_and_path_are_used_and_redacted_in_errors() {
+    fn url_path_and_credentials_are_sent_but_errors_omit_credentials() {
         let connection = Connection::from_url("http://a%40b:p%3Aw@proxy:80/influx/", None).unwrap();
         let request = connection.build_request(Method::GET, "/ping", &[], Bytes::new());
         let request = request.unwrap();

@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejected_login_names_server_and_its_own_options() {
+    fn login_error_mentions_the_server_and_its_login_options() {
         let url = "http://admin:secret@old:8086";
         let influxdb = InfluxLogin::default().connection(url).unwrap();
         assert_eq!(

@@ -150,7 +150,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn permission_error_suggests_fix_command() {
+    fn permission_error_suggests_a_command_that_fixes_it() {
         let sandbox = tempfile::tempdir().unwrap();
         let metadata = sandbox.path().metadata().unwrap();
         let message =
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn check_reports_bad_directory_full_disk_and_missing_cert() {
+    fn bad_directory_full_disk_and_missing_certificate_are_reported() {
         let sandbox = tempfile::tempdir().unwrap();
         let new_directory = sandbox.path().join("a/b");
         assert_eq!(test_write(&new_directory, 0), Ok(()));

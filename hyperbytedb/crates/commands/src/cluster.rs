@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn status_lists_nodes_leader_and_warnings() {
+    fn status_output_includes_nodes_leader_and_warnings() {
         let status = json!({
             "leader": { "leader_addr": "a:1" },
             "metrics": {

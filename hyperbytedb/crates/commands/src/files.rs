@@ -318,7 +318,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn reader_code_filters_to_complete_time_range() {
+    fn generated_reader_code_selects_only_the_complete_time_range() {
         let listing = json!({
             "data_dir": "/data", "cutoff": null, "exact_until": "1970-01-01T00:00:01.000000500Z",
             "files": [{ "path": "d/a%20.parquet" }, { "path": "d/b.parquet" }],
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn bounds_intersect_requested_and_complete_ranges() {
+    fn bounds_are_the_intersection_of_requested_and_complete_ranges() {
         #[derive(clap::Parser)]
         struct TestCli {
             #[command(flatten)]

@@ -247,7 +247,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn results_format_as_table_or_csv() {
+    fn results_are_formatted_as_table_or_csv() {
         let document = json!({ "results": [{ "series": [{ "name": "m", "tags": { "h": "a" },
             "columns": ["time", "v"], "values": [[1, 2.5], [22, null], [3, "a,b"]] }] }] });
         assert_eq!(

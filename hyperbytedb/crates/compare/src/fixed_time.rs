@@ -107,7 +107,7 @@ mod tests {
     const CUTOFF: i64 = 1_700_000_000_000_000_000;
 
     #[test]
-    fn with_cutoff_replaces_now_and_adds_upper_bound() {
+    fn cutoff_replaces_now_function_and_becomes_the_upper_time_bound() {
         for (text, expected) in [
             (
                 "select mean(v) from m where time > now() - 1h group by time(1m)",

@@ -50,7 +50,7 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn only_floats_compare_with_tolerance() {
+    fn only_floats_are_compared_with_tolerance() {
         for (old, new, expected) in [
             (json!(0.1 + 0.2), json!(0.3), true),
             (json!(1.000_001), json!(1.0), false),

@@ -354,7 +354,7 @@ mod tests {
     }
 
     #[test]
-    fn probe_statements_parse_with_special_names() {
+    fn probe_statements_are_valid_when_names_contain_special_characters() {
         let unparsable_ids = ["grafana-shows-errors", "python-binds-parameters"];
         let clients = load_clients().unwrap();
         let probes = clients.iter().flat_map(|client| &client.probes);

@@ -450,7 +450,7 @@ mod tests {
     "#;
 
     #[test]
-    fn large_body_limit_raises_body_memory() {
+    fn body_memory_limit_is_raised_when_max_body_size_is_large() {
         let converted = convert("[http]\nbind-address = \"\"\nmax-body-size = 50000000").unwrap();
         let expected = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525";
         let mut settings = converted.settings;
@@ -623,7 +623,7 @@ mod tests {
 
     /// The target key of every rule exists and accepts the converted value.
     #[test]
-    fn converted_config_loads() {
+    fn converted_config_can_be_loaded() {
         let mut settings = Table::new();
         for (section, name, rule) in RULES {
             let MapsTo(key, conversion) = rule else {

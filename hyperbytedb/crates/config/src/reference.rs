@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn descriptions_match_key_units_and_effect() {
+    fn each_description_gives_the_unit_and_says_if_the_key_is_ignored() {
         let ignored: Vec<&str> = super::super::ignored_keys::IGNORED_KEYS
             .iter()
             .chain(proto::config::IGNORED_KEYS)

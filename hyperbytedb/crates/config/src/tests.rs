@@ -50,7 +50,7 @@ fn config_round_trips_through_toml() {
 }
 
 #[test]
-fn changed_to_toml_omits_defaults() {
+fn toml_of_changed_settings_omits_defaults() {
     let mut config = Config::default();
     assert_eq!(config.changed_to_toml(), "");
     config.server.port = 9999;
@@ -63,7 +63,7 @@ fn changed_to_toml_omits_defaults() {
 }
 
 #[test]
-fn missing_file_error_names_path() {
+fn error_includes_path_when_file_is_missing() {
     let error = load(Some(Path::new("/nowhere/node.toml"))).unwrap_err();
     assert!(error.to_string().contains("/nowhere/node.toml"));
 }

@@ -78,7 +78,7 @@ mod tests {
     use crate::influxdb::InfluxDbSettings;
 
     #[test]
-    fn variables_disable_udp_and_subscriptions_from_file() {
+    fn variables_can_disable_udp_and_subscriptions_enabled_in_the_file() {
         let file = "[[udp]]\nenabled = true\n[subscriber]\nenabled = true"
             .parse()
             .unwrap();

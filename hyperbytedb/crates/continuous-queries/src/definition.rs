@@ -191,7 +191,7 @@ mod tests {
     const TEXT: &str = "CREATE CONTINUOUS QUERY c ON db RESAMPLE EVERY 30s FOR 2m BEGIN SELECT mean(v) INTO db.autogen.out FROM db.autogen.m WHERE h = 'a' AND time > now() - 1h GROUP BY time(1m, 5s) END";
 
     #[test]
-    fn parse_yields_schedule_and_select() {
+    fn definition_is_parsed_into_a_schedule_and_a_select_statement() {
         let definition = QueryDefinition::parse(TEXT, 0).unwrap().unwrap();
         let schedule = definition.schedule;
         assert_eq!(schedule.interval, Period::Fixed(60_000_000_000));
@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_include_subqueries() {
+    fn sources_of_subqueries_are_included() {
         let text = "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT max(x) INTO db.autogen.o FROM (SELECT mean(v) AS x FROM db.autogen.a, db.autogen./b/ GROUP BY time(1m)) GROUP BY time(1h) END";
         let definition = QueryDefinition::parse(text, 0).unwrap().unwrap();
         let sources = definition.sources();

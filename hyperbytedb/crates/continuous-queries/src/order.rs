@@ -260,7 +260,7 @@ mod tests {
     proptest! {
         /// The model stores every writer-reader pair and finds cycles through the transitive closure.
         #[test]
-        fn query_waits_for_writers_except_younger_in_cycle(
+        fn query_depends_on_writers_of_its_sources_except_newer_ones_in_a_cycle(
             pairs in vec((vec(0..8_usize, 0..3), vec(0..8_usize, 0..3)), 0..8),
         ) {
             let has_edge = |from, to| pairs.iter().any(|(writers, readers)| writers.contains(&from) && readers.contains(&to));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn link_count_is_linear_with_overlapping_patterns() {
+    fn number_of_links_grows_linearly_when_patterns_overlap() {
         let definitions = (0..200).map(|number| {
             let text = format!(
                 "CREATE CONTINUOUS QUERY c ON db BEGIN SELECT mean(v) INTO db.a.:MEASUREMENT FROM db.a./^m{number}_/ GROUP BY time(1m) END"
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_waits_for_writer() {
+    fn query_depends_on_the_query_that_writes_its_source() {
         let chain = [("a.m1", "a.raw"), ("a.h1", "a.m1"), ("a.d1", "a.h1")];
         assert_eq!(dependencies(&chain), [vec![], vec![0], vec![1]]);
         // The first query was dropped and created again.
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn cycles_are_broken_by_age() {
+    fn oldest_query_in_a_cycle_goes_first() {
         let self_reference = [("a.m", "a.m")];
         assert!(dependencies(&self_reference)[0].is_empty());
         let cycle = [("a.x", "a.z"), ("a.y", "a.x"), ("a.z", "a.y")];

@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn due_query_runs_unless_busy() {
+    fn due_query_is_started_unless_it_is_running_or_backing_off() {
         let now = 10 * MINUTE + 5 * SECOND;
         let run = single_run(minutely(Some(9 * MINUTE)), now).unwrap();
         assert_eq!(run.times, Some(9 * MINUTE..10 * MINUTE));
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn resampling_skips_points_lost_before_policy_extension() {
+    fn resampling_does_not_recompute_intervals_whose_points_have_expired() {
         let now = 20 * HOUR;
         let mut query = minutely(Some(now - MINUTE));
         query.schedule.resample_for = Some(Period::Fixed(5 * HOUR));
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_runs_after_writer() {
+    fn query_is_run_after_the_query_that_writes_its_source() {
         let now = 10 * MINUTE;
         let reader = |last_run| minutely(Some(last_run));
         let planned = |queries: &[RunCandidate]| {
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_waits_at_most_half_of_catch_up() {
+    fn dependent_query_is_delayed_by_at_most_half_of_the_catch_up_limit() {
         let now = 9 * DAY;
         let failing = RunCandidate {
             state: RunState::BackingOff,
@@ -388,7 +388,7 @@ mod tests {
     }
 
     #[test]
-    fn each_failure_halves_run_range() {
+    fn time_range_of_a_run_is_halved_after_each_failure() {
         let failed = |failures| RunCandidate {
             failures,
             ..minutely(Some(0))

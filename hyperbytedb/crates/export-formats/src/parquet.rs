@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn merges_numeric_types_and_prefixes_clashing_tag() {
+    fn numeric_types_are_merged_and_a_tag_named_like_a_field_is_prefixed() {
         let tag = |value: &str| TagSet(vec![("v".into(), value.into())]);
         let points = Table {
             measurement: "m".into(),

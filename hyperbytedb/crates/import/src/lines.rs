@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn export_splits_into_points_statements_and_comments() {
+    fn export_file_is_split_into_points_statements_and_comments() {
         let text = "# DDL\r\nCREATE DATABASE d\r\n\r\n# DML\n# CONTEXT-DATABASE: d\na v=\"x\ny\" 1\r\nb,t=\"q v=\"\\\"\" 2\n \nc v=1";
         let comment = |text: &str| Record::Comment(text.to_string());
         let empty = String::new;

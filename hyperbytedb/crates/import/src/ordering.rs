@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn overwriting_batch_waits_for_earlier_batch() {
+    fn batch_waits_for_an_earlier_batch_that_it_overwrites() {
         let first = "m,a=1,b=2 v=1 10\n";
         for (second, expected) in [
             ("m,a=1,b=2 v=2 10\n", Some(0)),

@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn write_errors_yield_rejected_count_and_reason() {
+    fn reason_and_number_of_rejected_points_are_parsed_from_write_errors() {
         let partial = "partial write: field type conflict: dropped=3";
         assert_eq!(parse_rejected_count(partial), 3);
         assert_eq!(extract_reason(partial), "field type conflict:");

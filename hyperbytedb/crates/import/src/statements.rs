@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn create_database_converts_to_create_policy() {
+    fn create_database_with_a_policy_is_converted_to_create_retention_policy() {
         let convert = |statement| {
             InlinePolicy::parse(statement).map(|policy| (policy.statement, policy.has_options))
         };

@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn local_times_match_go_at_dst_changes() {
+    fn local_times_at_dst_changes_are_parsed_as_in_golang() {
         let zone = find_zone("America/New_York");
         let hour = 3600 * NANOS_PER_SECOND;
         assert_eq!(parse_time("1970-01-01", zone), Some(5 * hour));
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn times_format_as_rfc3339() {
+    fn times_are_formatted_as_rfc3339() {
         assert_eq!(format_nanos(1_500_000_000), "1970-01-01T00:00:01.5Z");
         assert_eq!(format_nanos(0), "1970-01-01T00:00:00Z");
         assert_eq!(

@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn query_count_ignores_unselected_databases() {
+    fn continuous_queries_are_counted_only_in_selected_databases() {
         let database = |name: &str, queries: usize| Database {
             name: name.to_string(),
             default_policy: String::new(),

@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn mixed_types_and_infinities_split_table() {
+    fn table_is_split_when_it_has_mixed_types_or_infinities() {
         let infinite = Values::Float(vec![1.0, f64::INFINITY, 3.0, 4.0]);
         let second = field(
             "f",

@@ -384,7 +384,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn status_counts_our_subscriptions_and_queue_overflows() {
+    fn only_our_subscriptions_and_queue_overflows_are_counted_in_the_status() {
         let subscriber = |tags, written: u64, failed: u64| json!({"name": "subscriber", "tags": tags, "columns": ["pointsWritten", "writeFailures"], "values": [[written, failed]]});
         let series = json!([
             subscriber(json!({}), 70, 5),

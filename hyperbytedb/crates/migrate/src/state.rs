@@ -200,7 +200,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn torn_line_is_skipped_and_foreign_file_is_kept() {
+    fn torn_line_is_skipped_and_an_unrelated_file_is_not_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("state");
         fs::write(

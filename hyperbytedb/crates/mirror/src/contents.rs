@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn recent_files_upload_only_if_overlapping_mirrored_files() {
+    fn recent_files_are_uploaded_only_if_they_overlap_mirrored_files() {
         let manifest_at = |path: &str, time: i64| {
             let mut manifest = manifest(&[(path, 1)]);
             let file = &mut manifest.tables[0].files[0];

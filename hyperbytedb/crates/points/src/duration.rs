@@ -30,7 +30,7 @@ mod tests {
     use super::format_go_duration;
 
     #[test]
-    fn durations_format_like_go() {
+    fn durations_are_formatted_as_in_golang() {
         assert_eq!(format_go_duration(0), "0s");
         assert_eq!(format_go_duration(604_800_000_000_000), "168h0m0s");
         assert_eq!(format_go_duration(5_400_000_000_000), "1h30m0s");

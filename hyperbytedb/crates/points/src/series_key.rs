@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn series_keys_print_with_escapes() {
+    fn series_keys_are_printed_with_escapes() {
         let set = tags(&[("a,b", "x=y"), ("host", "a  b"), ("q", "\"\\")]);
         assert_eq!(
             set.series_key("c p,u=1"),

@@ -481,7 +481,7 @@ mod tests {
     }
 
     #[test]
-    fn output_ends_at_empty_bucket_without_preceding_value() {
+    fn output_stops_at_an_empty_bucket_that_has_no_preceding_value() {
         let new_state = || EndOfOutput::AtEmptyBucket {
             has_pending_rows: false,
         };
@@ -493,7 +493,7 @@ mod tests {
     }
 
     #[test]
-    fn linear_fill_lookahead_leaves_bucket_empty() {
+    fn lookahead_of_linear_fill_causes_a_bucket_to_stay_empty() {
         let mut end_state = EndOfOutput::Filled(FillState::new(true));
         let mut lost_buckets = Vec::new();
         for (index, bucket) in "v---v-v".chars().enumerate() {

@@ -129,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn check_rejects_scan_over_row_limit() {
+    fn scan_over_the_row_limit_is_rejected() {
         let budget = ScanBudget::new(Some(10));
         assert_eq!(budget.check(10), Ok(()));
         assert!(!budget.is_exceeded());

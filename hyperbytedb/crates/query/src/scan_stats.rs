@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn snapshot_sums_scans_since_last_clear() {
+    fn statistics_include_only_scans_since_they_were_last_cleared() {
         let stats = ScanStats::default();
         assert_eq!(stats.snapshot().executor, "none");
         stats.record_scan(true, 9, 9);

@@ -202,7 +202,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn rejects_rows_read_before_tombstone_purge() {
+    async fn rows_that_were_read_before_a_tombstone_purge_are_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
         let purge = RaftEntry {

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn readding_address_keeps_old_disk_removed() {
+    fn old_disk_stays_removed_when_its_address_is_added_again() {
         let added = |addr: &str| ListedMember {
             node_id: 1,
             cluster_addr: addr.into(),

@@ -96,7 +96,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn backfill_steps_round_trip() {
+    fn backfill_steps_survive_encoding_and_decoding() {
         let start = |from_ns| BackfillStep::Start {
             range: BackfillRange { from_ns, to_ns: 9 },
             if_never_run: true,

@@ -534,7 +534,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_round_trip() {
+    fn schema_changes_survive_encoding_and_decoding() {
         for change in [
             database_changes(),
             user_and_query_changes(),

@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn length_errors_name_their_cause() {
+    fn error_for_a_wrong_snapshot_length_explains_the_cause() {
         for (expected_bytes, cause) in [
             (None, "does not begin with a header"),
             (Some(MAX_SNAPSHOT_BYTES + 1), "more than the limit"),

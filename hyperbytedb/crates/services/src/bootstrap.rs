@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_passwords_and_scripts_from_files() {
+    fn passwords_and_scripts_are_read_from_files() {
         let directory = tempfile::tempdir().unwrap();
         let secret = directory.path().join("secret");
         fs::write(&secret, "from a file\n").unwrap();

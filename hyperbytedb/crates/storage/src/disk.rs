@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_below_limit_is_reported_with_directory() {
+    fn full_disk_is_reported_with_its_directory() {
         let directory = tempfile::tempdir().unwrap();
         let clock = Arc::new(SystemClock);
         let check_with_limit = |limit| {

@@ -336,7 +336,7 @@ mod tests {
 
     /// `take_ranges` returns the same as `take` for the same rows.
     #[test]
-    fn take_ranges_matches_take() {
+    fn taking_rows_by_range_equals_taking_them_by_index() {
         let rows = rows();
         for bounds in [&[][..], &[(1, 4)], &[(0, 2)], &[(0, 1), (2, 5)]] {
             let ranges: Vec<Range<usize>> = bounds.iter().map(|(from, to)| *from..*to).collect();

@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn scrub_detects_bit_flip_and_quarantines_in_cluster() {
+    fn flipped_bit_is_detected_and_its_file_is_quarantined_only_in_a_cluster() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine_with_corrupt_file(&directory, None);
         assert_eq!(scrub(&engine.state, (0, WEEK_NS)), 1);

@@ -321,7 +321,7 @@ mod key_tests {
     }
 
     #[test]
-    fn free_dropped_keeps_live_and_in_memory_keys() {
+    fn keys_that_are_live_or_in_memory_survive_freeing_of_dropped_series() {
         let mut index = SeriesIndex::default();
         let key = |i: usize| encode_key(&tags(&[("host", &format!("{i:0100}"))]));
         for i in 0..30_000 {
@@ -346,7 +346,7 @@ mod key_tests {
 
     proptest! {
         #[test]
-        fn keys_round_trip_and_sort_like_tags(
+        fn keys_survive_encoding_and_have_the_same_order_as_their_tags(
             a in prop::collection::btree_map("[a-c\u{0}\u{1}é]{0,3}", "[a-c\u{0}\u{ff}]{0,3}", 0..4),
             b in prop::collection::btree_map("[a-c\u{0}\u{1}é]{0,3}", "[a-c\u{0}\u{ff}]{0,3}", 0..4),
         ) {

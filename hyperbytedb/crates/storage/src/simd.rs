@@ -123,7 +123,7 @@ mod tests {
         }
 
         #[test]
-        fn mask_sets_bits_of_matching_values_only(values in vec(any::<i64>(), 0..200)) {
+        fn mask_has_bits_set_only_for_matching_values(values in vec(any::<i64>(), 0..200)) {
             let words = mask(&values, |value| value > 0);
             let set = (0..words.len() * 64).filter(|index| words[index / 64] >> (index % 64) & 1 == 1);
             prop_assert!(set.eq((0..values.len()).filter(|index| values[*index] > 0)));

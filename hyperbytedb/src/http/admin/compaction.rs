@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn request_body_is_parsed_and_errors_name_field() {
+    fn request_body_is_parsed_and_errors_identify_the_invalid_field() {
         assert!(
             CompactionRequest::parse(b"")
                 .unwrap()

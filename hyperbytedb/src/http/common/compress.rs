@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn large_success_is_compressed_if_client_accepts_gzip() {
+    fn large_successful_response_is_compressed_if_the_client_accepts_gzip() {
         let ok = StatusCode::OK;
         assert_eq!(decompressed_length("gzip", ok, 10_000), Some(10_000));
         assert_eq!(

@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bucket_name_parses_with_optional_policy() {
+    fn bucket_name_is_parsed_into_a_database_and_an_optional_policy() {
         let parse = |name: &str| {
             RequestTarget::from_bucket_name(name).map(|target| (target.database, target.policy))
         };

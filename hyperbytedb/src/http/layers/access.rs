@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn access_follows_config_and_unknown_paths_need_user() {
+    fn access_depends_on_the_config_and_unknown_paths_require_a_user() {
         let closed = PublicRoutes::default();
         let open = PublicRoutes {
             metrics: true,

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn pending_membership_change_blocks_next_one() {
+    fn membership_change_waits_until_the_previous_one_is_complete() {
         let mut view = view();
         view.removed.insert("b".into());
         view.is_committed = false;
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn removed_members_leave_with_leader_last() {
+    fn leader_leaves_last_when_several_members_are_removed() {
         let mut view = view();
         view.removed = ["a", "b"].map(str::to_string).into();
         assert_eq!(next_step(&view), MembershipStep::SetVoters([1, 3].into()));

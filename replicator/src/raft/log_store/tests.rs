@@ -167,7 +167,7 @@ impl RaftDisk for FailingDisk {
 }
 
 #[tokio::test]
-async fn failed_write_poisons_store() {
+async fn store_rejects_all_writes_after_one_has_failed() {
     let disk = Arc::new(FailingDisk::default());
     let fatal = watch::Sender::new(None);
     let mut store = LogStore::new(disk.clone(), fatal.clone());

@@ -404,7 +404,7 @@ fn expect_batch(step: PipelineStep) -> EntryBatch {
 }
 
 #[test]
-fn dead_peer_is_hinted_once_without_blocking_others() {
+fn hints_for_dead_peer_are_written_once_and_other_peers_are_not_blocked() {
     let mut queue = queue_with(&["a", "b"], 1..=5, LIMITS);
     let batch = expect_batch(queue.next_step("a", 1000));
     assert_eq!((batch.after, batch.through, batch.frames.len()), (0, 5, 5));
@@ -431,7 +431,7 @@ fn dead_peer_is_hinted_once_without_blocking_others() {
 }
 
 #[test]
-fn disabled_hints_declare_gap_immediately() {
+fn gap_is_declared_immediately_when_hints_are_disabled() {
     let limits = QueueLimits {
         hints_enabled: false,
         ..LIMITS
@@ -479,7 +479,7 @@ fn dropped_hints_become_gap_for_lagging_peer() {
 
 /// As after a restart: the entries that the peer lacks are only on disk.
 #[test]
-fn hinted_entry_lag_counts_from_write_time() {
+fn peer_lag_is_measured_from_the_write_time_of_its_oldest_hint() {
     let hint_range = HintRange {
         from: 0,
         through: 5,
@@ -500,7 +500,7 @@ fn hinted_entry_lag_counts_from_write_time() {
 }
 
 #[test]
-fn wal_end_survives_rewind() {
+fn end_of_wal_is_remembered_when_the_queue_is_rewound() {
     let mut queue = queue_with(&["a"], 1..=5, LIMITS);
     assert!(queue.wal_has_reached(5) && !queue.wal_has_reached(6));
     let batch = expect_batch(queue.next_step("a", 1000));

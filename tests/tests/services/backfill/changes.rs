@@ -213,7 +213,7 @@ fn unrunnable_backfill_fails_without_blocking_others() {
 }
 
 #[test]
-fn parentheses_and_now_offset_apply_in_all_steps() {
+fn backfill_supports_grouping_by_now_offset_and_by_tag_in_parentheses() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();
@@ -239,7 +239,7 @@ fn parentheses_and_now_offset_apply_in_all_steps() {
 }
 
 #[test]
-fn concurrent_backfills_do_not_rewrite_other_queries() {
+fn saving_backfill_progress_does_not_rewrite_other_query_definitions() {
     const QUERIES: usize = 20;
     const TEXT_BYTES: usize = 4_000;
     let sandbox = sandbox();

@@ -12,7 +12,7 @@ fn send(client: &Client, method: &str, target: &str, headers: &[(&str, &str)]) -
 }
 
 #[test]
-fn read_only_request_with_any_change_executes_nothing() {
+fn read_only_request_is_rejected_entirely_if_any_statement_makes_a_change() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

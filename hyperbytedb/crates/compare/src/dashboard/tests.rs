@@ -98,7 +98,7 @@ fn only_visible_influxql_targets_are_collected() {
 }
 
 #[test]
-fn variables_interpolate_or_report_error() {
+fn variables_are_interpolated_or_an_error_is_reported() {
     let variables = json!([
         { "name": "later", "type": "custom", "query": "x-$room" },
         { "name": "host", "type": "query", "query": "SHOW TAG VALUES WITH KEY = host", "multi": true,

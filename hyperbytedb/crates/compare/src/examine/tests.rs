@@ -182,7 +182,7 @@ fn scratch_database_is_dropped_even_when_cancelled() {
 }
 
 #[test]
-fn old_server_requests_respect_rate_limit() {
+fn requests_to_the_old_server_are_rate_limited() {
     let (mut old, mut new) = (MockServer::healthy(), MockServer::healthy());
     let mut clock = FakeClock::default();
     let options = ExamineOptions {
@@ -221,7 +221,7 @@ fn difference_report_shows_both_values() {
 
 /// For equal timestamps HyperbyteDB returns the larger value, but that must not excuse a wrong value.
 #[test]
-fn larger_last_value_is_harmless_only_if_series_match() {
+fn larger_last_value_is_harmless_only_if_per_series_results_are_equal() {
     for (is_faulty, expected_differences) in [(false, 0), (true, 1)] {
         let mut new = MockServer::new(move |request, response| {
             let text = request.statements().unwrap_or_default();
@@ -249,7 +249,7 @@ fn larger_last_value_is_harmless_only_if_series_match() {
 }
 
 #[test]
-fn varying_old_responses_are_unstable() {
+fn query_is_reported_as_unstable_when_the_old_server_varies_its_response() {
     let mut count = 0;
     let mut old = MockServer::new(move |request, response| {
         if request
@@ -305,7 +305,7 @@ fn unreachable_or_unauthorized_server_aborts_examination() {
 }
 
 #[test]
-fn unknown_database_is_error() {
+fn examination_fails_when_the_database_is_unknown() {
     let options = ExamineOptions {
         databases: vec!["telegraph".to_string()],
         ..ExamineOptions::default()
@@ -324,7 +324,7 @@ fn unknown_database_is_error() {
 }
 
 #[test]
-fn missing_database_report_advises_migration() {
+fn report_advises_migration_when_the_new_server_lacks_a_database() {
     let empty = |request: &Request, response: &mut Response| {
         if request.statements().is_some() {
             response.body = b"{\"results\":[{\"statement_id\":0}]}".to_vec();

@@ -113,7 +113,7 @@ fn each_difference_has_kind_and_path() {
 }
 
 #[test]
-fn equal_timestamps_are_ordered_only_by_strings() {
+fn order_of_rows_with_equal_timestamps_matters_only_if_strings_differ() {
     let old = points_reply(&["time", "v"], json!([[1, 1], [1, 2], [2, 3]]));
     let new = points_reply(&["time", "v"], json!([[1, 2], [1, 1], [2, 3]]));
     assert_eq!(compare_query("SELECT v FROM m", &old, &new), Verdict::Same);

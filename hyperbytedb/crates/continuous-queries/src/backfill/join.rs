@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn joins_runs_only_if_intervals_are_independent() {
+    fn runs_are_joined_only_if_intervals_are_independent() {
         for (fields, joins_without_resample, joins_with_resample) in [
             ("mean(v)", true, true),
             ("mean(*), max(*)", true, true),

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn zoned_day_and_month_steps_are_contiguous() {
+    fn daily_and_monthly_steps_are_contiguous_in_a_time_zone() {
         for (interval, count) in [(Period::Fixed(DAY), 1_000), (Period::Months(1), 33)] {
             let schedule = Schedule {
                 interval,
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_follow_resample_schedule() {
+    fn backfill_is_split_into_runs_according_to_the_resample_clause() {
         let run_hours = |every: Option<i64>, resample_for: Option<i64>| {
             let schedule = Schedule {
                 resample_every: every.map(Period::Fixed),

@@ -51,7 +51,7 @@ fn missed_intervals_are_caught_up() {
 }
 
 #[test]
-fn short_resample_every_recomputes_current_interval() {
+fn current_interval_is_recomputed_when_resample_every_is_short() {
     let frequent = Schedule {
         resample_every: Some(Period::Fixed(2 * MINUTE)),
         ..schedule(10 * MINUTE)
@@ -64,7 +64,7 @@ fn short_resample_every_recomputes_current_interval() {
 }
 
 #[test]
-fn long_resample_every_covers_several_intervals() {
+fn several_intervals_are_computed_at_once_when_resample_every_is_long() {
     let infrequent = Schedule {
         resample_every: Some(Period::Fixed(30 * MINUTE)),
         ..schedule(10 * MINUTE)
@@ -84,7 +84,7 @@ fn resample_for_extends_range_backwards() {
 }
 
 #[test]
-fn offset_shifts_intervals() {
+fn intervals_are_shifted_by_the_offset() {
     let shifted = Schedule {
         offset: 3 * MINUTE,
         ..schedule(10 * MINUTE)
@@ -160,7 +160,7 @@ fn intervals_around_dst_change_are_computed_once() {
 }
 
 #[test]
-fn zoned_days_are_contiguous() {
+fn daily_intervals_are_contiguous_in_a_time_zone() {
     for (zone, hours) in [
         ("Europe/Rome", 24),
         ("America/New_York", 24),
@@ -181,7 +181,7 @@ fn zoned_days_are_contiguous() {
 }
 
 #[test]
-fn first_start_from_rounds_up_to_interval() {
+fn time_is_rounded_up_to_the_start_of_an_interval() {
     let plain = schedule(10 * MINUTE);
     assert_eq!(plain.first_start_from(20 * MINUTE), 20 * MINUTE);
     assert_eq!(plain.first_start_from(20 * MINUTE + 1), 30 * MINUTE);
@@ -248,7 +248,7 @@ fn daily_resample_recomputes_current_month() {
 }
 
 #[test]
-fn zoned_months_are_contiguous() {
+fn monthly_intervals_are_contiguous_in_a_time_zone() {
     for (zone, months) in [
         ("Europe/Rome", 1),
         ("America/New_York", 2),
@@ -337,7 +337,7 @@ prop_compose! {
 
 proptest! {
     #[test]
-    fn utc_runs_match_influxdb(
+    fn runs_in_utc_are_scheduled_as_in_influxdb(
         (interval, every, span) in (1..30_i64, option::of(1..60_i64), option::of(1..9_i64)),
         (offset, from) in (-60..60_i64, 0..900 * 24 * 4_i64),
         polls in vec(1..400_i64, 1..40),

@@ -220,7 +220,7 @@ mod tests {
     use proptest::prelude::*;
 
     #[test]
-    fn number_shape_detects_required_separator() {
+    fn decimal_separator_is_detected_from_the_shape_of_a_number() {
         use NumberShape::{Ambiguous, Integer, ManyGroups, RequiresMark, ThreeGroups};
         for (text, expected) in [
             ("1", Some(Integer)),

@@ -142,7 +142,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn readiness_follows_inner_service() {
+    async fn service_is_ready_only_when_the_inner_service_is_ready() {
         let (inner, mut handle) =
             tower_test::mock::pair::<Request<Full<&'static [u8]>>, Response<()>>();
         let mut service =

@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn drains_body_up_to_limit_after_response() {
+    async fn body_is_drained_up_to_the_limit_after_the_response() {
         let (response, sender) = respond_without_reading(false).await;
         assert!(!response.headers().contains_key(CONNECTION));
         for _ in 0..3 {

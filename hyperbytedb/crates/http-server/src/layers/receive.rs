@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn bodies_are_reassembled_and_release_memory() {
+    async fn bodies_are_reassembled_and_their_memory_is_released_on_drop() {
         let layer = ReceiveLayer::new(limits(5, UNIT_BYTES));
         let first = receive_body(&layer, chunked_body(vec!["abc"], true))
             .await

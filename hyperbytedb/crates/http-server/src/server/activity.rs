@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_connection_is_not_closable_again() {
+    fn connection_is_no_longer_closable_after_close_is_requested() {
         let activity = ConnectionActivity::new(Instant::now());
         assert!(activity.closable_since().is_some());
         activity.request_close();

@@ -136,7 +136,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn full_limit_closes_longest_idle_connection() {
+    async fn longest_idle_connection_is_closed_when_the_limit_is_reached() {
         let limit = ConnectionLimit::new(3);
         let busy = limit.acquire().await.activate();
         busy.activity.begin_request(false);

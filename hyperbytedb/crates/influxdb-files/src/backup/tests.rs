@@ -108,7 +108,7 @@ fn read_chain(archives: &[Vec<TarMember>]) -> (Vec<i64>, Vec<CorruptionKind>) {
 }
 
 #[test]
-fn increments_apply_writes_deletes_and_compactions() {
+fn writes_deletes_and_compactions_in_incremental_backups_are_applied() {
     let base = vec![file(1, "1-1", &[1, 2, 3]), file(1, "2-1", &[4])];
     for (increment, expected) in [
         (vec![], vec![1, 2, 3, 4]),
@@ -184,7 +184,7 @@ fn increment_without_predecessor_is_reported() {
 }
 
 #[test]
-fn empty_archive_is_empty_shard_only_in_full_backup() {
+fn empty_archive_is_read_as_an_empty_shard_only_in_a_full_backup() {
     for (empty_id, is_deletion) in [(1, false), (2, true), (3, false)] {
         let members = |id| Vec::from_iter((id != empty_id).then(|| file(id, "1-1", &[1])));
         let shards = [1, 2, 3].map(|id| (id, members(id)));
@@ -219,7 +219,7 @@ fn restricted_backup_is_incomplete() {
 }
 
 #[test]
-fn shard_starting_after_backup_is_never_written() {
+fn shard_is_read_as_empty_when_its_time_range_starts_after_the_backup() {
     let mut meta = meta(&[("my.db", &[1, 2])]);
     let groups = &mut meta.databases[0].policies[0].shard_groups;
     (groups[0].end_time, groups[1].start_time) = (19 * DAY + SECOND, 19 * DAY + SECOND);

@@ -39,7 +39,7 @@ mod tests {
     }
 
     #[test]
-    fn booleans_decode_from_highest_bit() {
+    fn booleans_are_decoded_starting_at_the_highest_bit() {
         let values = decoded(&[0x10, 9, 0b1010_0001, 0x80], 9);
         let expected = [true, false, true, false, false, false, false, true, true];
         assert_eq!(values, Ok(expected.to_vec()));

@@ -30,7 +30,7 @@ fn set_modified(directory: &TestDirectory, name: &str, time: i64) {
 }
 
 #[test]
-fn empty_and_dropped_shards_are_not_losses() {
+fn empty_and_dropped_shards_are_not_reported_as_data_loss() {
     let directory = server_directory(&[]);
     let mut data = meta(&[("db", &[1, 2, 3])]);
     data.databases[0].policies[0].shard_groups[2].deleted_at = i64::MAX;
@@ -91,7 +91,7 @@ fn partly_missing_shard_is_reported_and_still_read() {
 }
 
 #[test]
-fn unreadable_shard_is_error() {
+fn unreadable_shard_causes_an_error() {
     let directory = server_directory(&[1, 2, 3, 4, 5]);
     directory
         .write("data/db/autogen/3", "b1")

@@ -210,7 +210,7 @@ fn invalid_utf8_is_replaced_and_counted() {
 }
 
 #[test]
-fn vanished_file_is_error() {
+fn read_fails_when_a_file_has_vanished() {
     let shard = TestShard::new();
     let path = shard.0.path().join("data/000000001-000000001.tsm");
     std::os::unix::fs::symlink("nowhere", path).expect("a link");

@@ -16,7 +16,7 @@ fn find(directory: &TestDirectory, name: &str) -> Result<InfluxSource, Error> {
 }
 
 #[test]
-fn root_is_found_only_from_meta_data_or_wal() {
+fn root_is_found_from_meta_data_and_wal_directories_but_not_from_others() {
     let directory = TestDirectory::new();
     for name in ["meta/meta.db", "data/x", "wal/x", "backup/x"] {
         directory.write(name, "");
@@ -30,7 +30,7 @@ fn root_is_found_only_from_meta_data_or_wal() {
 }
 
 #[test]
-fn config_sets_directories_and_option_overrides_wal() {
+fn directories_come_from_the_config_unless_the_wal_option_is_given() {
     let directory = TestDirectory::new();
     let names = ["lib/meta", "disk", "ssd"];
     directory.write("lib/meta/meta.db", "").write("disk/x", "");
@@ -89,7 +89,7 @@ fn invalid_config_error_does_not_leak_secrets() {
 }
 
 #[test]
-fn backup_rejects_directory_options() {
+fn directory_options_are_rejected_when_the_source_is_a_backup() {
     let directory = TestDirectory::new();
     directory.write("meta.00", "");
     let path = Some(directory.path(""));

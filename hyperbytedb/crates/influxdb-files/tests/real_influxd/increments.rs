@@ -14,7 +14,7 @@ use crate::{
 const SHARDS: i64 = 6;
 
 #[test]
-fn increments_with_base_match_server() {
+fn full_and_incremental_backups_together_contain_the_same_data_as_the_server() {
     let server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     let data = server.directory().join("data/plant/autogen");

@@ -6,7 +6,7 @@ use crate::server::InfluxServer;
 use crate::{MONDAY, assert_same_points, query_all_points, read, seeded_rng};
 
 #[test]
-fn random_names_unescape_like_influxdb() {
+fn random_names_are_unescaped_as_in_influxdb() {
     let server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
     let mut rng = seeded_rng();

@@ -339,7 +339,7 @@ fn fully_parenthesised(expr: &Expr) -> String {
 }
 
 #[test]
-fn parameters_bind_in_any_position() {
+fn parameters_can_be_bound_in_any_position() {
     let params: Params = [
         ("m", ParamValue::Identifier("my m".to_string())),
         ("f", ParamValue::Identifier("v".to_string())),
@@ -389,7 +389,7 @@ fn on_small_stack(test: impl FnOnce() + Send + 'static) {
 }
 
 #[test]
-fn long_chains_fit_small_stack() {
+fn long_operator_chains_do_not_overflow_a_small_stack() {
     on_small_stack(|| {
         let terms: Vec<String> = (0..100_000).map(|n| format!("h = 'host{n}'")).collect();
         let text = format!("SELECT v FROM m WHERE {}", terms.join(" OR "));
@@ -424,7 +424,7 @@ fn deep_expressions() -> Vec<String> {
 }
 
 #[test]
-fn deep_expressions_fit_small_stack() {
+fn deep_expressions_do_not_overflow_a_small_stack() {
     on_small_stack(|| {
         for expression in deep_expressions() {
             let texts = [
@@ -490,7 +490,7 @@ fn excessive_nesting_is_rejected() {
 }
 
 #[test]
-fn built_chain_matches_parsed_chain() {
+fn operator_chain_is_the_same_whether_built_or_parsed() {
     let terms = (0..5).map(Expr::Integer).collect();
     let chain = Expr::chain(BinaryOp::And, terms).expect("terms");
     assert_eq!(chain.to_string(), "0 AND 1 AND 2 AND 3 AND 4");

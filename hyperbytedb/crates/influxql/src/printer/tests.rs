@@ -67,7 +67,7 @@ fn passwords_are_never_printed() {
 }
 
 #[test]
-fn floats_print_at_least_three_decimals() {
+fn floats_are_printed_with_at_least_three_decimals() {
     for (value, text) in [
         (1.5, "1.500"),
         (1.2345, "1.2345"),

@@ -136,7 +136,7 @@ proptest! {
     }
 
     #[test]
-    fn random_bytes_decode_with_bounded_memory(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
+    fn memory_is_bounded_when_random_bytes_are_decoded(bytes in proptest::collection::vec(any::<u8>(), 0..200)) {
         let versioned = [&[VERSION][..], &bytes].concat();
         let decoded = Batch::decode(&versioned).unwrap_or_default();
         prop_assert!(estimated_memory(&decoded) <= 600 * versioned.len());

@@ -372,7 +372,7 @@ proptest! {
 
     /// Bodies with one changed byte.
     #[test]
-    fn mutated_byte_never_panics(offset in 0..200_usize, byte in any::<u8>()) {
+    fn decoder_does_not_panic_when_one_byte_is_changed(offset in 0..200_usize, byte in any::<u8>()) {
         let mut body = encode_value(&MsgpackValue::Array(vec![MsgpackValue::Map(vec![
             ("measurement", text("m")),
             ("tags", MsgpackValue::Map(vec![("a", MsgpackValue::Array(vec![text("x"), text("y")]))])),

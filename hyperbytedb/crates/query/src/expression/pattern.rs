@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn classes_are_ascii() {
+    fn character_classes_match_only_ascii() {
         assert!(matches(r"^\d+$", "123"));
         assert!(!matches(r"^\d+$", "١٢"));
         assert!(!matches(r"^\w$", "ü"));

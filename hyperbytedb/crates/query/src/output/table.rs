@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn msgpack_marks_only_continued_series_partial() {
+    fn msgpack_series_is_marked_partial_only_when_it_continues() {
         let count_partial = |single_document: bool| {
             let bytes = encode_tables(
                 MsgpackEncoder::new(chunked()),

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn groups_sort_by_tag_names_before_values() {
+    fn groups_are_sorted_by_tag_keys_and_then_by_values() {
         let dimensions = ["dc".to_owned(), "host".to_owned()];
         let key =
             |dc: &str, host: &str| group_sort_key(&dimensions, &[dc.to_owned(), host.to_owned()]);

@@ -28,7 +28,7 @@ fn values(db: &MemoryDatabase, query: &str) -> String {
 }
 
 #[test]
-fn derivative_by_month_is_change_per_bucket() {
+fn monthly_derivative_is_the_change_per_bucket() {
     // The ends of January to March and of May, and a day of the next year.
     let days = [
         (30, 100.0),

@@ -186,7 +186,7 @@ fn csv_has_header_and_escaped_tags() {
 }
 
 #[test]
-fn text_epoch_writes_rfc3339_in_every_format() {
+fn times_are_rfc3339_in_every_format_when_epoch_is_text() {
     let options = EncodeOptions {
         epoch: Epoch::Text,
         ..EncodeOptions::default()

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use super::{SECOND, context, run_with, sample_database};
 
 #[test]
-fn unbounded_fill_hits_memory_limit() {
+fn fill_without_a_time_range_is_stopped_by_the_memory_limit() {
     let db = sample_database();
     let mut context = context();
     context.now_ns = 1_700_000_000 * SECOND;

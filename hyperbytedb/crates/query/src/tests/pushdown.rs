@@ -27,7 +27,7 @@ fn database_with_points(points: &[Point]) -> MemoryDatabase {
 
 /// Without a lower bound, buckets begin at the first point, which may be long before the buckets shown.
 #[test]
-fn limit_without_lower_bound_fills_to_first_point() {
+fn buckets_are_filled_back_to_the_first_point_with_limit_and_no_lower_bound() {
     let db = database_with_points(&[(0, 1, Some(1), None), (0, 49, Some(1), None)]);
     let tail = "WHERE time < 50s GROUP BY time(2s) fill(0) ORDER BY time DESC LIMIT 5";
     let pushed_down = run(&db, &format!("SELECT sum(f) FROM m {tail}"));

@@ -99,7 +99,7 @@ fn invalid_dimensions_and_conditions_are_rejected() {
 }
 
 #[test]
-fn casts_in_show_distinguish_tag_from_field() {
+fn casts_distinguish_tags_from_fields_in_show_statements() {
     let db = sample_database();
     for statement in [
         "SHOW SERIES FROM cpu",

@@ -49,7 +49,7 @@ fn raw_selects_match_influxdb() {
 }
 
 #[test]
-fn fill_number_skips_column_of_unknown_type() {
+fn column_of_unknown_type_is_not_filled_with_a_number() {
     check(&[(
         "SELECT max(v), min(nosuch), mean(nosuch) FROM cpu WHERE time >= 0 AND time < 40s GROUP BY time(20s) fill(5)",
         &cpu(r#""time","max","min","mean""#, "[0,3,null,5],[20,5,null,5]"),

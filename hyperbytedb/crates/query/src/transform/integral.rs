@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn integers_differ_from_floats_as_in_influxdb() {
+    fn integrals_of_integers_and_floats_differ_as_in_influxdb() {
         let points = [(5, 0.0), (15, 10.0)];
         let integrate = |is_float, every| integral(&points, is_float, 1, &buckets(every));
         assert_eq!(integrate(true, 10), vec![(0, 12.5), (10, 37.5)]);

@@ -90,7 +90,7 @@ fn weeks_begin_on_mondays() {
 }
 
 #[test]
-fn clock_change_by_whole_buckets_keeps_boundaries() {
+fn boundaries_do_not_move_when_clocks_change_by_whole_buckets() {
     for every in [30 * MINUTE, HOUR] {
         let mut buckets = buckets(every, 7 * MINUTE, chrono_tz::Europe::Rome, true);
         buckets.time = TimeBounds {
@@ -240,7 +240,7 @@ proptest! {
     }
 
     #[test]
-    fn scan_window_matches_zoned_buckets(
+    fn scan_window_agrees_with_buckets_in_any_time_zone(
         (zone, time) in times(),
         (every, offset) in intervals(),
         range in 0..3 * DAY,
@@ -258,7 +258,7 @@ proptest! {
 
 proptest! {
     #[test]
-    fn are_consecutive_matches_fill_order(
+    fn buckets_are_consecutive_only_when_they_follow_the_fill_order(
         every in 1..4_i64, offset in -2..3_i64, ascending in any::<bool>(), times in prop::collection::vec(-3..4_i64, 1..4),
     ) {
         let time = TimeBounds { min: MIN_TIME, max: MAX_TIME };

@@ -98,7 +98,7 @@ mod tests {
     use super::Diagnostics;
 
     #[test]
-    fn show_filters_by_module() {
+    fn diagnostics_can_be_filtered_by_module() {
         let diagnostics = Diagnostics::default();
         assert!(diagnostics.show(None).len() > 1);
         let build = diagnostics.show(Some("build"));

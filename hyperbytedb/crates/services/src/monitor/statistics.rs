@@ -321,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn group_converts_to_single_row() {
+    fn statistics_group_becomes_a_single_row() {
         let statistics = Statistics::default();
         statistics.queries_executed.add(3);
         statistics.queries_finished.add(2);

@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn series_round_trips() {
+    fn series_survives_encoding_and_decoding() {
         let series = TimeSeries {
             labels: vec![Label {
                 name: "job".to_string(),
@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn decode_errors_name_cause() {
+    fn decoding_errors_explain_their_cause() {
         for (bytes, reason) in [
             (&b"\x0a\x05x"[..], "buffer underflow"),
             (b"\x0a\x01\xff", "not UTF-8"),

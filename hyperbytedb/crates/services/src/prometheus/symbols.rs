@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_label_reference_is_named() {
+    fn error_identifies_the_invalid_label_reference() {
         let message = |label_refs: &[u8]| decode(label_refs, false).unwrap_err().to_string();
         assert_eq!(message(&[1, 9]), "proto: label reference 9 has no symbol");
         assert_eq!(

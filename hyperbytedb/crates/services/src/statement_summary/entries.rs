@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn same_digest_and_database_share_one_entry() {
+    fn statements_with_the_same_digest_and_database_share_one_entry() {
         let entries = SummaryEntries::new(100);
         let outcome = |micros, error| ExecutionOutcome {
             duration: Duration::from_micros(micros),
@@ -282,7 +282,7 @@ mod tests {
 
     /// Recording a parsed statement takes well under 2 µs. The limit here leaves room for a busy machine.
     #[test]
-    fn recording_statement_is_cheap() {
+    fn recording_a_statement_is_cheap() {
         let text = "SELECT mean(usage_idle), max(usage_user) FROM cpu WHERE host = 'a' AND time > now() - 1h GROUP BY time(1m), host fill(none)";
         let statement = influxql::parse_statement(text).unwrap();
         let entries = SummaryEntries::new(1000);

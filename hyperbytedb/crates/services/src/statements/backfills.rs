@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn conditions_translate_to_past_time_ranges() {
+    fn conditions_are_translated_to_time_ranges_in_the_past() {
         let range = |from_ns, to_ns| Ok(BackfillRange { from_ns, to_ns });
         assert_eq!(parse_range("", "mean(v)"), range(None, NOW));
         let bounded = parse_range("WHERE time >= 5 AND time < 9", "mean(v)");

@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn query_beyond_limit_is_rejected() {
+    fn continuous_query_is_rejected_when_there_are_too_many() {
         let query = |number: usize| ContinuousQuery {
             name: format!("q{number}"),
             text: String::new(),

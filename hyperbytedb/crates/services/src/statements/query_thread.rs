@@ -38,7 +38,7 @@ mod tests {
     use super::spawn;
 
     #[tokio::test]
-    async fn query_runs_at_lower_priority_and_reports_panic() {
+    async fn query_thread_has_lower_priority_and_its_panic_is_reported() {
         let priority = || rustix::process::getpriority_process(None).unwrap();
         let before = priority();
         let read_priorities = move || (priority(), std::thread::spawn(priority).join().unwrap());

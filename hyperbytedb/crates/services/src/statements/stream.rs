@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn buffered_stream_sends_nothing_and_reports_full() {
+    fn buffered_stream_sends_nothing_and_becomes_full_above_its_limit() {
         let mut stream = ResultStream::buffered(2, Arc::default());
         stream.buffer.extend_from_slice(b"ab");
         stream.send_if(true);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reading_client_receives_all_chunks() {
+    async fn client_that_keeps_reading_receives_all_chunks() {
         let (stream, mut receiver) = new_stream(Duration::MAX);
         let send_task = tokio::spawn(send_twice(stream));
         let mut chunk_count = 0;

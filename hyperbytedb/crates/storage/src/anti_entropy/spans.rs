@@ -55,7 +55,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn each_hour_is_in_one_span_with_its_files(
+        fn each_hour_belongs_to_one_span_that_lists_its_files(
             files in proptest::collection::vec((0..40_i64, 0..12_i64), 0..12)
         ) {
             let files: Vec<(i64, i64)> =

@@ -195,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn old_name_forwards_to_replacement_of_its_target() {
+    fn old_name_still_forwards_when_its_target_is_replaced() {
         let names = names_after(&[("a", "b"), ("x", "b"), ("y", "b"), ("b", "c")]);
         for old in ["a", "x", "y", "b"] {
             assert_eq!(names.forwarded(old, 9), Some("c"), "{old}");
@@ -204,7 +204,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn writes_never_forward_to_generated_or_old_name(
+        fn writes_are_never_forwarded_to_a_generated_or_old_name(
             renames in proptest::collection::vec(("[a-d]", "[a-d]"), 0..12),
         ) {
             let renames: Vec<_> = renames.into_iter().filter(|(from, to)| from != to).collect();

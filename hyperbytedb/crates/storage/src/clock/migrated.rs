@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_is_ordered_among_copies_by_its_time() {
+    fn snapshot_and_copy_versions_are_ordered_by_time() {
         let versions = MigrationVersions::new(1, clock_version(0, 0));
         let ascending = [
             versions.for_snapshot(clock_version(0, 0).time_ns() - 1),

@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn jumped_clock_is_trusted_after_one_steady_day() {
+    fn clock_that_jumped_is_trusted_after_one_steady_day() {
         let mut node = TestNode::new();
         assert!(node.run(5));
         assert!(!node.jump(400 * DAY_NS));
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn short_jump_stays_suspect_after_restart() {
+    fn clock_is_still_distrusted_after_a_short_jump_and_a_restart() {
         let mut node = TestNode::new();
         assert!(!node.jump(3 * DAY_NS));
         assert!(!node.restart(0));
@@ -264,14 +264,14 @@ mod tests {
     }
 
     #[test]
-    fn smaller_error_after_restart_stays_suspect() {
+    fn clock_is_still_distrusted_when_a_restart_only_reduces_its_error() {
         let mut node = TestNode::new();
         assert!(!node.jump(400 * DAY_NS));
         assert!(!node.restart(-395 * DAY_NS));
     }
 
     #[test]
-    fn probation_counts_running_time_across_restarts() {
+    fn running_time_before_a_restart_is_counted_toward_probation() {
         let mut node = TestNode::new();
         assert!(!node.restart(30 * DAY_NS));
         assert!(!node.run(12));
@@ -290,14 +290,14 @@ mod tests {
     }
 
     #[test]
-    fn jump_forward_after_jump_back_is_suspect() {
+    fn clock_is_distrusted_when_it_jumps_back_and_then_forward() {
         let mut node = TestNode::new();
         assert!(node.jump(-900 * DAY_NS));
         assert!(!node.jump(900 * DAY_NS));
     }
 
     #[test]
-    fn clock_set_late_is_compared_with_time_before_restart() {
+    fn clock_that_is_set_after_startup_is_compared_with_the_time_before_restart() {
         for (days, is_trusted) in [(6, true), (8, false)] {
             let mut node = TestNode::new();
             assert!(node.restart(-NOON));

@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn write_racing_rename_checks_renamed_table() {
+    fn type_conflict_is_detected_when_a_write_races_with_a_rename() {
         let rename = |from: &str, to: &str| NameChange {
             from: from.into(),
             to: to.into(),
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn write_racing_series_delete_is_visible() {
+    fn write_is_visible_when_its_series_is_deleted_concurrently() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine(&directory);
         block_on(engine.write(request("m,host=a v=1 1\nm,host=b v=1 1"))).unwrap();
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn write_racing_drop_is_stored_once_or_rejected() {
+    fn write_during_a_drop_is_stored_once_or_rejected() {
         let directory = tempfile::tempdir().unwrap();
         let engine = engine(&directory);
         let drop_measurement = || {

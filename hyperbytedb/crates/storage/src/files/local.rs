@@ -337,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_directory_removal_is_safe_with_concurrent_writes() {
+    fn empty_directories_can_be_removed_during_concurrent_writes() {
         let root = tempfile::tempdir().unwrap();
         let store = LocalStore::open(root.path(), Arc::new(NoFaults)).unwrap();
         let write_and_remove = |writer: usize| {

@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn large_or_active_partitions_get_own_files() {
+    fn large_or_active_partitions_get_their_own_files() {
         let rows = |day| match day {
             100 => MIN_ROWS_FOR_OWN_FILE,
             _ => 1,

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn usage_counts_overlapping_expired_and_deleted_files() {
+    fn overlapping_expired_and_deleted_files_are_counted_in_usage() {
         let files = [
             file(1, (0, 1)),
             file(2, (0, 1)),
@@ -200,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn long_range_overlaps_all_contained_ranges() {
+    fn ranges_inside_a_longer_range_are_counted_as_overlapping() {
         assert_eq!(
             count_overlapping(&mut [(0, 9), (2, 3), (5, 6), (10, 11)].map(TimeSpan::from)),
             3

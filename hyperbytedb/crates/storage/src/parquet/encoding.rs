@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn small_steps_use_aligned_deltas() {
+    fn values_with_small_steps_are_encoded_as_aligned_deltas() {
         let mut value = 0;
         let walk = Int64Array::from_iter_values((0..24_000).map(|n| {
             value += i64::from((pseudo_random(n) % 4 + pseudo_random(n + 50_000) % 4) as i32 - 3);
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn two_decimal_noise_uses_digit_codes() {
+    fn random_floats_with_two_decimals_are_encoded_as_digits() {
         let noise = (0..24_000).map(|n| f64::from(pseudo_random(n) % 10_001) / 100.0);
         assert_eq!(
             chosen_encoding(Float64Array::from_iter_values(noise), PhysicalType::DOUBLE),

@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn gap_starts_new_progression_and_noise_is_irregular() {
+    fn times_stay_regular_across_a_gap_but_not_with_jitter() {
         let regular = |times: &[i64]| {
             let list = progressions(times)?;
             Some(
@@ -399,7 +399,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn decoded_rows_and_times_match_series(
+        fn decoded_rows_and_times_equal_those_of_the_original_series(
             shapes in prop::collection::vec(
                 (prop::collection::vec((1..90_usize, 1..20_i64, 1..60_i64), 0..4), -500..500_i64), 1..6,
             ),

@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn column_spans_cover_only_partitions_with_values() {
+    fn spans_of_a_column_include_only_partitions_with_values() {
         let mut presence = PartitionPresence::new(10);
         presence.push(&rows(&[(1, Some(1)), (11, None), (35, Some(2))]));
         presence.push(&rows(&[(12, None), (41, None), (42, Some(3)), (95, None)]));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn row_spans_skip_empty_partitions() {
+    fn empty_partitions_are_left_out_of_row_spans() {
         let spans = |partitions: &[i64]| {
             let mut presence = PartitionPresence::new(10);
             let points: Vec<_> = partitions

@@ -369,7 +369,7 @@ mod tests {
         }
 
         #[test]
-        fn find_returns_key_index(keys in prop::collection::btree_set("[ab]{0,3}", 0..12)) {
+        fn find_returns_the_position_of_a_series_key(keys in prop::collection::btree_set("[ab]{0,3}", 0..12)) {
             let range = |(index, key): (usize, &String)| SeriesRange {
                 key: key.clone().into_bytes(), first_row: index as u64, rows: 1, min_time: 0, max_time: 0,
             };

@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overlaps_cover_only_shared_time_ranges() {
+    fn only_shared_time_ranges_are_reported_as_overlaps() {
         let span = TimeSpan::new;
         assert!(overlaps(&[span(0, 9), span(10, 19)]).is_empty());
         assert_eq!(overlaps(&[span(0, 10), span(10, 19)]), [span(10, 10)]);

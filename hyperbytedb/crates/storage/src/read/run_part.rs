@@ -117,7 +117,7 @@ mod tests {
     use std::sync::Arc;
 
     #[test]
-    fn run_parts_keep_ranges_and_select_first_or_last_rows() {
+    fn part_of_a_run_keeps_its_ranges_and_can_select_first_or_last_rows() {
         let rows = Rows {
             series: vec![1, 1, 1, 2, 2, 3],
             times: vec![1, 2, 3, 1, 2, 9],

@@ -155,7 +155,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cast_results_match_reported_effects() {
+    fn each_cast_gives_the_expected_value_and_effect() {
         let float = |value: f64| Arc::new(Float64Array::from(vec![value])) as ArrayRef;
         let integer = |value: i64| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
         let text = |value: &str| Arc::new(StringArray::from(vec![value])) as ArrayRef;

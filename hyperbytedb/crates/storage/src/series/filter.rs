@@ -281,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn anchored_pattern_tests_only_prefixed_values() {
+    fn anchored_pattern_is_tested_only_on_values_with_its_prefix() {
         let mut index = SeriesIndex::default();
         for i in 0..20_000 {
             let tags = points::TagSet(vec![("host".into(), format!("host{i:05}"))]);

@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn single_series_value_needs_no_allocation() {
+    fn short_tag_value_with_one_series_needs_no_allocation() {
         assert_eq!(size_of::<CompactString>(), 24);
         // `insert` relies on this size.
         let value = "a".repeat(size_of::<CompactString>());

@@ -127,7 +127,7 @@ fn sorted_tags(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
 
 proptest! {
     #[test]
-    fn index_matches_list_model(steps in steps(), filter in filter()) {
+    fn index_behaves_like_a_plain_list_of_series(steps in steps(), filter in filter()) {
         let (index, model) = apply_steps(&steps);
         let series = index.select(&filter);
         // The model sorts like keys: lists of tags compared as lists.
@@ -218,7 +218,7 @@ fn filters_do_not_scan_series_keys() {
 }
 
 #[test]
-fn visiting_first_values_reads_few_keys() {
+fn few_keys_are_read_to_visit_the_first_tag_values() {
     let index = large_index();
     for series in [None, Some(index.select(&equal("region", "r03")))] {
         let mut visit_count = 0;
@@ -238,7 +238,7 @@ fn visiting_first_values_reads_few_keys() {
 }
 
 #[test]
-fn visiting_first_series_does_not_sort_all() {
+fn first_series_are_visited_without_sorting_all_series() {
     let index = large_index();
     let mut first = Vec::new();
     let key_reads = keys_read(|| {

@@ -454,7 +454,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_round_trips_and_corruption_is_reported() {
+    fn entry_survives_encoding_and_corruption_is_reported() {
         let batch = Batch::default();
         let origin = WriteOrigin::Replicated {
             node: 7,
@@ -489,7 +489,7 @@ mod tests {
     }
 
     #[test]
-    fn to_replicated_keeps_stamp_and_batch_and_sets_origin() {
+    fn replicated_copy_of_an_entry_keeps_stamp_and_batch_and_gets_an_origin() {
         let mut local_entry = encode_entry("db", "rp", WriteOrigin::Local, None, &Batch::default());
         let entry_stamp = EntryStamp {
             version: Version(77),
@@ -518,7 +518,7 @@ mod tests {
     }
 
     #[test]
-    fn markers_round_trip_with_and_without_gap() {
+    fn markers_survive_encoding_with_and_without_a_gap() {
         let origin = WalPosition {
             node: 3,
             wal_id: 4,

@@ -63,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ring_returns_entries_or_none_after_eviction() {
+    fn entries_can_be_read_from_the_ring_until_they_are_evicted() {
         let mut ring = EntryRing::new(30, 4);
         for position in [5, 7, 8, 12] {
             ring.push(position, Bytes::from(vec![0; 10]));

@@ -310,14 +310,14 @@ mod tests {
     const LINES: &str = "cpu,host=a v=1 1\ncpu,host=b v=1 2\ncpu,host=a v=1 3\nmem,host=c v=1 4\ncpu,host=c v=1 5\ncpu,host=b v=1 6";
 
     #[test]
-    fn no_limits_accepts_all_points() {
+    fn all_points_are_accepted_when_no_limit_is_set() {
         let (times, rejected) = apply_limits(LINES, 0, 0);
         assert_eq!(times, [1, 2, 3, 4, 5, 6]);
         assert_eq!(rejected, RejectedPoints::default());
     }
 
     #[test]
-    fn tag_value_limit_rejects_only_excess_value() {
+    fn only_the_point_that_exceeds_the_tag_value_limit_is_rejected() {
         let (times, rejected) = apply_limits(LINES, 0, 2);
         assert_eq!(times, [1, 2, 3, 4, 6]);
         assert_eq!(

@@ -342,7 +342,7 @@ fn corrupt_file_is_quarantined_and_repaired() {
 }
 
 #[test]
-fn unmounted_data_disk_fails_start_and_loses_no_file() {
+fn engine_fails_to_start_and_loses_no_file_when_data_disk_is_unmounted() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open_node(directory.path(), 1);
     write_from(

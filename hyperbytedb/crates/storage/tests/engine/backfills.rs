@@ -118,7 +118,7 @@ fn query_runs_one_backfill_at_a_time() {
 }
 
 #[test]
-fn next_time_skips_gaps_in_memory_and_files() {
+fn next_point_is_found_across_gaps_in_memory_and_in_files() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open_engine(directory.path());
     let day = 86_400_000_000_000;

@@ -131,7 +131,7 @@ fn catalog_is_recovered_from_data_files() {
 }
 
 #[test]
-fn database_only_in_wal_survives_catalog_loss() {
+fn database_that_exists_only_in_the_wal_survives_catalog_loss() {
     let directory = tempfile::tempdir().unwrap();
     let engine = populated_engine(directory.path());
     engine.flush().unwrap();

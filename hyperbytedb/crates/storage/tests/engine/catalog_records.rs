@@ -128,7 +128,7 @@ fn duplicate_and_missing_records_are_reported() {
 }
 
 #[test]
-fn last_runs_survive_restart_and_are_dropped_with_query() {
+fn last_run_times_survive_restart_and_are_dropped_with_their_query() {
     let directory = tempfile::tempdir().unwrap();
     let last_run = |database: &str, name: &str, at_ns| LastRun {
         database: database.into(),

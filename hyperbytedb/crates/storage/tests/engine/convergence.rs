@@ -595,7 +595,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: crate::common::proptest_cases(64), ..ProptestConfig::default() })]
 
     #[test]
-    fn any_operation_order_converges_to_model(
+    fn operations_in_any_order_give_the_result_of_the_model(
         (operations, history) in operations().prop_flat_map(|operations| {
             let history = history(&operations);
             (Just(operations), history)
@@ -606,7 +606,7 @@ proptest! {
 
     /// A single node, whose files have no versions and which forgets its tombstones.
     #[test]
-    fn operations_in_order_match_model(
+    fn operations_applied_in_order_give_the_result_of_the_model(
         (operations, maintenance) in operations().prop_flat_map(|operations| {
             let maintenance = prop_oneof![
                 3 => Just(Maintenance::Nothing),

@@ -174,7 +174,7 @@ pub fn check_expectations(expected: &[ExpectedPoints; 2], engine: &Engine, effec
 }
 
 #[test]
-fn crash_at_any_effect_loses_no_acknowledged_write() {
+fn crash_at_any_step_loses_no_acknowledged_write() {
     let mut effect_count = 0;
     loop {
         let directory = tempfile::tempdir().unwrap();

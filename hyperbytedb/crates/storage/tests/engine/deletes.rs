@@ -45,7 +45,7 @@ fn deleted_days_are_removed_even_on_full_disk() {
 }
 
 #[test]
-fn superseding_deletes_are_compacted_within_an_hour() {
+fn deleted_points_are_purged_within_an_hour_despite_repeated_deletes() {
     let directory = tempfile::tempdir().unwrap();
     let clocks = ManualClocks::new(19_700 * DAY);
     let mut config = EngineConfig::in_directory(directory.path());

@@ -13,7 +13,7 @@ const DAY: i64 = 86_400_000_000_000;
 /// The drop waits neither for the removal of files nor for their readers.
 #[test]
 #[ignore = "benchmark: creates 10,000 files"]
-fn dropping_10000_files_is_fast_and_reader_finishes() {
+fn dropping_10000_files_is_fast_and_does_not_disturb_a_reader() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
     for day in 0..100 {

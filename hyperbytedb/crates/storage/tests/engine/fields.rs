@@ -216,7 +216,7 @@ fn late_replicated_writes_do_not_revive_dropped_field() {
 
 /// An unreachable node has written to the field after the others dropped it, or only to another field.
 #[test]
-fn field_drop_keeps_newer_values() {
+fn values_written_after_a_field_was_dropped_are_kept() {
     for writes_again in [false, true] {
         for flushed in [false, true] {
             let directory = tempfile::tempdir().unwrap();

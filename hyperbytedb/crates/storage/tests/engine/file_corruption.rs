@@ -21,7 +21,7 @@ fn file_for_day(engine: &Engine, directory: &std::path::Path, day: i64) -> PathB
 }
 
 #[test]
-fn corrupt_file_allows_start_and_can_be_deleted() {
+fn corrupt_file_does_not_prevent_startup_and_can_be_deleted() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let fields = [("v", float(1.0))];
@@ -98,7 +98,7 @@ fn restored_file_is_readable_again() {
 }
 
 #[test]
-fn start_reports_missing_and_truncated_files() {
+fn missing_and_truncated_files_are_reported_at_startup() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let fields = [("v", float(1.0))];

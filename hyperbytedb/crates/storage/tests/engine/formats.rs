@@ -212,7 +212,7 @@ fn newer_catalog_format_is_rejected() {
 /// The fixture was written by the last version without renames, which was then killed. A file holds two integers and a
 /// dropped field; a third integer is only in the WAL.
 #[test]
-fn format_3_upgrades_to_5_on_first_rename() {
+fn format_3_is_upgraded_to_5_by_the_first_rename() {
     let directory = copy_fixture("format-3");
     let format = || {
         let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
@@ -244,7 +244,7 @@ fn format_3_upgrades_to_5_on_first_rename() {
 /// database `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old
 /// name `b` was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
 #[test]
-fn format_4_upgrade_keeps_names_types_and_forwarding() {
+fn names_types_and_forwarding_survive_the_upgrade_from_format_4() {
     let directory = copy_fixture("format-4");
     let check = |engine: &Engine| {
         let values =

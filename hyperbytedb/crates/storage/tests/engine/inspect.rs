@@ -72,7 +72,7 @@ fn inspection_does_not_disturb_running_engine() {
 }
 
 #[test]
-fn verify_names_file_with_any_changed_byte() {
+fn verification_identifies_a_file_when_any_of_its_bytes_is_changed() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     write_rows(&engine, "m", &["a", "b"]);
@@ -110,7 +110,7 @@ fn verify_names_file_with_any_changed_byte() {
 }
 
 #[test]
-fn uncataloged_file_is_orphan_once_old() {
+fn file_not_in_the_catalog_is_reported_as_an_orphan_unless_it_is_recent() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), |_| {}));
     let data = directory.path().join("data");

@@ -7,7 +7,7 @@ use crate::common::{batch, delete, float, host_predicate, open, write};
 const DAY: i64 = 86_400_000_000_000;
 
 #[test]
-fn listing_is_exact_until_unflushed_overlap_or_delete() {
+fn listing_is_exact_up_to_the_first_unflushed_point_overlap_or_delete() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| config.compaction.enabled = false);
     let write_point = |host: &str, time: i64| {

@@ -189,7 +189,7 @@ fn check_history(seed: u64) {
 }
 
 #[test]
-fn random_history_ends_as_source_plus_client_changes() {
+fn migrated_data_equals_the_source_with_client_changes_applied() {
     (1..=12).for_each(check_history);
 }
 

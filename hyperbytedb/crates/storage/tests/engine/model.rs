@@ -738,7 +738,7 @@ fn random_histories_match_model() {
 }
 
 #[test]
-fn clock_jumps_at_startup_lose_no_points() {
+fn no_points_are_lost_when_the_clock_jumps_at_startup() {
     for seed in [19, 25, 33, 37, 40] {
         run_history(seed, 120, None).unwrap();
     }
@@ -757,17 +757,17 @@ fn model_detects_compaction_of_non_adjacent_files() {
 }
 
 #[test]
-fn model_detects_compaction_ignoring_later_delete() {
+fn model_detects_a_compaction_that_ignores_a_later_delete() {
     assert_violation_detected(Invariant::PurgeOnlyEarlierDeletes);
 }
 
 #[test]
-fn model_detects_tombstone_dropped_before_wal() {
+fn model_detects_a_tombstone_that_is_dropped_before_wal_truncation() {
     assert_violation_detected(Invariant::TombstonesOutliveWal);
 }
 
 #[test]
-fn model_detects_files_removed_under_readers() {
+fn model_detects_removal_of_files_that_are_being_read() {
     assert_violation_detected(Invariant::ReadersKeepFiles);
 }
 

@@ -88,7 +88,7 @@ fn check_rows_belong_to_live_series(engine: &Engine) {
 }
 
 #[test]
-fn writes_racing_measurement_drops_never_fail() {
+fn writes_never_fail_during_concurrent_measurement_drops() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
         config.sync = storage::SyncPolicy::Off;
@@ -116,7 +116,7 @@ fn writes_racing_measurement_drops_never_fail() {
 }
 
 #[test]
-fn writes_racing_field_drops_succeed_and_list_field() {
+fn field_with_visible_values_is_listed_despite_concurrent_field_drops() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
         config.sync = storage::SyncPolicy::Off;
@@ -142,7 +142,7 @@ fn writes_racing_field_drops_succeed_and_list_field() {
 }
 
 #[test]
-fn writes_racing_series_deletes_are_visible() {
+fn rows_belong_to_live_series_after_concurrent_writes_and_deletes() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
         config.sync = storage::SyncPolicy::Off;

@@ -205,7 +205,7 @@ fn describe_schema(engine: &Engine) -> String {
 }
 
 #[test]
-fn same_entries_give_same_schema_and_apply_once() {
+fn same_entries_produce_the_same_schema_and_are_applied_only_once() {
     let (directory, other_directory) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let engine = open(directory.path(), i64::MAX).unwrap();
     let other = open(other_directory.path(), i64::MAX).unwrap();
@@ -287,7 +287,7 @@ fn no_op_statement_keeps_schema_index() {
 }
 
 #[test]
-fn crash_at_any_effect_applies_entry_atomically() {
+fn entry_is_applied_atomically_despite_a_crash_at_any_step() {
     let entries = entries();
     let mut expected = Vec::new();
     {
@@ -324,7 +324,7 @@ fn crash_at_any_effect_applies_entry_atomically() {
 }
 
 #[test]
-fn writes_record_current_schema_index() {
+fn each_write_is_stamped_with_the_current_schema_index() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), i64::MAX).unwrap();
     for entry in &entries()[..6] {

@@ -73,7 +73,7 @@ fn stored_watermark(outcome: storage::Result<ReplicateResult>) -> u64 {
 /// A point whose only field is named `time` is not stored. Only a standalone node registers its series, since peers
 /// would not learn of it.
 #[test]
-fn fieldless_point_registers_series_only_without_cluster() {
+fn point_without_fields_creates_a_series_only_on_a_standalone_node() {
     for (in_cluster, expected) in [(false, 1), (true, 0)] {
         let directory = tempfile::tempdir().unwrap();
         let engine = if in_cluster {
@@ -93,7 +93,7 @@ fn fieldless_point_registers_series_only_without_cluster() {
 }
 
 #[test]
-fn local_entries_are_client_writes_from_memory_and_wal() {
+fn local_entries_include_only_client_writes_before_and_after_restart() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open_node(directory.path(), 1);
     for time in 1..=10 {
@@ -146,7 +146,7 @@ fn wal_retains_unacknowledged_entries() {
 }
 
 #[test]
-fn entries_beyond_wal_size_limit_become_gap() {
+fn entries_beyond_the_wal_size_limit_are_reported_as_a_gap() {
     let directory = tempfile::tempdir().unwrap();
     let open_small = |node| {
         open(directory.path(), |config| {

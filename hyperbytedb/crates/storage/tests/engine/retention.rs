@@ -219,7 +219,7 @@ fn node_with_one_point(directory: &Path) -> TestNode {
 }
 
 #[test]
-fn start_with_clock_ahead_suspends_expiry_for_one_day() {
+fn expiry_is_suspended_for_one_day_when_the_clock_is_ahead_at_startup() {
     let directory = tempfile::tempdir().unwrap();
     drop(node_with_one_point(directory.path()));
     let mut now = NOON + 100 * DAY;
@@ -234,7 +234,7 @@ fn start_with_clock_ahead_suspends_expiry_for_one_day() {
 }
 
 #[test]
-fn jump_before_first_retention_check_expires_nothing() {
+fn nothing_expires_when_the_clock_jumps_before_the_first_retention_check() {
     let directory = tempfile::tempdir().unwrap();
     let node = node_with_one_point(directory.path());
     node.clock.0.fetch_add(100 * DAY, Ordering::Relaxed);

@@ -425,7 +425,7 @@ fn rename_proposed_twice_is_applied_once() {
 }
 
 #[test]
-fn new_database_with_old_name_is_isolated_from_renamed() {
+fn renamed_database_is_isolated_from_a_new_one_with_its_old_name() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let point = |time| batch("m", &[("h", time, &[("v", float(1.0))])]);
@@ -493,7 +493,7 @@ fn writes_during_renames_reach_renamed_measurement() {
 }
 
 #[test]
-fn rename_catalog_writes_do_not_grow_with_history() {
+fn catalog_bytes_written_per_rename_do_not_grow_with_earlier_renames() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let catalog_bytes = || -> u64 {
@@ -526,7 +526,7 @@ fn rename_catalog_writes_do_not_grow_with_history() {
 }
 
 #[test]
-fn pinned_change_is_rejected_after_name_reuse() {
+fn change_pinned_to_a_database_is_rejected_when_its_name_is_reused() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let pin = engine.with_schema(|schema| schema.pin("db"));

@@ -79,7 +79,7 @@ fn recovered_catalog_discards_peer_watermarks() {
 }
 
 #[test]
-fn standalone_cluster_member_keeps_versions_and_tombstones() {
+fn cluster_member_keeps_versions_and_tombstones_when_started_standalone() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), in_cluster(1));
     let cluster_id_entry = RaftEntry {

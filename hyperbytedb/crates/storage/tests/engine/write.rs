@@ -201,7 +201,7 @@ fn wal_replay_does_not_revive_deleted_series() {
 }
 
 #[test]
-fn full_memory_rejects_write_with_retryable_message() {
+fn write_is_rejected_with_a_retryable_message_when_memory_is_full() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |config| {
         config.cache_bytes_max = 1;
@@ -224,7 +224,7 @@ fn full_memory_rejects_write_with_retryable_message() {
 }
 
 #[test]
-fn full_memory_rechecks_and_reports_full_disk() {
+fn write_reports_a_full_disk_when_both_memory_and_disk_are_full() {
     let directory = tempfile::tempdir().unwrap();
     let (target, link) = (directory.path().join("disk"), directory.path().join("link"));
     std::fs::create_dir(&target).unwrap();
@@ -297,7 +297,7 @@ fn many_small_writes_keep_latest_values() {
 }
 
 #[test]
-fn wal_of_small_writes_replays_into_few_runs() {
+fn replaying_many_small_writes_creates_few_sorted_runs() {
     const WRITES: i64 = 3_000;
     let directory = tempfile::tempdir().unwrap();
     {
@@ -319,7 +319,7 @@ fn wal_of_small_writes_replays_into_few_runs() {
 }
 
 #[test]
-fn tag_named_like_earlier_field_gets_separate_column() {
+fn tag_with_the_name_of_an_earlier_field_gets_a_separate_column() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| ());
     write(&engine, batch("m", &[("", 1, &[("host", Value::Int(7))])]));
@@ -448,7 +448,7 @@ fn tombstones_are_dropped_once_they_hide_nothing() {
 }
 
 #[test]
-fn series_delete_adds_no_merge_window_for_other_series() {
+fn deleting_from_one_series_adds_no_merge_window_for_other_series() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| ());
     for host in ["a", "b"] {

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn fallback_column_yields_to_new_field_of_its_name() {
+    fn fallback_column_is_renamed_when_a_new_field_has_its_name() {
         let file = [field("v_float", "v", Float)];
         let current = vec![field("v", "v", Integer), field("v_float", "v_float", Float)];
         let layout = ColumnLayout::new(current, [&file[..]].into_iter());
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn file_with_one_of_two_case_variants_does_not_fit() {
+    fn file_does_not_fit_if_it_lacks_a_field_that_differs_only_in_case() {
         let current = vec![field("V", "V", Float), field("v", "v", Float)];
         let layout = ColumnLayout::new(current.clone(), std::iter::empty());
         assert!(layout.fits(&current));

@@ -8,7 +8,7 @@ fn convert(text: &str) -> String {
 }
 
 #[test]
-fn influxdb_1_tags_parse_with_and_without_escapes() {
+fn influxdb_1_tags_are_parsed_with_and_without_escapes() {
     for (cell, tags) in [
         (r"room=living\ room", r"room=living\ room"),
         (r"a\=b=c\,d\=e,f=g\h", r"a\=b=c\,d\=e,f=g\h"),
@@ -108,7 +108,7 @@ fn pivoted_flux_result_maps_columns_to_fields() {
 }
 
 #[test]
-fn influx_write_annotations_take_effect() {
+fn annotations_of_the_influx_write_command_are_applied() {
     for (text, expected) in [
         (
             "#datatype measurement,double,dateTime:2006-01-02 15:04\n#timezone -0500\n#constant tag,site,north\nm,v,time\nheat,1.5,2026-01-31 07:00\n",
@@ -141,7 +141,7 @@ fn influx_write_annotations_take_effect() {
 }
 
 #[test]
-fn constant_applies_until_replaced_or_table_ends() {
+fn constant_annotation_applies_until_it_is_replaced_or_the_table_ends() {
     let text = "#constant tag,site,a\n#datatype double,time\nv,t\n1,1\n#constant tag,site,b\n2,2\n\
         #constant tag,room,c\n#datatype time,long\nt,n\n3,3\n";
     assert_eq!(
@@ -196,7 +196,7 @@ fn invalid_annotation_is_rejected() {
 }
 
 #[test]
-fn exponential_concat_is_rejected() {
+fn concat_annotations_that_grow_exponentially_are_rejected() {
     let concat = |n: u32| format!("#concat string,c{},${{c{n}}}${{c{n}}}\n", n + 1);
     let annotations: String = (0..25).map(concat).collect();
     let text = format!("{annotations}c0|string,t|time\nx,1\n");

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use super::*;
 
 #[test]
-fn conflict_message_names_likely_cause() {
+fn conflict_message_mentions_the_likely_cause() {
     for (rows, cause) in [
         (
             "2026-01-31 12:00,1\n2026-01-31T13:00:00+01:00,2\n",
@@ -44,7 +44,7 @@ fn finds_conflict_beyond_tracked_series_limit() {
 
 proptest! {
     #[test]
-    fn overwrite_counts_match_model(
+    fn overwrites_are_counted_as_in_the_reference_model(
         rows in prop::collection::vec((0..3_u8, 0..8_i64, any::<bool>(), [prop::option::of(0..2_u8), prop::option::of(0..2_u8)]), 0..30),
     ) {
         let mut text = "time,host,a,b\n2026-01-01,other,1,1\n".to_string();

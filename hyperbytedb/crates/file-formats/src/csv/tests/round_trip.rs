@@ -338,7 +338,7 @@ fn check_with_fewer_options(case: &TestCase, rng: &mut StdRng) -> bool {
 
 proptest! {
     #[test]
-    fn random_table_imports_exactly_or_is_rejected(seed: u64) {
+    fn random_table_is_imported_exactly_or_rejected(seed: u64) {
         let rng = &mut StdRng::seed_from_u64(seed);
         for _ in 0..8 {
             let case = random_case(rng);

@@ -27,7 +27,7 @@ fn all_csv_notations_yield_same_point() {
 }
 
 #[test]
-fn ambiguous_file_error_names_resolving_option() {
+fn error_for_ambiguous_file_suggests_the_option_that_resolves_it() {
     for (text, advice) in [
         ("date,v\n2026-01-31,1.234\n", "--decimal ."),
         ("date,v,w\n2026-01-31,1.5,\"1,5\"\n", "\"w\""),
@@ -264,7 +264,7 @@ fn text_row_without_time_is_not_treated_as_units() {
 }
 
 #[test]
-fn nan_is_missing_in_numbers_but_kept_in_text() {
+fn nan_is_dropped_from_numeric_columns_but_kept_in_text_columns() {
     let text =
         "time,city,v,w,note\n2026-01-31 12:00,Nan,NaN,NaN,nan\n2026-01-31 13:00,Nan,1,NaN,x\n";
     let expected = format!(
@@ -285,7 +285,7 @@ fn unclosed_quote_hits_row_size_limit() {
 }
 
 #[test]
-fn file_changed_after_survey_fails() {
+fn import_fails_when_the_file_has_changed_since_the_survey() {
     let text = "time,v\n2026-01-30,1\n2026-01-31,2\n";
     let plan = CsvPlan::new(&|| Ok(Box::new(text.as_bytes())), &options("")).unwrap();
     for changed in [
@@ -299,7 +299,7 @@ fn file_changed_after_survey_fails() {
 }
 
 #[test]
-fn later_header_with_other_delimiter_keeps_first_table() {
+fn first_table_is_imported_when_a_later_header_has_another_delimiter() {
     let result = import(
         "time,v\n2026-01-31 12:00,1\ntime;v;w\n2026-01-31 13:00;2;3\n",
         &options(""),
@@ -311,7 +311,7 @@ fn later_header_with_other_delimiter_keeps_first_table() {
 }
 
 #[test]
-fn missing_marker_matches_numbers_and_tags() {
+fn markers_for_missing_values_apply_to_numbers_and_tags() {
     let result = import(
         "time,k,a,b\n2026-01-31 12:00,NA,-999.0,1\n",
         &options("tags k; missing NA+-999"),
@@ -323,7 +323,7 @@ fn missing_marker_matches_numbers_and_tags() {
 }
 
 #[test]
-fn separator_inferred_from_other_column_adds_note() {
+fn note_is_added_when_the_separator_is_inferred_from_another_column() {
     for (other_value, meaning) in [("1,5", "decimals"), ("1.5", "thousands")] {
         let text = format!("time;v;w\n2026-01-30;1,234;{other_value}\n2026-01-31;987;\n");
         let notes = import(&text, &options("")).notes;

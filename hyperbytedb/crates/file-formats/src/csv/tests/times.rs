@@ -210,7 +210,7 @@ fn ambiguous_time_is_rejected() {
 }
 
 #[test]
-fn period_start_option_stores_start_time() {
+fn period_is_imported_as_its_start_time_with_the_period_start_option() {
     for text in [
         "31.01.2026 12:00-12:15",
         "31.01.2026 13:00-13:15 +01:00",
@@ -224,7 +224,7 @@ fn period_start_option_stores_start_time() {
 }
 
 #[test]
-fn repeated_hour_follows_row_order_or_is_rejected() {
+fn repeated_dst_hour_is_resolved_by_row_order_or_rejected() {
     // 2025-10-26T00:00:00Z, the first 02:00 in Berlin.
     const FIRST_OCCURRENCE: i64 = 1_761_436_800 * SECOND;
     let times = |clock_times: &[&str]| -> Vec<String> {

@@ -52,7 +52,7 @@ const FOREIGN_REQUESTS: &[&str] = &[
 ];
 
 #[test]
-fn foreign_page_rejection_names_config_key() {
+fn error_for_a_foreign_origin_mentions_the_config_key() {
     for head in FOREIGN_REQUESTS {
         let OriginVerdict::Reject(error) = decide(&policy(&["https://other.example"]), head) else {
             panic!("{head}");
@@ -119,7 +119,7 @@ fn local_pages_are_allowed_by_default() {
 }
 
 #[test]
-fn unknown_page_requests_are_read_only() {
+fn browser_requests_of_unknown_origin_are_read_only() {
     for head in [
         "GET 10.0.0.1:8086 | browser",
         "GET nas:8086 | browser | accept: text/html",

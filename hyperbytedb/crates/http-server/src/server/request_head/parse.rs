@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn target_spans_first_to_last_space() {
+    fn target_is_the_text_between_the_first_and_last_space() {
         let target = |line: &str| {
             let text = format!("{line}\r\n\r\n");
             let head = parse_head(text.as_bytes(), 1).unwrap();

@@ -204,7 +204,7 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_bytes_terminate_without_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_do_not_cause_a_hang_or_panic(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         read_unsplit(&bytes);
     }
 }
@@ -388,7 +388,7 @@ fn is_rejected(output: &ReaderOutput, error: HeadError) -> bool {
 }
 
 #[test]
-fn rejected_head_stays_in_order_and_stops_reading() {
+fn malformed_head_is_rejected_after_earlier_requests_and_nothing_follows() {
     let output = read_unsplit(
         b"GET /a HTTP/1.1\r\n\r\nGET /b HTTP/1.1\r\nA : b\r\n\r\nGET /c HTTP/1.1\r\n\r\n",
     );
@@ -434,7 +434,7 @@ fn http2_passes_untouched() {
 }
 
 #[tokio::test]
-async fn closing_connection_drains_client_input() {
+async fn client_input_is_drained_when_the_connection_is_closed() {
     let (mut client, server) = tokio::io::duplex(64);
     let annotations = Arc::<AnnotationQueue>::default();
     let mut reader = HeadReader::new(server, LIMITS, Duration::from_secs(1), annotations);

@@ -27,7 +27,7 @@ fn decode_time(precision: Precision, line: &str, default_time_ns: i64) -> Result
 }
 
 #[test]
-fn precision_scales_and_bounds_timestamps() {
+fn timestamps_are_scaled_by_precision_and_rejected_when_out_of_range() {
     for (text, precision, nanoseconds) in UNITS {
         assert_eq!(Precision::parse(text), Ok(precision));
         assert_eq!(precision.nanoseconds(), nanoseconds);
@@ -63,7 +63,7 @@ fn unknown_precision_is_rejected() {
 }
 
 #[test]
-fn missing_time_uses_truncated_default() {
+fn missing_timestamp_becomes_the_current_time_truncated_to_the_precision() {
     for (_, precision, unit) in UNITS {
         for now in [1_700_000_123_456_789_012, -1, 0, -1_700_000_123_456_789_012] {
             for line in ["m v=1", "m v=1 ", "m v=1  \t"] {

@@ -221,7 +221,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn distribution_matches_sorted_list(parts in prop::collection::vec(
+        fn distribution_agrees_with_a_sorted_list(parts in prop::collection::vec(
             (prop::collection::vec(value(), 0..40), any::<bool>()), 0..6)) {
             let (mut distribution, mut sorted) = (ValueDistribution::default(), Vec::new());
             for (values, via_merge) in parts {

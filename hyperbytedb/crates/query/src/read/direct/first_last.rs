@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn covers_all_series_needs_value_in_each_series() {
+    fn covers_all_series_is_true_only_when_each_series_has_a_value() {
         let input = rows(vec![1, 2], vec![Some(1), Some(2)]);
         assert!(covers_all_series(&input, 2, &[]));
         assert!(covers_all_series(&input, 2, &[TimeSpan::new(1, 9)]));

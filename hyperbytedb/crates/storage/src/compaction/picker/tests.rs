@@ -344,7 +344,7 @@ fn steady_writes_have_low_write_amplification() {
 }
 
 #[test]
-fn kinds_have_metric_names() {
+fn each_compaction_kind_has_a_name_for_metrics() {
     let names = [
         CompactionKind::Tier,
         CompactionKind::Final,
