@@ -44,25 +44,26 @@ crate::section! {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(default)]
     pub struct Cluster {
-        /// Run this node as a member of a cluster. Requires a replicator next to the database.
+        /// Run this node as a member of a cluster. A replicator process must run alongside the database process.
         pub enabled: bool = false,
-        /// ID of this node, from 1 to 1023, unique in the cluster. Never change it: it is part of the version of every
-        /// write.
+        /// ID of this node, from 1 to 1023, unique in the cluster. Never change it, because every write's version
+        /// contains this ID.
         pub node_id: u32 = 1,
         /// `host:port` at which other nodes reach this node's HTTP server.
         pub cluster_addr: String = "127.0.0.1:8086".into(),
-        /// Comma-separated list of the other nodes: `host:port, …`, each optionally prefixed with `http://` or
-        /// `https://`.
+        /// Comma-separated list of the other nodes' addresses (`host:port`). Each address may be prefixed with
+        /// `http://` or `https://`.
         pub peers: String = String::new(),
         /// `host:port` at which other nodes reach this node's replicator. Empty = port 8087 on the host of
         /// `cluster.cluster_addr`.
         pub replicator_addr: String = String::new(),
         /// Directory of the Unix sockets that connect the database and its replicator.
         pub socket_dir: String = "./run".into(),
-        /// `host:port` of the database, for use instead of its Unix socket when the two processes share no directory.
-        /// Requires `cluster.secret`.
+        /// `host:port` at which the replicator reaches the database. Use it instead of the Unix socket when the two
+        /// processes do not share a directory. Requires `cluster.secret`.
         pub database_grpc_addr: String = String::new(),
-        /// Like `cluster.database_grpc_addr`, for the replicator. Set both or neither.
+        /// `host:port` at which the database reaches the replicator. Set both this key and
+        /// `cluster.database_grpc_addr`, or neither.
         pub replicator_grpc_addr: String = String::new(),
         /// Directory for the replicator's hint log, Raft log and state.
         pub replicator_dir: String = "./replicator".into(),
@@ -70,32 +71,33 @@ crate::section! {
         pub replication_log_dir: String = String::new(),
         /// Separate directory for the Raft log. Empty = a subdirectory of `cluster.replicator_dir`.
         pub raft_dir: String = String::new(),
-        /// Shared secret that authenticates requests between nodes. Required with `auth.enabled`, unless nodes present
-        /// certificates (`server.tls_client_ca_path`).
+        /// Shared secret that authenticates requests between nodes. Required when `auth.enabled` is on, unless nodes
+        /// present certificates (`server.tls_client_ca_path`).
         pub secret: String = String::new(),
         /// PEM file with the CA certificates used to verify other nodes. Empty = trust this node's own certificate and
         /// the system's CAs.
         pub tls_ca_path: String = String::new(),
-        /// Seconds between heartbeats, which determine whether a node is shown as connected.
+        /// Seconds between heartbeats. Heartbeats determine whether a node is shown as connected.
         pub heartbeat_interval_secs: u64 = 2,
         /// Number of missed heartbeats after which a node is shown as disconnected.
         pub heartbeat_miss_threshold: u64 = 5,
-        /// Maximum MiB of WAL to retain for an unresponsive replicator.
+        /// Maximum MiB of WAL entries that the database retains while its replicator is not responding.
         pub feed_retain_max_mb: u64 = 4096,
-        /// Maximum age in seconds of the WAL retained for an unresponsive replicator.
+        /// Maximum age in seconds of the WAL entries that the database retains while its replicator is not responding.
         pub feed_retain_max_age_secs: u64 = 86_400,
-        /// Maximum difference in milliseconds between a node's clock and the cluster time.
+        /// Maximum difference in milliseconds between a node's clock and the cluster time (the time on which most
+        /// nodes' clocks agree).
         pub max_clock_skew_ms: u64 = 10_000,
         /// Require all nodes, not just a majority, to be up before a new cluster is formed.
         pub found_with_all: bool = false,
         /// Maximum size in bytes of a replication request to another node, before compression.
         pub replication_max_coalesce_body_bytes: usize = 8 << 20,
-        /// Maximum size in bytes of a replication request from another node, at least 64 MiB. 0 = four times
-        /// `cluster.replication_max_coalesce_body_bytes`.
+        /// Maximum size in bytes of a replication request from another node. The effective limit is never below 64 MiB.
+        /// 0 = four times `cluster.replication_max_coalesce_body_bytes`.
         pub replicate_body_limit_bytes: usize = 0,
         /// Milliseconds between Raft heartbeats. Raft orders schema changes.
         pub raft_heartbeat_interval_ms: u64 = 250,
-        /// Minimum number of milliseconds without a heartbeat after which nodes elect a new leader.
+        /// Minimum time in milliseconds that nodes wait for a Raft heartbeat before they elect a new leader.
         pub raft_election_timeout_ms: u64 = 1000,
         /// Number of schema changes after which the Raft log is compacted.
         pub raft_snapshot_threshold: u64 = 1000,
@@ -115,12 +117,13 @@ crate::section! {
         pub replication_truncate_stale_peer_multiplier: u64 = 2,
         /// Enable anti-entropy: compare data with other nodes and fetch what is missing.
         pub anti_entropy_enabled: bool = true,
-        /// Seconds between anti-entropy runs. Data known to be missing is fetched immediately.
+        /// Seconds between anti-entropy runs. If a node knows that it is missing data, it fetches that data without
+        /// waiting for the next run.
         pub anti_entropy_interval_secs: u64 = 60,
-        /// Rate limit of anti-entropy in KiB per second. Does not apply to the initial sync of an empty node.
+        /// Rate limit for anti-entropy in KiB per second. Does not apply to the initial sync of an empty node.
         pub anti_entropy_rate_kb: u64 = 8192,
-        /// Answer queries during the initial sync of an empty node, from the data received so far. Otherwise, queries
-        /// get 503.
+        /// Let a node answer queries during its initial sync, using the data that it has received so far. If this is
+        /// off, queries get 503 until the sync is complete.
         pub read_while_syncing: bool = false,
         /// No effect: accepted so that existing configuration files still load.
         pub sync_max_concurrent_files: usize = 4,
@@ -132,8 +135,8 @@ crate::section! {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(default)]
     pub struct Replication {
-        /// `async`: when the write is on this node's disk. `sync_quorum`: when it is on the disks of
-        /// `cluster.replication.sync_quorum.min_acks` nodes.
+        /// `async` acknowledges a write once it is on this node's disk. `sync_quorum` waits until the number of nodes
+        /// set by `cluster.replication.sync_quorum.min_acks` have it on disk.
         pub mode: ReplicationMode = ReplicationMode::Async,
         /// Milliseconds that a write waits for other nodes before it fails with 503. The write may still succeed.
         pub ack_timeout_ms: u64 = 5000,
@@ -157,7 +160,8 @@ crate::section! {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(default)]
     pub struct SyncQuorum {
-        /// `majority`, or a number of nodes, including this one.
+        /// How many nodes must store a write before it is acknowledged: `majority` or a number. This node counts as one
+        /// of them.
         pub min_acks: MinAcks = MinAcks::Majority,
     }
 }
@@ -203,13 +207,14 @@ crate::section! {
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     #[serde(default)]
     pub struct HintedHandoff {
-        /// Store hints on disk. Otherwise, nodes fetch what they missed through anti-entropy.
+        /// Store hints on disk. If this is off, a node that was unreachable fetches the writes it missed through
+        /// anti-entropy.
         pub enabled: bool = true,
-        /// Maximum MiB of hints for all nodes together.
+        /// Maximum total size in MiB of the hints stored for all peers.
         pub max_hint_mb: u64 = 8192,
         /// Maximum age of hints in seconds.
         pub max_hint_age_secs: u64 = 86_400,
-        /// No effect: the limits apply to all nodes together.
+        /// No effect: the hint limits apply to the total for all peers, not to each peer.
         pub max_hints_per_peer: u64 = 0,
     }
 }

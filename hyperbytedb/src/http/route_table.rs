@@ -108,8 +108,10 @@ impl RouteAccess {
             RouteAccess::Public => "anyone",
             RouteAccess::Users => "users",
             RouteAccess::Admins => "admins",
-            RouteAccess::Metrics => "anyone; users with `metrics.require_auth`",
-            RouteAccess::Statements => "admins; anyone without `statement_summary.require_auth`",
+            RouteAccess::Metrics => "anyone; only users if `metrics.require_auth` is on",
+            RouteAccess::Statements => {
+                "admins; anyone may `GET` if `statement_summary.require_auth` is off"
+            }
         }
     }
 }
@@ -213,25 +215,27 @@ pub fn request_class(path: &str, headers: &HeaderMap) -> RequestClass {
 pub const ROUTES: &[Route] = &[
     Route {
         counter: Some(|statistics| &statistics.query_requests),
-        description: "Executes InfluxQL statements. Parameters can be sent in the URL or as a form.\n\n\
+        description: "Executes InfluxQL statements. Parameters can be sent in the URL or in a form-encoded body.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `q` | The statements. |\n\
-        | `db`, `rp` | The database and retention policy for unqualified names. |\n\
-        | `epoch` | The unit of timestamps: `ns`, `u`, `ms`, `s`, `m` or `h`. Default: RFC 3339 text, or nanoseconds \
-        in CSV. |\n\
+        | `db`, `rp` | The database and retention policy to use when a statement does not name them. |\n\
+        | `epoch` | The unit of timestamps: `ns`, `u`, `ms`, `s`, `m` or `h`. By default, timestamps are RFC 3339 \
+        text, except in CSV, where they are nanoseconds. |\n\
         | `time_format=rfc3339` | Returns timestamps as text in every format, including CSV. |\n\
         | `params` | A JSON object with values for the `$name` placeholders in `q`. |\n\
-        | `chunked=true` | Streams one document for every `chunk_size` rows (default: 10,000). |\n\
+        | `chunked=true` | Streams the result as separate documents of up to `chunk_size` rows each \
+        (default: 10,000). |\n\
         | `pretty=true` | Indents the JSON. |\n\
-        | `async=true` | Returns 204 immediately. |\n\
+        | `async=true` | Returns 204 immediately and executes the statements in the background. |\n\
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
         The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
-        (`application/x-msgpack`). If a single statement fails, the status is 200 and its error is in the body.\n\n\
-        As in InfluxDB, `GET` also executes statements that make changes. `read_only=true` prevents this for both `GET` \
-        and `POST`: if any statement would make a change, none is executed, and the response is 403 with an error that \
-        begins with `read-only request`. Changes include `SELECT … INTO` (also under `EXPLAIN`), `KILL` and `BACKFILL`. \
-        A value other than `true` or `false` returns 400.",
+        (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
+        the statement's error.\n\n\
+        As in InfluxDB, `GET` also executes statements that make changes. `read_only=true` blocks such statements in \
+        both `GET` and `POST` requests. If any statement would make a change, none is executed, and the response is \
+        403 with an error that begins with `read-only request`. `SELECT … INTO` (even with `EXPLAIN`), `KILL` and \
+        `BACKFILL` all count as changes. If `read_only` is neither `true` nor `false`, the response is 400.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
 curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'
 curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE home' | grep 'read-only request'"#,
@@ -247,18 +251,20 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         | `rp` | The retention policy. Default: the database's default policy. |\n\
         | `precision` | The unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. |\n\
         | `consistency` | How many nodes of a cluster must store the points: `any`, `one`, `quorum` or `all`. |\n\
-        | `forward=false` | Rejects writes to the old name of a [renamed](alter.md#rename) database (409) or \
-        measurement instead of forwarding them. |\n\n\
+        | `forward=false` | Rejects writes to the old name of a [renamed](alter.md#rename) database or measurement \
+        instead of forwarding them. For a renamed database, the status is 409. |\n\n\
         Status 204 means that the points are on disk. If some lines are rejected, the others are still written: the \
-        status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header has their count.\n\n\
-        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. Only \
-        expired points are then rejected, and no points are sent to subscriptions.",
+        status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
+        of rejected lines.\n\n\
+        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
+        header, the node rejects a point only if it has expired, and sends no points to subscriptions.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },
     Route {
         counter: Some(|statistics| &statistics.ping_requests),
-        description: "Returns 204, or the version if `verbose=true`. The version is also in the `X-Influxdb-Version` header.",
+        description: "Returns 204. With `verbose=true`, it returns the version in the body instead. The version is \
+        always in the `X-Influxdb-Version` header.",
         example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
         ..Route::probe("/ping", "GET, HEAD", RouteAction::Ping)
     },
@@ -268,21 +274,23 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         ..Route::probe("/status", "GET, HEAD", RouteAction::Status)
     },
     Route {
-        description: "Reports whether this node can store writes and has lost no data. Returns 200 with `pass`, or 503 with \
-        `fail` and a `message` that gives the cause and the remedy.",
+        description: "Reports whether this node can store writes and has lost no data. A healthy node returns 200 with \
+        the status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause \
+        and the remedy.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
         ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
     },
     Route {
-        description: "Returns the start time and uptime of this node, or 503 while it cannot store writes.",
+        description: "Returns the start time and uptime of this node. While the node cannot store writes, it returns \
+        503.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
     Route {
         class: RequestClass::Write,
         counter: Some(|statistics| &statistics.write_requests),
-        description: "Writes line protocol for InfluxDB 2.x clients. `bucket` is `database` or `database/policy`. `precision` \
-        is `ns`, `us`, `ms` or `s`. `org` is ignored.",
+        description: "Writes line protocol for InfluxDB 2.x clients. The `bucket` parameter has the form `database` or \
+        `database/policy`. `precision` is `ns`, `us`, `ms` or `s`. `org` is ignored.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
         ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
     },
@@ -291,16 +299,17 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         ..Route::new("/api/v2/query", "POST, OPTIONS", RouteAction::QueryV2)
     },
     Route {
-        description: "Deletes the points in `bucket` between `start` and `stop` (RFC 3339) that match `predicate`. A predicate \
-        consists of equality conditions on tags and `_measurement`, joined by `AND`.",
+        description: "Deletes points from `bucket`. A point is deleted if it matches `predicate` and its time is \
+        between `start` and `stop` (RFC 3339 timestamps). A predicate consists of equality conditions on tags and \
+        `_measurement`, joined by `AND`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/delete?bucket=home" --data-binary \
     '{"start": "2025-01-01T00:00:00Z", "stop": "2027-01-01T00:00:00Z", "predicate": "_measurement=\"weather\" AND city=\"Rome\""}'"#,
         ..Route::new("/api/v2/delete", "POST", RouteAction::DeleteV2)
     },
     Route {
-        description: "`GET` lists the retention policies of all databases as buckets. `name` selects a single bucket. To \
-        paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the previous page). `POST` \
-        creates a retention policy, and its database if that does not exist.",
+        description: "`GET` lists the retention policies of all databases as buckets. The `name` parameter selects a \
+        single bucket. To paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the \
+        previous page). `POST` creates a retention policy, and also creates the database if it does not exist.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
@@ -320,27 +329,29 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         class: RequestClass::Write,
         counter: Some(|statistics| &statistics.prometheus_writes),
-        description: "Accepts Prometheus remote write 1.0 and 2.0 into the database `db`. Example: `remote_write: [{url: \
-\"http://localhost:8086/api/v1/prom/write?db=prometheus\"}]`.",
+        description: "Accepts Prometheus remote write requests (versions 1.0 and 2.0) and stores the samples in the \
+        database named by `db`. Example: `remote_write: [{url: \
+        \"http://localhost:8086/api/v1/prom/write?db=prometheus\"}]`.",
         ..Route::new("/api/v1/prom/write", "POST", RouteAction::PrometheusWrite)
     },
     Route {
         returns_points: true,
         counter: Some(|statistics| &statistics.prometheus_reads),
-        description: "Serves Prometheus remote read from the database `db`. Example: `remote_read: [{url: \
-\"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
+        description: "Answers Prometheus remote read requests from the database named by `db`. Example: `remote_read: \
+        [{url: \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
         ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
     },
     Route {
         access: RouteAccess::Statements,
-        description: "Lists statistics for each normalized statement: execution count, duration and errors. `db` and \
-        `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets its length. `DELETE` resets the \
-        statistics.",
+        description: "Lists statistics for each normalized statement: execution count, duration and errors. The \
+        parameters `db` and `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets the maximum \
+        number of entries. `DELETE` resets the statistics.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/statements?limit=5""#,
         ..Route::new("/api/v1/statements", "GET, DELETE", RouteAction::Statements)
     },
     Route {
-        description: "Lists the continuous queries, each with its last run and that run's error, if any.",
+        description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
+        failed.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         ..Route::for_admins(
             "/api/v1/continuous_queries",
@@ -354,16 +365,18 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/storage", "GET", RouteAction::Storage)
     },
     Route {
-        description: "Starts a compaction. The JSON body can restrict it with `db`, `rp`, `measurement`, `from` and `to`. The \
-        request waits for up to `wait_secs`; if the compaction is still running then, the status is 202. The body \
-        `{\"clock\": \"ok\"}` instead confirms a wall clock that the node considers suspect.",
+        description: "Starts a compaction. To compact only part of the data, set `db`, `rp`, `measurement`, `from` or \
+        `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and returns \
+        202 if it is still running.\n\n\
+        This route has a second use. If the node suspects that its wall clock is wrong, send the body \
+        `{\"clock\": \"ok\"}` to confirm that the clock is correct.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/compact" --data-binary '{"db": "home", "wait_secs": 60}'"#,
         ..Route::for_admins("/api/v1/compact", "POST", RouteAction::Compact)
     },
     Route {
         returns_points: true,
-        description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` with `id` \
-        and `file` downloads a file. `DELETE` with `id` ends the backup.",
+        description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` \
+        with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
@@ -372,31 +385,33 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
-        | `rp`, `measurement`, `start`, `end` | Select the points. Times are RFC 3339. |\n\
-        | `lponly=true` | Omits the statements. |\n\
+        | `rp`, `measurement`, `start`, `end` | Select which points to export. `start` and `end` are RFC 3339 \
+        timestamps. |\n\
+        | `lponly=true` | Returns only line protocol, without the statements that create the database. |\n\
         | `format=parquet` | Returns one measurement as a Parquet file. With `partitioned=true`, columns are named as \
         in [a Parquet export](outgrow.md#column-names). |\n\
-        | `format=days` | Lists the days that have points, and the columns of each measurement. |\n\
-        | `format=expiry` | Returns, for each retention policy, the time in nanoseconds before which points may have \
-        expired. |\n\n\
+        | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
+        | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
+        cutoff may have expired. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
     },
     Route {
         returns_points: true,
-        description: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one JSON \
-        line per measurement, or with `by=field` one per field of each series. Two databases with equal digests contain \
-        the same points. `rp`, `measurement`, `start` and `end` select the points. The hash is defined in \
-        `points/src/digest.rs`.",
+        description: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one \
+        JSON line per measurement. With `by=field`, it has one line for each field of each series. Two databases with \
+        equal digests contain the same points. The parameters `rp`, `measurement`, `start` and `end` select which \
+        points to include. The hash is defined in `points/src/digest.rs`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/digest?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/digest", "GET", RouteAction::Digest)
     },
     Route {
         returns_points: true,
         description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
-        last path segment is the operation. `status` reports whether a migration is in progress and which databases it \
-        copies. The other operations may change between versions, so use a CLI of the same version as the node.",
+        last path segment is the operation. The `status` operation reports whether a migration is in progress and \
+        which databases it copies. The other operations may change between versions, so use a CLI of the same version \
+        as the node.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/migration/status""#,
         ..Route::for_admins("/api/v1/migration/{id}", "POST", RouteAction::Migration)
     },
@@ -424,19 +439,30 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
         parameters: `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, \
         `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` \
-        and `csv=true`. The default measurement is derived from `file_name`. `dry_run=true` returns the first points \
-        and writes nothing. Unknown parameters are rejected.\n\n\
-        The response contains the number of lines `written`, the reasons why others were rejected (`refused`), and \
-        `warnings`. For CSV, the `csv` object counts the `rows` read, the `points` and `values` stored, the points \
-        `replaced`, and the `conflicts` (replacements that lost a value).",
+        and `csv=true`. If `measurement` is not set, the measurement name is derived from the `file_name` parameter. \
+        `dry_run=true` returns the first points and writes nothing. Unknown parameters are rejected.\n\n\
+        The response has these members:\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `written` | The number of lines written. |\n\
+        | `refused` | The number of lines rejected. |\n\
+        | `reasons` | Why those lines were rejected. |\n\
+        | `warnings` | Any warnings about the import. |\n\
+        | `csv.rows` | The number of CSV rows read. The `csv` object is present only for CSV files, and is omitted in a \
+        dry run. |\n\
+        | `csv.points`, `csv.values` | The number of points and field values stored. |\n\
+        | `csv.replaced` | The number of rows that overwrote a value from an earlier row of the file. |\n\
+        | `csv.conflicts` | The number of rows that overwrote an earlier value with a different one, so that the \
+        earlier value was lost. |",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", RouteAction::Import)
     },
     Route {
-        description: "Counts the series of `db` per measurement. With `measurement`, it also counts the values of each tag and \
-        lists the values with the most series. `rp` selects a retention policy, and `top` sets the length of the lists \
-        (default: 50). No points are read.",
+        description: "Counts the series of `db` per measurement. If `measurement` is set, the response also gives the \
+        number of values of each tag, and lists the tag values that occur in the most series. `rp` selects a retention \
+        policy, and `top` sets the maximum number of entries in each list (default: 50). The request does not read any \
+        points.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/cardinality?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/cardinality", "GET", RouteAction::Cardinality)
     },
@@ -449,7 +475,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Metrics,
-        description: "Returns [metrics](metrics.md) for Prometheus; 404 when `metrics.enabled` is off.",
+        description: "Returns [metrics](metrics.md) for Prometheus, or 404 if `metrics.enabled` is off.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/metrics" | grep hyperbytedb_"#,
         ..Route::probe("/metrics", "GET, HEAD", RouteAction::Metrics)
     },
@@ -459,12 +485,14 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/debug/vars", "GET", RouteAction::DebugVars)
     },
     Route {
-        description: "Returns the log level. `PUT` with `level` changes it until the process exits.",
+        description: "Returns the log level. `PUT` sets it to the value of the `level` parameter. The change lasts \
+        until the process exits.",
         example: r#"curl --fail --request PUT "$HYPERBYTEDB_URL/debug/log-level?level=info""#,
         ..Route::for_admins("/debug/log-level", "GET, PUT", RouteAction::LogLevel)
     },
     Route {
-        description: "Returns this node's view of its peers: their state and their replication lag in entries.",
+        description: "Returns this node's view of its peers: the state of each peer and its replication lag, measured \
+        in WAL entries.",
         ..Route::for_admins(
             "/cluster/metrics",
             "GET",
@@ -489,7 +517,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
-        `flush=true` includes points that are not flushed yet.",
+        `flush=true` also compares points that have not been flushed yet.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",
@@ -497,7 +525,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Adds a node, or changes a node's address: `{\"node_id\": 4, \"addr\": \"10.0.0.4:8086\"}`.",
+        description: "Adds a node, or changes a node's address. Example body: `{\"node_id\": 4, \"addr\": \
+        \"10.0.0.4:8086\"}`.",
         ..Route::for_admins(
             "/cluster/membership/add-node",
             "POST",
@@ -505,7 +534,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Removes a node permanently: `{\"node_id\": 4}`.",
+        description: "Removes a node permanently. Example body: `{\"node_id\": 4}`.",
         ..Route::for_admins(
             "/cluster/membership/remove-node",
             "POST",
@@ -513,8 +542,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Prepares this node for shutdown: transfers its leadership, and returns the number of entries that are \
-        not replicated yet.",
+        description: "Prepares this node for shutdown. If the node is the Raft leader, it hands that role to another \
+        node. The response gives the number of WAL entries that have not been replicated yet.",
         ..Route::for_admins(
             "/internal/drain",
             "POST",

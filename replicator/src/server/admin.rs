@@ -21,12 +21,12 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_degraded",
         "gauge",
-        "Number of current problems, which /health lists.",
+        "Number of problems that the replicator's `/health` route currently reports.",
     ),
     (
         "hyperbytedb_replicator_tls_certificate_expires_timestamp_seconds",
         "gauge",
-        "Expiry time of the certificate in server.tls_cert_path as a Unix timestamp in seconds. 0 without TLS.",
+        "Expiry time of the certificate in `server.tls_cert_path`, as a Unix timestamp in seconds. 0 if TLS is off.",
     ),
     (
         "hyperbytedb_replicator_ring_bytes",
@@ -41,7 +41,8 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_acknowledged",
         "gauge",
-        "WAL position up to which all entries are stored on every peer or in the hint log.",
+        "Position in this node's WAL up to which every entry has either reached all peers or been saved in the hint \
+         log.",
     ),
     (
         "hyperbytedb_replicator_hint_bytes",
@@ -56,12 +57,12 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_hints_cut_total",
         "counter",
-        "WAL positions dropped from the hint log because it reached its size or age limit.",
+        "Number of WAL positions dropped from the hint log because the log reached its size or age limit.",
     ),
     (
         "hyperbytedb_replicator_agreement_sessions_total",
         "counter",
-        "Completed anti-entropy sessions. Each compares this node's data with one peer's.",
+        "Completed anti-entropy sessions. Each session compares this node's data with the data on one peer.",
     ),
     (
         "hyperbytedb_replicator_agreement_failures_total",
@@ -71,7 +72,8 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_agreement_differing_total",
         "counter",
-        "Time ranges in which anti-entropy found that a measurement differs from a peer's copy.",
+        "Differences that anti-entropy found between this node and a peer. Each one is a time range of one \
+         measurement.",
     ),
     (
         "hyperbytedb_replicator_agreement_rows_total",
@@ -86,7 +88,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_gaps",
         "gauge",
-        "Ranges of peers' WALs that this node missed and anti-entropy has not repaired yet.",
+        "Gaps that anti-entropy has not repaired yet. A gap is a range of a peer's WAL that this node missed.",
     ),
     (
         "hyperbytedb_replicator_clock_offset_seconds",
@@ -121,7 +123,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_peer_lag_entries",
         "gauge",
-        "WAL entries of this node that the peer has not acknowledged.",
+        "Entries in this node's WAL that the peer has not acknowledged.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_bytes",
@@ -141,7 +143,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_peer_gap_end",
         "gauge",
-        "WAL position at which the last gap reported to the peer ends.",
+        "End position of the last WAL gap that this node reported to the peer.",
     ),
     (
         "hyperbytedb_replicator_peer_clock_offset_seconds",
@@ -171,7 +173,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_peer_refusals_total",
         "counter",
-        "Replication requests that the peer rejected with an error that an operator must fix.",
+        "Replication requests that the peer rejected because of a problem that an operator must fix.",
     ),
 ];
 
@@ -179,9 +181,9 @@ pub const METRICS: &[(&str, &str, &str)] = &[
 #[must_use]
 pub fn metrics_markdown() -> String {
     let mut text = String::from(
-        "\n`GET /metrics` at `cluster.replicator_addr` returns these metrics in the same format. Metrics of a\n\
-         peer have the label `peer`, which contains its address. This section is generated from the table in\n\
-         `replicator/src/server/admin.rs`.\n\n\
+        "\nThe replicator serves these metrics in the Prometheus text format at `GET /metrics` on its own address\n\
+         (`cluster.replicator_addr`). Per-peer metrics have a `peer` label that contains the peer's address. This\n\
+         section is generated from the table in `replicator/src/server/admin.rs`.\n\n\
          | Name | Type | Description |\n|---|---|---|\n",
     );
     for (name, kind, help) in METRICS {

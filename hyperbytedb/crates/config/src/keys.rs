@@ -41,12 +41,12 @@ section! {
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,
-        /// Origins of web pages that may access the node from a browser, such as `https://grafana.example.com`, in
-        /// addition to the console and pages in the local network. `*` allows all origins, and so does an empty list
-        /// if `auth.enabled` is on. In the environment variable, separate entries with commas. See
-        /// [security.md](security.md#web-pages).
+        /// Additional web origins that may access the node from a browser, such as `https://grafana.example.com`. The
+        /// console and pages on the local network need no entry. `*` allows all origins. An empty list also allows all
+        /// origins if `auth.enabled` is on and an admin user exists. In the environment variable, separate entries with
+        /// commas. See [security.md](security.md#web-pages).
         pub allowed_origins: Vec<String> = Vec::new(),
-        /// Maximum size of a request body in bytes, as sent. Larger requests get 413.
+        /// Maximum size of a request body in bytes, before decompression. Larger requests get 413.
         pub max_body_size_bytes: usize = 25_000_000,
         /// Maximum size of a request body in bytes after decompression. Larger requests get 413. 0 = ten times
         /// `server.max_body_size_bytes`.
@@ -56,37 +56,40 @@ section! {
         /// Write timeout in seconds. A write that times out gets 503, but continues in the background and may still be
         /// stored. 0 = no limit.
         pub request_timeout_secs: u64 = 30,
-        /// Maximum run time of a statement in seconds, excluding the time its client takes to read the result.
-        /// Statements that take longer are cancelled. 0 = no limit.
+        /// Maximum run time of a statement in seconds. Statements that take longer are cancelled. Time spent waiting
+        /// for the client to read the result does not count. 0 = no limit.
         pub query_timeout_secs: u64 = 0,
-        /// Maximum number of query requests that execute concurrently. Others wait. Requests that wait for their
-        /// client to read do not count. 0 = twice `chdb.pool_size`.
+        /// Maximum number of query requests that execute concurrently. Further requests wait. A request does not count
+        /// toward the limit while it waits for its client to read the result. 0 = twice `chdb.pool_size`.
         pub max_concurrent_queries: usize = 0,
-        /// Maximum number of concurrent requests, counted separately for writes and for other requests. Up to eight
-        /// times as many are queued; further requests get 503. 0 = 16 per core, at least 256.
+        /// Maximum number of concurrent requests. The limit applies separately to writes and to all other requests.
+        /// Excess requests wait in a queue that holds eight times this number, and get 503 if the queue is full. 0 = 16
+        /// per core, with a minimum of 256.
         pub max_concurrent_requests: usize = 0,
         /// Milliseconds that a request may wait in the queue before it gets 503.
         pub request_queue_timeout_ms: u64 = 1000,
-        /// Maximum number of open connections, or three quarters of the process's open file limit if that is lower. At
-        /// the limit, the longest idle connections are closed and new ones wait.
+        /// Maximum number of open connections. The value is capped at three quarters of the process's open file limit.
+        /// At the maximum, new connections wait while the server closes the connections that have been idle the
+        /// longest.
         pub max_connections: usize = 10_000,
         /// Maximum size of the request line and headers in bytes. Larger requests get 431, as do requests with more
         /// than 100 headers. Paths longer than 65534 bytes get 414.
         pub max_header_bytes: usize = 128 << 10,
-        /// Seconds that a client may take to send the request headers, counted from the first byte, or to complete a
-        /// TLS handshake. After that, it gets 408 and the connection is closed.
+        /// Seconds that a client may take to send the request headers, counted from their first byte. A slower client
+        /// gets 408, and its connection is closed. The same time limit applies to the TLS handshake.
         pub header_timeout_secs: u64 = 10,
-        /// Seconds that a request body may stall before the request gets 503, or that a client may stop reading its
-        /// response. A body slower than 1 KiB/s must arrive within this time in total.
+        /// Seconds that a client may pause while it sends a request body or reads a response. The whole request body
+        /// must also arrive within this time plus one second per KiB. A request whose body is too slow gets 503.
         pub body_timeout_secs: u64 = 20,
         /// Seconds after which an idle connection is closed.
         pub idle_timeout_secs: u64 = 180,
-        /// Maximum MiB of memory for the bodies of all unfinished requests, both as sent and after decompression.
-        /// Requests that exceed it get 503.
+        /// Maximum total memory in MiB for the bodies of all requests in progress. Both the compressed and the
+        /// decompressed form of a body count. A request that would exceed the limit gets 503.
         pub body_memory_max_mb: usize = 512,
-        /// Seconds that requests may take to finish after SIGTERM. Requests that take longer are logged.
+        /// Seconds that requests may take to finish after SIGTERM. Requests that take longer are logged and abandoned.
         pub shutdown_grace_secs: u64 = 10,
-        /// Flush the memtables to data files before the process exits. Otherwise, the next start replays the WAL.
+        /// Flush the memtables to data files before the process exits. If this is off, the node replays the WAL at its
+        /// next start.
         pub flush_on_shutdown: bool = true,
         /// Serve HTTPS instead of HTTP on `server.port`.
         pub tls_enabled: bool = false,
@@ -94,8 +97,8 @@ section! {
         pub tls_cert_path: String = String::new(),
         /// PEM file with the private key of the certificate (PKCS#8, PKCS#1 or SEC1, without a passphrase).
         pub tls_key_path: String = String::new(),
-        /// PEM file with the CA certificates that verify the certificates of clients and other nodes. Empty = no
-        /// client certificates are requested.
+        /// PEM file with the CA certificates used to verify clients and other nodes. Empty = the server does not
+        /// request client certificates.
         pub tls_client_ca_path: String = String::new(),
         /// Also listen on a Unix socket.
         pub unix_socket_enabled: bool = false,
@@ -108,7 +111,7 @@ section! {
     /// Directories and limits of the storage engine.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Storage {
-        /// Where to store files: `local`, or `s3` to also upload them to a bucket.
+        /// Where to store files: `local` keeps them on the local disk, and `s3` also uploads them to a bucket.
         pub backend: String = "local".into(),
         /// Directory of the Parquet files.
         pub data_dir: String = "./data/files".into(),
@@ -116,10 +119,11 @@ section! {
         pub wal_dir: String = "./data/wal".into(),
         /// Directory of the schema and the file catalog (RocksDB).
         pub meta_dir: String = "./data/meta".into(),
-        /// Maximum MiB of points in memory. At the limit, writes wait for a flush and get 503 if they time out.
+        /// Maximum MiB of points in memory. When the limit is reached, writes wait for a flush to free memory, and get
+        /// 503 if the wait times out.
         pub cache_max_memory_mb: usize = 512,
-        /// Minimum free space in MiB on the disks that hold the WAL and the data files. Below it, writes get 503,
-        /// queries continue, and `/health` reports the low disk space. 0 = no limit.
+        /// Minimum free space in MiB on the disks that hold the WAL and the data files. If less space is free, writes
+        /// get 503 and `/health` reports the problem, but queries still work. 0 = no limit.
         pub disk_min_free_mb: u64 = 256,
         /// The S3 bucket.
         pub s3: S3 = S3::default(),
@@ -127,40 +131,43 @@ section! {
 }
 
 section! {
-    /// The bucket that files are uploaded to with `storage.backend = "s3"`.
+    /// The bucket that receives the data files when `storage.backend` is `s3`.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct S3 {
         /// Name of the bucket.
         pub bucket: String = String::new(),
-        /// Prefix of object names. Each node stores its objects in `node-{cluster.node_id}/` below it.
+        /// Prefix of object names. Each node stores its objects in `node-{cluster.node_id}/` under this prefix.
         pub prefix: String = String::new(),
-        /// Region of the bucket. Empty = the region from `AWS_REGION` or a profile, otherwise `us-east-1`.
+        /// Region of the bucket. Empty = the region from `AWS_REGION` or the AWS profile, or `us-east-1` if neither
+        /// sets one.
         pub region: String = String::new(),
         /// URL of an S3-compatible service. Empty = AWS.
         pub endpoint: String = String::new(),
         /// Bucket addressing style: `host` (BUCKET.example.com), `path` or `auto`. `auto` uses `host` for AWS and
         /// `path` for other services.
         pub addressing: String = "auto".into(),
-        /// Whether to send the optional checksums, which buckets with Object Lock require: `on`, `off` or `auto`.
+        /// Whether to send S3's optional checksums: `on`, `off` or `auto`. Buckets with Object Lock require them.
         /// `auto` sends them only to AWS, since many other services reject them.
         pub checksums: String = "auto".into(),
-        /// Server-side encryption: `AES256` or `aws:kms`. Empty = the default of the bucket.
+        /// Server-side encryption: `AES256` or `aws:kms`. Empty = the bucket's default encryption.
         pub sse: String = String::new(),
-        /// KMS key for `aws:kms`. Empty = the default key of the account.
+        /// KMS key to use when `storage.s3.sse` is `aws:kms`. Empty = the account's default key.
         pub kms_key_id: String = String::new(),
-        /// Access key ID. Empty = credentials from the environment, a profile (including `credential_process`) or the
-        /// machine's role.
+        /// Access key ID. Empty = credentials from the environment, an AWS profile (including `credential_process`) or
+        /// the machine's role.
         pub access_key_id: String = String::new(),
         /// Secret access key. Must be set together with `storage.s3.access_key_id`.
         pub secret_access_key: String = String::new(),
-        /// PEM file with the CA certificates for `storage.s3.endpoint`, in addition to those that the system trusts.
+        /// PEM file with the CA certificates for `storage.s3.endpoint`. They are trusted in addition to the system's CA
+        /// certificates.
         pub ca_path: String = String::new(),
-        /// How long to keep replaced files in the bucket.
+        /// How long a file stays in the bucket after it has been replaced, for example by a compaction.
         pub delete_after: String = "1h".into(),
-        /// Upload a file once its newest point is this old. With `7d`, the last week stays on the local disk only.
+        /// Upload a file once its newest point is this old. For example, `7d` keeps the last week of data only on the
+        /// local disk.
         pub upload_after: String = "0s".into(),
-        /// Maximum MiB of uploaded files to keep on the local disk. Above it, the files with the oldest points are
-        /// evicted, and queries read them from the bucket.
+        /// Maximum MiB of uploaded files to keep on the local disk. Above this limit, the files with the oldest points
+        /// are removed from the local disk, and queries read them from the bucket.
         pub cache_max_mb: u64 = 10_240,
     }
 }
@@ -169,9 +176,10 @@ section! {
     /// The write-ahead log (WAL).
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Wal {
-        /// When to sync writes to disk: `always` (before the response), `interval` or `off`.
+        /// When to sync writes to disk: `always` (before each write is acknowledged), `interval` (periodically) or
+        /// `off`.
         pub sync: String = "always".into(),
-        /// Milliseconds between fsyncs with `wal.sync = "interval"`.
+        /// Milliseconds between fsyncs when `wal.sync` is `interval`.
         pub sync_interval_ms: u64 = 200,
     }
 }
@@ -180,20 +188,22 @@ section! {
     /// Compaction of small data files into larger ones.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Compaction {
-        /// Compact each day's files into fewer files. Days with little data are combined.
+        /// Compact the data files of each day into fewer files. Days that hold little data are combined into a shared
+        /// file.
         pub enabled: bool = true,
         /// Seconds between checks for files to compact. Each flush also triggers a check.
         pub interval_secs: u64 = 300,
-        /// Number of similarly sized files that triggers a compaction while their day still receives writes.
+        /// While a day is still receiving writes, its files are compacted once this many of them have a similar size.
         pub min_files_to_compact: usize = 4,
         /// Approximate maximum size of a compacted file in MiB.
         pub target_file_size_mb: u64 = 256,
-        /// Seconds after the last write to a day until its final compaction, which combines all its files into one.
+        /// Seconds that a day must go without writes before its final compaction. That compaction merges all the day's
+        /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`.
         pub rest_secs: u64 = 3600,
         /// Approximate maximum memory for compactions in MiB.
         pub memory_max_mb: usize = 128,
-        /// Maximum number of concurrent compactions, each of a different measurement. 0 = automatic: 2 on machines
-        /// with 8 or more cores, otherwise 1.
+        /// Maximum number of concurrent compactions. Each one works on a different measurement. 0 = automatic: 2 on
+        /// machines with 8 or more cores, otherwise 1.
         pub max_threads: usize = 0,
         /// Maximum MiB that compactions read and write per second. 0 = no limit.
         pub max_mb_per_sec: u64 = 0,
@@ -223,8 +233,8 @@ section! {
     pub struct Retention {
         /// Remove expired points from the disk. Queries never return expired points, even if this is off.
         pub enabled: bool = true,
-        /// Maximum interval between checks. Files are removed when they expire, and immediately when a policy is
-        /// shortened.
+        /// Maximum interval between checks for expired data. A check also runs as soon as a file expires or a retention
+        /// policy is shortened.
         pub interval: String = "30m".into(),
     }
 }
@@ -235,13 +245,13 @@ section! {
     pub struct Flush {
         /// Seconds after which a point in memory is written to a file.
         pub interval_secs: u64 = 600,
-        /// MiB of points in memory that trigger an earlier flush. At most `storage.cache_max_memory_mb`.
+        /// Flush early when the points in memory reach this size in MiB. Must not exceed `storage.cache_max_memory_mb`.
         pub wal_size_threshold_mb: usize = 64,
-        /// Maximum time range of a file: `1d` or `1h`, in UTC.
+        /// Maximum time range that a flushed file covers: `1d` or `1h`. The ranges are aligned to UTC.
         pub time_bucket_duration: String = "1d".into(),
         /// No effect: a flush writes all points in memory.
         pub max_points_per_batch: usize = 0,
-        /// No effect: waiting writes share one WAL append, up to 512 requests or about 16 MiB.
+        /// No effect: group commit combines waiting writes into one WAL append of up to 512 requests or about 16 MiB.
         pub wal_batch_size: usize = 64,
         /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never
         /// waits.
@@ -257,13 +267,13 @@ section! {
     pub struct Write {
         /// Accept unsigned integers such as `42u`. InfluxDB 1.x rejects them with `invalid number`.
         pub unsigned_integers: bool = false,
-        /// Maximum length of a string field in bytes. Points with a longer one are rejected. 0 = no limit.
+        /// Maximum length of a string field in bytes. Points with a longer string are rejected. 0 = no limit.
         pub max_string_bytes: usize = 1_048_576,
         /// Convert integers such as `42i` to floats when they are written to a float field. Otherwise such points are
         /// rejected, as in InfluxDB.
         pub widen_integers: bool = false,
-        /// Seconds after a rename during which writes to the old name of a database or measurement are forwarded to
-        /// the new name. Changing this key does not affect earlier renames. The default is 30 days.
+        /// Seconds to keep forwarding writes from the old name to the new name after a database or measurement is
+        /// renamed. Changing this key does not affect earlier renames. The default is 30 days.
         pub rename_forwarding_secs: u64 = 2_592_000,
     }
 }
@@ -281,7 +291,7 @@ section! {
         pub buffer_max_age: String = "10m".into(),
         /// How long to wait for a destination's response.
         pub timeout: String = "30s".into(),
-        /// PEM file with the CA certificates for `https` destinations. Empty = those that the system trusts.
+        /// PEM file with the CA certificates for `https` destinations. Empty = the system's CA certificates.
         pub ca_path: String = String::new(),
     }
 }
@@ -302,8 +312,8 @@ section! {
         pub precision: String = String::new(),
         /// Number of points to write in one batch.
         pub batch_size: usize = 5000,
-        /// Maximum number of batches that may wait to be written. Further points are dropped and counted (`SHOW
-        /// STATS`).
+        /// Maximum number of batches that may wait to be written. Further points are dropped, and `SHOW STATS` reports
+        /// how many.
         pub batch_pending: usize = 10,
         /// Maximum time that a point waits for its batch to fill.
         pub batch_timeout: String = "1s".into(),
@@ -313,18 +323,20 @@ section! {
 }
 
 section! {
-    /// Limits and caches of queries.
+    /// Query limits and caches.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Query {
         /// Maximum memory of a query in MiB. Queries that exceed it fail.
         pub memory_max_mb: usize = 1024,
-        /// Size of the cache for parsed file footers in MiB. The least used entries are evicted first.
+        /// Size in MiB of the cache for parsed Parquet footers. The least used entries are evicted first.
         pub footer_cache_mb: usize = 256,
-        /// Size of the cache for numeric columns read from files in MiB. Values are stored compactly.
+        /// Size in MiB of the cache for numeric columns that were read from data files. The cache stores the values in
+        /// a compact form.
         pub page_cache_mb: usize = 64,
         /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
         pub max_select_buckets: usize = 0,
-        /// Executor for scans: `auto`, `direct` or `clickhouse`. Forcing one of the two is useful for comparing them.
+        /// Executor for scans: `auto`, `direct` or `clickhouse`. Forcing `direct` or `clickhouse` is useful for
+        /// comparing the two executors.
         pub executor: String = "auto".into(),
     }
 }
@@ -333,22 +345,22 @@ section! {
     /// The embedded ClickHouse engine.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Chdb {
-        /// Number of ClickHouse connections, which limits how many queries it runs concurrently (1 to 128).
+        /// Number of connections to ClickHouse (1 to 128). This limits how many queries ClickHouse runs concurrently.
         pub pool_size: usize = 4,
         /// Threads per query. 0 = one per core.
         pub max_threads: usize = 0,
-        /// No effect: ClickHouse spills to `storage.meta_dir`, which is cleaned up at the next start.
+        /// No effect: ClickHouse writes its temporary files to `storage.meta_dir`. They are removed at the next start.
         pub session_data_path: String = "./chdb_data".into(),
     }
 }
 
 section! {
-    /// Limits on cardinality. Points that exceed them are rejected as a partial write.
+    /// Limits on cardinality. Points that would exceed a limit are rejected, and the response reports a partial write.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Cardinality {
         /// Maximum number of measurements in a database. 0 = no limit.
         pub max_measurements_per_database: usize = 0,
-        /// Maximum number of values of each tag in a measurement. 0 = no limit.
+        /// Maximum number of distinct values per tag key in a measurement. 0 = no limit.
         pub max_tag_values_per_measurement: usize = 100_000,
         /// Maximum number of series in a database. 0 = no limit.
         pub max_series_per_database: usize = 10_000_000,
@@ -361,7 +373,8 @@ section! {
     pub struct RateLimit {
         /// Limit the rate of requests.
         pub enabled: bool = false,
-        /// Maximum requests per second, counted separately for writes and other requests. Must be above 0 when enabled.
+        /// Maximum requests per second, counted separately for writes and other requests. Must be above 0 if
+        /// `rate_limit.enabled` is on.
         pub max_requests_per_second: u64 = 0,
     }
 }
@@ -379,7 +392,7 @@ section! {
     /// Authentication and authorization.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Auth {
-        /// Require credentials. As long as there is no admin user, the first request may create one.
+        /// Require credentials. Until an admin user exists, a request without credentials may create one.
         pub enabled: bool = false,
         /// Shared secret for JSON web tokens (HS256, HS384 or HS512). Empty = tokens are rejected.
         pub jwt_secret: String = String::new(),

@@ -9,10 +9,10 @@ section! {
     pub struct StatementSummary {
         /// Collect statement statistics.
         pub enabled: bool = true,
-        /// Maximum number of distinct statement shapes to keep (1 to 100000). The least recently used is evicted
-        /// first.
+        /// Maximum number of distinct normalized statements to keep statistics for (1 to 100000). The least recently
+        /// used entry is evicted first.
         pub max_entries: usize = 1000,
-        /// Restrict the list to admins when `auth.enabled` is on. `false` = everybody may read it.
+        /// Allow only admins to read the statistics when `auth.enabled` is on. `false` = anyone may read them.
         pub require_auth: bool = true,
     }
 }
@@ -32,14 +32,16 @@ section! {
     /// Logs on standard error, and traces sent to an OpenTelemetry collector.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Logging {
-        /// `error`, `warn`, `info`, `debug`, `trace`, or a filter such as `info,storage=debug`. `RUST_LOG` takes
-        /// precedence.
+        /// Log level: `error`, `warn`, `info`, `debug`, `trace`, or a filter such as `info,storage=debug`. `RUST_LOG`
+        /// takes precedence.
         pub level: String = "info".into(),
-        /// `text` or `json`.
+        /// Log format: `text` or `json`.
         pub format: String = "text".into(),
-        /// Log statements that take at least this many milliseconds, without their literals. 0 = never.
+        /// Log statements that take at least this many milliseconds. Literal values are omitted from the log.
+        /// 0 = disabled.
         pub slow_query_ms: u64 = 0,
-        /// Base URL (`http://…`) of an OpenTelemetry collector to send spans to, as OTLP/HTTP with JSON. Empty = none.
+        /// Base URL (`http://…`) of an OpenTelemetry collector that receives the spans. They are sent over OTLP/HTTP,
+        /// encoded as JSON. Empty = no spans are sent.
         pub otlp_endpoint: String = String::new(),
         /// Fraction of requests whose spans are sent, from 0 to 1.
         pub otlp_sample_ratio: f64 = 1.0,

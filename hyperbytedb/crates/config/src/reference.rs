@@ -46,8 +46,8 @@ const INTRODUCTION: &str = "\
 Settings come from four sources. Later ones take precedence:
 
 1. the built-in defaults
-2. [InfluxDB's settings](install.md#in-place-of-influxdb): the file in `INFLUXDB_CONFIG_PATH`, then its variables
-   (`INFLUXDB_HTTP_AUTH_ENABLED=true`)
+2. [InfluxDB's settings](install.md#in-place-of-influxdb): first the file named by `INFLUXDB_CONFIG_PATH`, then
+   InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`
 3. the TOML file given with `--config`
 4. the environment variables listed on this page
 
@@ -57,14 +57,15 @@ A configuration file only needs the keys that differ from the defaults:
     bind_address = \"0.0.0.0\"
     port = 9086
 
-Unknown keys are errors. All errors are reported at once, each with its key. Keys that are set but have no effect are
-reported in the log and by `config check`.
+Unknown keys are errors. All errors are reported at once, each with its key. If you set a key that has no effect, both
+the log and `config check` tell you so.
 
 - `hyperbytedb config check` checks a configuration.
 - `hyperbytedb config show --changed` prints the settings that differ from the defaults.
 - `hyperbytedb config convert influxdb.conf` converts an InfluxDB configuration file.
 
-Durations without a unit in the key's name are written as in InfluxQL: `90s`, `30m`, `1d`.
+If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
+`30m` or `1d`.
 
 This page is generated from `hyperbytedb/crates/config/src/keys.rs`. A test checks that it is up to date.
 ";

@@ -86,32 +86,35 @@ pub const METRICS: &[Metric] = &[
         names::DISK_FREE,
         MetricKind::Gauge,
         &["disk"],
-        "Free bytes on the disks of storage.data_dir, storage.wal_dir and storage.meta_dir. disk: data, wal, meta.",
+        "Free disk space in bytes. The `disk` label is `data`, `wal` or `meta`, for the disk that holds \
+         `storage.data_dir`, `storage.wal_dir` or `storage.meta_dir`.",
     ),
     gauge(
         names::DISK_FREE_MIN,
-        "Minimum free bytes on these disks (storage.disk_min_free_mb). Below it, writes are rejected.",
+        "Free disk space in bytes below which writes are rejected (`storage.disk_min_free_mb`).",
     ),
     gauge(
         server::CERTIFICATE_EXPIRY,
-        "Expiry time of the certificate in server.tls_cert_path as a Unix timestamp in seconds. 0 without TLS.",
+        "Expiry time of the certificate in `server.tls_cert_path`, as a Unix timestamp in seconds. 0 if TLS is off.",
     ),
     gauge(
         server::LAST_BACKUP_TIME,
-        "Time of the last completed backup since the process started, as a Unix timestamp in \
-         seconds. 0 if there is none.",
+        "Time of the last completed backup, as a Unix timestamp in seconds. 0 if no backup has completed since the \
+         process started.",
     ),
     metric(
         layers::HTTP_REQUESTS,
         MetricKind::Counter,
         &["route", "method", "status"],
-        "Completed HTTP requests. route: the path, or `other` if it is unknown. status: 2xx, 4xx, 5xx and so on.",
+        "Completed HTTP requests. The `route` label is the path, or `other` for an unknown path. The `status` label is \
+         the status class, such as `2xx`, `4xx` or `5xx`.",
     ),
     metric(
         layers::HTTP_SECONDS,
         MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &["route"],
-        "Seconds from a request until its response headers are sent. Excludes the time to stream a large result.",
+        "Seconds from the arrival of a request until its response headers are sent. Excludes the time to stream a \
+         large result.",
     ),
     gauge(layers::HTTP_IN_FLIGHT, "HTTP requests in progress."),
     gauge(
@@ -126,9 +129,10 @@ pub const METRICS: &[Metric] = &[
         layers::HTTP_REJECTED,
         MetricKind::Counter,
         &["reason"],
-        "Requests rejected by a limit or a check before they had any effect. reason: credentials, privileges, origin, \
-         rate_limit, overloaded, body_too_large, body_too_slow, body_memory, body_broken, head, head_too_slow. The \
-         reason timeout is an exception: the outcome of these requests is unknown.",
+        "Requests rejected by a limit or a check before they had any effect. The `reason` label is `credentials`, \
+         `privileges`, `origin`, `rate_limit`, `overloaded`, `body_too_large`, `body_too_slow`, `body_memory`, \
+         `body_broken`, `head` or `head_too_slow`. Requests that timed out are also counted, under `timeout`, although \
+         they may have taken effect.",
     ),
     gauge(layers::BODY_BYTES, "Bytes of request bodies in memory."),
     gauge(
@@ -165,7 +169,8 @@ pub const METRICS: &[Metric] = &[
         WRITE_SECONDS,
         MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &[],
-        "Duration of a write in seconds: decoding, waiting for the WAL, and making the points visible.",
+        "Duration of a write in seconds: the time to decode it, wait for the WAL, and make its points visible to \
+         queries.",
     ),
     counter(names::PROMETHEUS_WRITES, "Requests to /api/v1/prom/write."),
     counter(names::PROMETHEUS_READS, "Requests to /api/v1/prom/read."),
@@ -182,7 +187,8 @@ pub const METRICS: &[Metric] = &[
         engine::WAL_COMMIT_SECONDS,
         MetricKind::Histogram(SYNC_SECONDS_BUCKETS),
         &[],
-        "Duration of a group commit in seconds: the append and, with wal.sync = \"always\", the fsync.",
+        "Duration of a group commit in seconds. Covers the append to the WAL, plus the fsync if `wal.sync` is \
+         `always`.",
     ),
     metric(
         engine::WAL_COMMIT_ENTRIES,
@@ -213,7 +219,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         names::MEMTABLE_BYTES_MAX,
-        "Memtable size in bytes at which writes stall and then fail with 503 (storage.cache_max_memory_mb).",
+        "Memtable size in bytes at which writes stall and then fail with 503 (`storage.cache_max_memory_mb`).",
     ),
     counter(
         engine::FLUSH_RUNS,
@@ -231,7 +237,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         engine::FLUSH_POINTS,
-        "Points flushed to files, after merging those with the same series and time.",
+        "Points flushed to data files. Points with the same series and timestamp are merged first and count once.",
     ),
     gauge(names::FLUSHING, "1 while a flush is running."),
     counter(
@@ -247,9 +253,10 @@ pub const METRICS: &[Metric] = &[
         engine::COMPACTION_RUNS,
         MetricKind::Counter,
         &["kind"],
-        "Compactions. kind: `tier` merges files of a day that still receives writes, `settle` is the final \
-         compaction of an idle day, `absorb` merges late points, `widen` combines days with little data, `split` \
-         splits large files, `clean` removes deleted points.",
+        "Compactions, by `kind`. `tier` merges similarly sized files of a day that is still receiving writes. `settle` \
+         merges all files of a day once its writes have stopped. `absorb` merges late points into existing files. \
+         `widen` combines days that hold little data. `split` divides a file into files with shorter time ranges. \
+         `clean` removes deleted points.",
     ),
     counter(
         engine::COMPACTION_ERRORS,
@@ -273,7 +280,8 @@ pub const METRICS: &[Metric] = &[
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
     gauge(
         engine::COMPACTION_DEBT,
-        "Compaction backlog: the number of files beyond one per partition (a day or a wider time range).",
+        "Compaction backlog: the number of extra files, compared with one file per partition. A partition is a day or \
+         a wider time range.",
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
@@ -286,7 +294,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         names::FILES_ORPHANED,
-        "Data files that are not in the catalog. They are kept for three days as `*.orphan`.",
+        "Data files that are not in the catalog. They get the suffix `.orphan` and are kept for three days.",
     ),
     counter(
         engine::FILES_QUARANTINED,
@@ -314,7 +322,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         mirror::BYTES_SENT,
-        "Bytes of files uploaded to the S3 bucket (storage.backend = \"s3\").",
+        "Bytes of files uploaded to the S3 bucket when `storage.backend` is `s3`.",
     ),
     counter(
         mirror::BYTES_READ,
@@ -337,11 +345,11 @@ pub const METRICS: &[Metric] = &[
     gauge(names::DATABASES, "Databases."),
     gauge(
         names::MEASUREMENTS,
-        "Measurements, counted once for each retention policy in which they have points.",
+        "Number of measurements. A measurement counts once for each retention policy in which it has points.",
     ),
     gauge(
         names::SERIES,
-        "Series, counted once for each retention policy in which they have points.",
+        "Number of series. A series counts once for each retention policy in which it has points.",
     ),
     gauge(
         names::LARGEST_DATABASE_SERIES,
@@ -349,11 +357,11 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         names::SERIES_MAX,
-        "Maximum number of series in a database (cardinality.max_series_per_database). 0 = no limit.",
+        "Maximum number of series in a database (`cardinality.max_series_per_database`). 0 = no limit.",
     ),
     gauge(
         names::TOMBSTONES,
-        "Tombstones: deletes that queries still have to apply.",
+        "Number of tombstones. Each one records a delete whose points queries still have to filter out.",
     ),
     gauge(
         names::TOMBSTONE_FILES,
@@ -366,7 +374,7 @@ pub const METRICS: &[Metric] = &[
     gauge(names::FOOTERS, "Parquet footers in the cache."),
     gauge(
         names::FOOTER_BYTES_MAX,
-        "Maximum size of the footer cache in bytes (query.footer_cache_mb).",
+        "Maximum size of the footer cache in bytes (`query.footer_cache_mb`).",
     ),
     gauge(
         names::FOOTER_BYTES,
@@ -374,7 +382,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         names::PAGE_BYTES_MAX,
-        "Maximum size of the page cache in bytes (query.page_cache_mb).",
+        "Maximum size of the page cache in bytes (`query.page_cache_mb`).",
     ),
     gauge(names::PAGE_BYTES, "Size of the page cache in bytes."),
     counter(names::PAGE_HITS, "Page cache hits."),
@@ -387,34 +395,36 @@ pub const METRICS: &[Metric] = &[
         summary::QUERIES,
         MetricKind::Counter,
         &["statement"],
-        "Statements executed. statement: the kind of statement, such as select or show_tag_values.",
+        "Statements executed. The `statement` label is the statement type, such as `select` or `show_tag_values`.",
     ),
     metric(
         summary::QUERY_ERRORS,
         MetricKind::Counter,
         &["statement"],
-        "Statements that failed. statement: the kind of statement, or invalid if it could not be parsed.",
+        "Statements that failed. The `statement` label is the statement type, or `invalid` if the statement could not \
+         be parsed.",
     ),
     metric(
         summary::QUERY_SECONDS,
         MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &["statement"],
-        "Duration of a statement in seconds, until its last row is encoded.",
+        "Duration of a statement in seconds, measured until its last row is encoded.",
     ),
     counter(summary::QUERY_ROWS, "Rows returned by statements."),
     counter(
         summary::QUERY_BYTES,
-        "Bytes read by statements: decoded column bytes for the direct reader, file bytes for embedded ClickHouse.",
+        "Bytes read by statements. The direct reader counts the bytes of decoded columns, and the embedded ClickHouse \
+         counts the bytes read from files.",
     ),
     gauge(names::QUERIES_RUNNING, "Query requests in progress."),
     gauge(
         names::QUERIES_MAX,
-        "Maximum number of concurrent query requests (server.max_concurrent_queries).",
+        "Maximum number of concurrent query requests (`server.max_concurrent_queries`).",
     ),
     gauge(names::QUERIES_WAITING, "Query requests waiting to execute."),
     gauge(
         names::CHDB_CONNECTIONS,
-        "Connections to the embedded ClickHouse (chdb.pool_size).",
+        "Connections to the embedded ClickHouse (`chdb.pool_size`).",
     ),
     gauge(
         names::CHDB_BUSY,
@@ -428,26 +438,26 @@ pub const METRICS: &[Metric] = &[
         query::metrics::SCAN_SECONDS,
         MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &[],
-        "Duration of a scan in the embedded ClickHouse in seconds, including the wait for a connection and reading \
-         the result.",
+        "Duration in seconds of a scan in the embedded ClickHouse. Includes the time spent waiting for a connection \
+         and reading the result.",
     ),
     gauge(names::STATEMENTS, "Entries in the statement summary."),
     gauge(
         names::STATEMENTS_MAX,
-        "Maximum number of entries in the statement summary (statement_summary.max_entries).",
+        "Maximum number of entries in the statement summary (`statement_summary.max_entries`).",
     ),
     counter(names::CQ_RUNS, "Runs of continuous queries."),
     counter(names::CQ_ERRORS, "Failed runs of continuous queries."),
     counter(
         names::CQ_SKIPPED,
-        "Intervals that continuous queries skipped, because they are older than continuous_queries.catch_up_max or \
-         their points no longer exist.",
+        "Time intervals skipped by continuous queries. An interval is skipped if it is older than \
+         `continuous_queries.catch_up_max` or its points no longer exist.",
     ),
     gauge(names::CQ_RUNNING, "Continuous queries in progress."),
     gauge(
         names::CQ_LAG,
-        "Seconds since the end of the oldest interval that a continuous query has not computed yet. 0 on a node that \
-         runs none.",
+        "How far continuous queries are behind: the seconds since the end of the oldest uncomputed interval. 0 on a \
+         node that runs no continuous queries.",
     ),
     counter(
         names::SUBSCRIPTION_POINTS,
@@ -470,7 +480,7 @@ pub const METRICS: &[Metric] = &[
     ),
     gauge(
         names::UDP_WAITING,
-        "Batches received over UDP that are waiting to be written (at most udp.batch_pending).",
+        "UDP batches waiting to be written. The maximum is `udp.batch_pending`.",
     ),
 ];
 
@@ -479,15 +489,16 @@ pub const METRICS: &[Metric] = &[
 pub fn render_documentation() -> String {
     let mut text = String::from(
         "# Metrics\n\n\
-         `GET /metrics` returns metrics in the Prometheus text format (`[metrics]`: `enabled`, `require_auth`):\n\n\
+         `GET /metrics` returns metrics in the Prometheus text format. The keys `metrics.enabled` and\n\
+         `metrics.require_auth` control access to it. To scrape a node, add this to the Prometheus configuration:\n\n\
          \x20   scrape_configs:\n\
          \x20     - job_name: hyperbytedb\n\
          \x20       static_configs: [{targets: ['127.0.0.1:8086']}]\n\n\
          Labels have low cardinality and do not depend on client input: they never contain a database name, a\n\
-         measurement name or query text. Gauges show the state at the time of the scrape. If reading a value would\n\
-         have to wait for a lock, the gauge repeats its previous value.\n\n\
-         This page is generated from `hyperbytedb/crates/services/src/monitor/metrics/table.rs`. A test compares it with\n\
-         that table and with the response of a node.\n\n\
+         measurement name or query text. Gauges show the state at the time of the scrape. A scrape does not wait\n\
+         for locks: if a value is locked, its gauge repeats the previous value.\n\n\
+         This page is generated from `hyperbytedb/crates/services/src/monitor/metrics/table.rs`. A test checks\n\
+         that the page matches both that file and the metrics that a running node returns.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
     for metric in METRICS {
