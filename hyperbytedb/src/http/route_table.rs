@@ -448,8 +448,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `refused` | The number of lines rejected. |\n\
         | `reasons` | Why those lines were rejected. |\n\
         | `warnings` | Any warnings about the import. |\n\
-        | `csv.rows` | The number of CSV rows read. The `csv` object is present only for CSV files, and is omitted in a \
-        dry run. |\n\
+        | `csv.rows` | The number of CSV rows read. The `csv` object is present only for CSV files, and is omitted \
+        in a dry run. |\n\
         | `csv.points`, `csv.values` | The number of points and field values stored. |\n\
         | `csv.replaced` | The number of rows that overwrote a value from an earlier row of the file. |\n\
         | `csv.conflicts` | The number of rows that overwrote an earlier value with a different one, so that the \
