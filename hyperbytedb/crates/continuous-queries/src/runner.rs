@@ -54,7 +54,7 @@ impl QueryRunner {
                 Ok(points) => output.points += points,
                 Err(failure) if !failure.is_permanent() => return Err(failure),
                 Err(failure) if failure.cause == FailureCause::Invalid => {
-                    output.failure = Some(failure)
+                    output.failure = Some(failure);
                 }
                 Err(failure) => output.failure = output.failure.or(Some(failure)),
             }

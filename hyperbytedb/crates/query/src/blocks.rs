@@ -280,9 +280,9 @@ fn time_sort_order(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
     // are already sorted.
     let mut rows: Vec<(i64, u64)> = times.iter().copied().zip(0..).collect();
     if ascending {
-        rows.sort_by_key(|(time, _)| *time)
+        rows.sort_by_key(|(time, _)| *time);
     } else {
-        rows.sort_by_key(|(time, _)| Reverse(*time))
+        rows.sort_by_key(|(time, _)| Reverse(*time));
     }
     Some(rows.into_iter().map(|(_, row)| row).collect())
 }

@@ -43,12 +43,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             min_time,
             max_time,
         }),
-        SchemaChange::DropMeasurement { database, name } => {
-            Kind::DropMeasurement(v1::DropMeasurement {
-                database,
-                measurement: name,
-            })
-        }
+        SchemaChange::DropMeasurement { database, name } => encode_drop_measurement(database, name),
         SchemaChange::DropFields {
             database,
             measurement,
@@ -105,6 +100,13 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
     Ok(v1::Change {
         pins: Vec::new(),
         kind: Some(kind),
+    })
+}
+
+fn encode_drop_measurement(database: String, measurement: String) -> Kind {
+    Kind::DropMeasurement(v1::DropMeasurement {
+        database,
+        measurement,
     })
 }
 

@@ -232,7 +232,8 @@ pub fn digest(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
         "measurement" => DigestGranularity::Measurement,
         "field" => DigestGranularity::Field,
         other => {
-            let message = format!("invalid value {other:?} for by: use measurement or field");
+            let message =
+                format!("invalid value {other:?} for parameter \"by\": use measurement or field");
             return Err(HttpError::Parameter(message));
         }
     };

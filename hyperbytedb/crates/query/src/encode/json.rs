@@ -179,9 +179,9 @@ impl JsonEncoder {
                 let start = out.len();
                 // Points of many series share their times.
                 if row > 0 && times[row] == times[row - 1] {
-                    out.extend_from_within(last_time_range)
+                    out.extend_from_within(last_time_range);
                 } else {
-                    self.write_time(times[row], out)
+                    self.write_time(times[row], out);
                 }
                 last_time_range = start..out.len();
                 first = false;

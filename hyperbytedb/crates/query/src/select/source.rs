@@ -214,7 +214,7 @@ fn scan_table<'a>(
     for column in &request.columns {
         match column.data_type {
             Some(DataType::Tag) if !column.hidden && !tags.contains(&column.name) => {
-                tags.push(column.name.clone())
+                tags.push(column.name.clone());
             }
             Some(DataType::Tag) | None => {}
             Some(requested_type) => {

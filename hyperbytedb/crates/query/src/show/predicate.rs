@@ -219,7 +219,7 @@ impl ShowContext<'_> {
             let mut has_value = false;
             self.schema
                 .tag_values(database, measurement, &request, &mut |_, _| {
-                    has_value = true
+                    has_value = true;
                 })?;
             Ok::<bool, QueryError>(has_value)
         };

@@ -111,7 +111,7 @@ fn build_select(
         match (matcher.name.as_str(), kind) {
             (NAME_LABEL, MatchType::Equal) => name = MeasurementName::Name(matcher.value.clone()),
             (NAME_LABEL, MatchType::Regex) => {
-                name = MeasurementName::Regex(anchor_pattern(&matcher.value))
+                name = MeasurementName::Regex(anchor_pattern(&matcher.value));
             }
             _ => conditions.push(matcher_condition(matcher, kind)),
         }

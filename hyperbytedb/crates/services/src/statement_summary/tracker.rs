@@ -144,7 +144,7 @@ impl<'a> StatementTracker<'a> {
         let kind = self.kind();
         let metrics_by_kind = &self.recorder.metrics_by_kind;
         metrics_by_kind.record(kind, StatementMetrics::register, |kind_metrics| {
-            kind_metrics.add(&outcome)
+            kind_metrics.add(&outcome);
         });
         if error.is_some() {
             metrics::record_failure(kind);

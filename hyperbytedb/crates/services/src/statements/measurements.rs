@@ -46,7 +46,7 @@ pub fn alter(
         }
         MeasurementChange::DropFields(fields) => drop_fields(names, fields, changes)?,
         MeasurementChange::Rename(to) => {
-            rename_measurement(database, (&alter.name, to), forward_ns, changes)?
+            rename_measurement(database, (&alter.name, to), forward_ns, changes)?;
         }
     }
     Ok(Vec::new())

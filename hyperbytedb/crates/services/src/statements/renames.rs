@@ -29,7 +29,7 @@ pub fn rename_database(
         edit_queries(schema, |query| {
             rename(&mut query.database);
             visit_measurements(&mut query.select, &mut |measurement| {
-                measurement.database.iter_mut().for_each(rename)
+                measurement.database.iter_mut().for_each(rename);
             });
             Ok(())
         })

@@ -61,7 +61,7 @@ pub fn apply(
             );
         }
         Statement::CreateContinuousQuery(create) => {
-            continuous_queries::create(create, identity, engine.now_ns(), changes)?
+            continuous_queries::create(create, identity, engine.now_ns(), changes)?;
         }
         Statement::Backfill {
             name,
@@ -95,10 +95,10 @@ pub fn apply(
         })?,
         Statement::CreateUser(create) => users::create(create, engine, changes)?,
         Statement::DropUser { name } => {
-            changes.apply(&SchemaChange::DropUser { name: name.clone() })?
+            changes.apply(&SchemaChange::DropUser { name: name.clone() })?;
         }
         Statement::SetPassword { user, password } => {
-            users::set_password(user, password, engine, changes)?
+            users::set_password(user, password, engine, changes)?;
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
         Statement::Revoke(revoke) => users::revoke(revoke, changes)?,
@@ -140,7 +140,7 @@ fn apply_schema_change(
     match statement {
         Statement::CreateDatabase(create) => create_database(create, changes)?,
         Statement::DropDatabase { name } => {
-            changes.apply(&SchemaChange::DropDatabase { name: name.clone() })?
+            changes.apply(&SchemaChange::DropDatabase { name: name.clone() })?;
         }
         Statement::CreateRetentionPolicy(create) => {
             check_name(&create.name)?;
@@ -171,7 +171,7 @@ fn apply_schema_change(
             })?;
         }
         Statement::RenameDatabase { from, to } => {
-            renames::rename_database((from, to), schema_context.forward_ns, changes)?
+            renames::rename_database((from, to), schema_context.forward_ns, changes)?;
         }
         Statement::Delete(delete) => delete_series(delete, schema_context, context, false)?,
         Statement::DropSeries(drop) => delete_series(drop, schema_context, context, true)?,
