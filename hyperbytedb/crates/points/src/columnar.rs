@@ -94,17 +94,21 @@ type Result<T> = std::result::Result<T, ColumnarError>;
 pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     let mut reader = MsgpackReader::new(body);
     let mut batch = Batch::default();
+    let mut budget = tags::TagSetBudget::for_body(body);
     match reader.read_item()? {
         MsgpackItem::Map(length) => {
-            batch
-                .tables
-                .push(table::read_table(&mut reader, length, options)?);
+            batch.tables.push(table::read_table(
+                &mut reader,
+                length,
+                options,
+                &mut budget,
+            )?);
         }
         MsgpackItem::Array(length) => {
             for index in 0..length {
-                let result = reader
-                    .read_map_len()
-                    .and_then(|length| table::read_table(&mut reader, length, options));
+                let result = reader.read_map_len().and_then(|length| {
+                    table::read_table(&mut reader, length, options, &mut budget)
+                });
                 let table =
                     result.map_err(|error| error.with_context(&format!("tables[{index}]")))?;
                 batch.tables.push(table);

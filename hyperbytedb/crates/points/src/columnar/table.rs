@@ -4,7 +4,7 @@ use foldhash::{HashSet, HashSetExt};
 
 use super::column::{read_column, read_integers};
 use super::reader::{MsgpackItem, MsgpackReader};
-use super::tags::{TagColumn, build_series, read_tag};
+use super::tags::{TagColumn, TagSetBudget, build_series, read_tag};
 use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{FieldColumn, Table};
 use crate::line_protocol::{MAX_TIME, MIN_TIME, Precision};
@@ -28,6 +28,7 @@ pub fn read_table(
     reader: &mut MsgpackReader<'_>,
     key_count: usize,
     options: &ColumnarOptions,
+    budget: &mut TagSetBudget,
 ) -> Result<Table> {
     let mut parts = TableParts::default();
     for _ in 0..key_count {
@@ -63,7 +64,7 @@ pub fn read_table(
         return Err(ColumnarError::TooManyPoints(options.max_points));
     }
     let tags = read_tags(&parts, rows)?;
-    let (series, series_indexes) = build_series(&tags, rows)?;
+    let (series, series_indexes) = build_series(&tags, rows, budget)?;
     if parts.timestamps.is_none() && series.len() < rows {
         let message = "several rows of a series without timestamps would overwrite each other";
         return Err(ColumnarError::new(message));
@@ -114,7 +115,7 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
         }
         (None, Some(name), Some(values)) => add(name, values.clone(), "values".to_string())?,
         _ => {
-            let message = "expected either fields, or field and values";
+            let message = r#"expected either the key "fields", or the keys "field" and "values""#;
             return Err(ColumnarError::new(message));
         }
     }

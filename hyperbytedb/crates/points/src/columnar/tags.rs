@@ -100,67 +100,79 @@ fn read_dictionary_tag(
     })
 }
 
-/// The maximum size of a table's tag sets in bytes: a long value that all rows share is repeated in each set.
-const MAX_SERIES_BYTES: usize = 256 << 20;
-/// The approximate size of a tag in addition to its text.
-const TAG_BYTES: usize = 64;
+/// The memory that the tag sets of one request may still take. The body has each value once, but every tag set gets
+/// its own copy, so a small body could otherwise exhaust memory.
+pub struct TagSetBudget(usize);
+
+impl TagSetBudget {
+    /// The bytes that any request may use.
+    const BASE_BYTES: usize = 256 << 20;
+    /// The additional bytes for each byte of the body.
+    const BODY_FACTOR: usize = 16;
+    /// The approximate size of a tag in addition to its text.
+    const TAG_OVERHEAD_BYTES: usize = 64;
+
+    pub fn for_body(body: &[u8]) -> Self {
+        Self(Self::BASE_BYTES + body.len() * Self::BODY_FACTOR)
+    }
+
+    fn copy_tag(&mut self, key: &str, value: &str) -> Result<(String, String)> {
+        let bytes = key.len() + value.len() + Self::TAG_OVERHEAD_BYTES;
+        self.0 = self
+            .0
+            .checked_sub(bytes)
+            .ok_or_else(|| ColumnarError::new("too many series with long tags for one request"))?;
+        Ok((key.to_owned(), value.to_owned()))
+    }
+}
+
+impl TagColumn {
+    fn value(&self, row: usize) -> &str {
+        match self {
+            Self::Constant(value) => value,
+            Self::PerRow {
+                values,
+                value_indexes,
+            } => &values[value_indexes[row] as usize],
+        }
+    }
+}
 
 /// Returns the distinct tag sets of the rows, and for each row the index of its set. `tags` must be sorted by key.
 ///
 /// # Errors
-/// When the tag sets would take too much memory.
-pub fn build_series(tags: &[(String, TagColumn)], rows: usize) -> Result<(Vec<TagSet>, Vec<u32>)> {
-    // Every tag set contains all constant tags, so their size counts against the limit once per set.
-    let constant_tag_bytes: usize = tags
-        .iter()
-        .filter_map(|(key, tag)| match tag {
-            TagColumn::Constant(value) => Some(key.len() + value.len() + TAG_BYTES),
-            TagColumn::PerRow { .. } => None,
-        })
-        .sum();
-    let mut remaining_bytes = MAX_SERIES_BYTES;
-    // Tags are added one at a time. Each distinct combination of the tags so far has an index; that index and the
-    // value of the next tag determine the new index.
-    let mut series_indexes = vec![0_u32; rows];
-    let mut sets: Vec<TagSet> = vec![TagSet::default(); usize::from(rows > 0)];
-    for (key, tag) in tags {
-        match tag {
-            TagColumn::Constant(value) => {
-                for set in &mut sets {
-                    set.0.push((key.clone(), value.clone()));
-                }
-            }
-            TagColumn::PerRow {
-                values,
-                value_indexes,
-            } => {
-                let mut next_indexes: HashMap<(u32, u32), u32> = HashMap::new();
-                let mut next_sets: Vec<TagSet> = Vec::new();
-                for (series_index, value_index) in series_indexes.iter_mut().zip(value_indexes) {
-                    if !next_indexes.contains_key(&(*series_index, *value_index)) {
-                        let value_length = values[*value_index as usize].len();
-                        let set_bytes = constant_tag_bytes + key.len() + value_length + TAG_BYTES;
-                        remaining_bytes =
-                            remaining_bytes.checked_sub(set_bytes).ok_or_else(|| {
-                                ColumnarError::new("too many series with long tags for one request")
-                            })?;
-                    }
-                    let next_index = *next_indexes
-                        .entry((*series_index, *value_index))
-                        .or_insert_with(|| {
-                            let mut set = sets[*series_index as usize].clone();
-                            let value = &values[*value_index as usize];
-                            if !value.is_empty() {
-                                set.0.push((key.clone(), value.clone()));
-                            }
-                            next_sets.push(set);
-                            next_sets.len() as u32 - 1
-                        });
-                    *series_index = next_index;
-                }
-                sets = next_sets;
-            }
+/// When the tag sets exceed the budget.
+pub fn build_series(
+    tags: &[(String, TagColumn)],
+    rows: usize,
+    budget: &mut TagSetBudget,
+) -> Result<(Vec<TagSet>, Vec<u32>)> {
+    let series_indexes = number_series(tags, rows);
+    let mut sets = Vec::new();
+    for (row, series_index) in series_indexes.iter().enumerate() {
+        if *series_index as usize == sets.len() {
+            let pairs = tags.iter().map(|(key, tag)| (key, tag.value(row)));
+            let copies = pairs
+                .filter(|(_, value)| !value.is_empty())
+                .map(|(key, value)| budget.copy_tag(key, value));
+            sets.push(TagSet(copies.collect::<Result<_>>()?));
         }
     }
     Ok((sets, series_indexes))
+}
+
+/// Numbers the distinct combinations of tag values in order of first appearance, and returns the number of each row.
+fn number_series(tags: &[(String, TagColumn)], rows: usize) -> Vec<u32> {
+    let mut series_indexes = vec![0_u32; rows];
+    // The number of a row's combination so far and the value of the next tag determine its new number.
+    for (_, tag) in tags {
+        if let TagColumn::PerRow { value_indexes, .. } = tag {
+            let mut numbers: HashMap<(u32, u32), u32> = HashMap::new();
+            for (series_index, value_index) in series_indexes.iter_mut().zip(value_indexes) {
+                let next = numbers.len() as u32;
+                *series_index = *numbers.entry((*series_index, *value_index)).or_insert(next);
+            }
+        }
+    }
+    series_indexes
 }

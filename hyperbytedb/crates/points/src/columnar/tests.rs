@@ -397,27 +397,36 @@ proptest! {
 
 #[test]
 fn repeated_long_tag_hits_memory_limit() {
-    let rows: i64 = 5_000;
-    let ids = (0..rows).map(|row| MsgpackValue::Text(row.to_string()));
-    let long_value = "x".repeat(100_000);
-    let body = MsgpackValue::Map(vec![
-        ("measurement", text("m")),
-        (
-            "tags",
-            MsgpackValue::Map(vec![
-                ("a", text(&long_value)),
-                ("b", MsgpackValue::Array(ids.collect())),
-            ]),
-        ),
-        (
-            "fields",
-            MsgpackValue::Map(vec![("v", integers(&(0..rows).collect::<Vec<_>>()))]),
-        ),
+    let long_value = || text(&"x".repeat(100_000));
+    let table = |rows: usize, long_tag: MsgpackValue| {
+        let ids = (0..rows).map(|row| text(&row.to_string())).collect();
+        let tags = vec![("a", long_tag), ("b", MsgpackValue::Array(ids))];
+        MsgpackValue::Map(vec![
+            ("measurement", text("m")),
+            ("tags", MsgpackValue::Map(tags)),
+            (
+                "fields",
+                MsgpackValue::Map(vec![("v", integers(&vec![1; rows]))]),
+            ),
+        ])
+    };
+    let dictionary = MsgpackValue::Map(vec![
+        ("values", MsgpackValue::Array(vec![long_value()])),
+        ("index", integers(&[0; 5_000])),
     ]);
     let options = ColumnarOptions {
         max_points: 1_000_000,
         ..options()
     };
-    let error = decode(&encode_value(&body), &options).unwrap_err();
-    assert!(error.to_string().contains("too many series"), "{error}");
+    assert!(decode(&encode_value(&table(1_000, long_value())), &options).is_ok());
+    for body in [
+        table(5_000, long_value()),
+        table(5_000, dictionary),
+        MsgpackValue::Array(vec![table(1_000, long_value()); 5]),
+    ] {
+        let Err(error) = decode(&encode_value(&body), &options) else {
+            panic!("500 MB of tag sets were accepted");
+        };
+        assert!(error.to_string().contains("too many series"), "{error}");
+    }
 }
