@@ -72,14 +72,16 @@ impl RaftIdentity {
         std::fs::File::open(directory)?.sync_all()
     }
 
-    /// Removes the identity.
+    /// Removes the identity durably. Callers clear the Raft log next, and an identity that survived a power loss
+    /// without its log could vote twice in one term.
     ///
     /// # Errors
     /// When the file cannot be removed.
     pub fn discard(directory: &Path) -> std::io::Result<()> {
         match std::fs::remove_file(Self::path(directory)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
-            _ => Ok(()),
+            Ok(()) => std::fs::File::open(directory)?.sync_all(),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
         }
     }
 }

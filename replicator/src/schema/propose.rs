@@ -167,8 +167,8 @@ fn check_version(
         Err(ClusterError::new(
             ErrorCode::ClockWrong,
             format!(
-                "the version of the change from {origin} is {ahead_ms} ms ahead of cluster time: that node's clock is \
-                 wrong, or was wrong when the data to delete was written"
+                "{origin} proposed a change with a timestamp {ahead_ms} ms ahead of cluster time: its clock is wrong, \
+                 or the change deletes points that were written while a clock was wrong"
             ),
         ))
     }
