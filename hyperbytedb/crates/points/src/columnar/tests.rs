@@ -262,7 +262,7 @@ fn errors_include_path_and_cause() {
         ),
         (
             MsgpackValue::Map(vec![("measurement", text("m"))]),
-            "either fields",
+            "either the key",
         ),
         (
             MsgpackValue::Map(vec![
