@@ -1,5 +1,6 @@
-//! Measures the cost of the layers. The same requests alternate between the whole stack and the bare routes: over HTTP,
-//! as a client sees it, and by direct calls, where neither sockets nor a client distort the result.
+//! Measures the overhead of the middleware layers by sending the same requests alternately to the full stack and to the
+//! bare routes. It measures once over HTTP, which is what a client sees, and once with direct calls, which excludes the
+//! cost of the sockets and the client.
 //!
 //! `cargo bench --workspace --bench layers`
 //!
@@ -148,7 +149,7 @@ impl Client {
         elapsed
     }
 
-    /// Every response here is empty, or ends like JSON or a chunked body.
+    /// Relies on every response in this bench being a 204, a JSON body or a chunked body.
     fn is_response_complete(&self) -> bool {
         let is_empty =
             self.response.starts_with(b"HTTP/1.1 204") && self.response.ends_with(b"\r\n\r\n");
@@ -217,14 +218,14 @@ fn config(directory: &std::path::Path) -> Config {
     config
 }
 
-/// Does not check the ratio, because timings on a loaded machine prove nothing.
+/// Prints the timings but does not assert on their ratio, because timings on a loaded machine are unreliable.
 #[tokio::main]
 async fn main() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(directory.path());
     observability::tracing::init(&config.tracing()).unwrap();
-    // As in a node. The worker also keeps a timer pending. Without it, the timeout of each write would be the next
-    // timer to expire and wake a thread.
+    // Run the memory purger, as a node does. It also keeps a timer pending. Without that timer, each write's timeout
+    // would become the earliest timer, and registering it would wake a thread.
     let mut workers = Workers::default();
     workers.start(MemoryPurger);
     let services = NodeServices::open(&config, None).unwrap();

@@ -189,7 +189,7 @@ impl App {
         {
             log_unfinished_requests(&self.in_flight, self.shutdown_grace);
         }
-        // Until this point, the replicator can fetch the last writes.
+        // Stop the replication server only now, so that the replicator could still fetch the last writes.
         if let Some(server) = &self.replication_server {
             server.abort();
         }

@@ -105,7 +105,8 @@ enum ConfigCommand {
     },
 }
 
-/// Parses the arguments. Without `--url`, commands that talk to a node use the one described by `--config`.
+/// Parses the arguments. If `--url` is not given, commands that talk to a node connect to the one that the `--config`
+/// file describes.
 fn parse() -> Arguments {
     let matches = Arguments::command().try_get_matches();
     let matches = matches.unwrap_or_else(|error| redact_secrets(error).exit());
@@ -121,8 +122,8 @@ fn parse() -> Arguments {
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
 }
 
-/// Rejects connection options in a restore to local directories. Clap's `requires` would also reject
-/// `HYPERBYTEDB_URL`, which is often set for other commands.
+/// Rejects connection options if `restore` writes to local directories. Clap's `requires` does not fit, because it
+/// would also reject the environment variable `HYPERBYTEDB_URL`, which is often set for other commands.
 fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
     let restore = matches.subcommand_matches("restore");
     let Some(restore) = restore.filter(|restore| !restore.contains_id("database")) else {
@@ -183,7 +184,8 @@ fn command_with_default_url((url, certificate): (String, Option<String>)) -> cla
 #[must_use]
 pub fn run() -> ExitCode {
     let arguments = parse();
-    // These commands write files for other users: manual pages, and a configuration for the service's user.
+    // These two commands keep the default umask, because other users must be able to read what they write: manual
+    // pages, and a configuration file for the account that runs the service.
     if !matches!(
         arguments.command,
         Some(Command::Man { .. } | Command::Config { .. })
@@ -285,7 +287,7 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
     if let Err(error) = result {
         return fail(&error);
     }
-    // A query of the embedded ClickHouse cannot be cancelled.
+    // Queries in the embedded ClickHouse cannot be cancelled, so exit without running its destructors.
     chdb::exit_if_loaded();
     ExitCode::SUCCESS
 }
@@ -294,7 +296,7 @@ fn print_version(json: bool) {
     if !json {
         return print(&format!("hyperbytedb {}\n", env!("CARGO_PKG_VERSION")));
     }
-    // Only `scripts/dist` sets the commit. Otherwise every commit would cost developers a rebuild.
+    // Only `scripts/dist` sets the commit hash. If every build embedded it, each new commit would force a rebuild.
     print_json(&serde_json::json!({
         "version": env!("CARGO_PKG_VERSION"),
         "commit": option_env!("HYPERBYTEDB_COMMIT").filter(|commit| !commit.is_empty()),

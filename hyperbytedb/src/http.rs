@@ -1,6 +1,10 @@
-//! The HTTP interface. From bottom to top: `common` has requests, responses and errors, `route_table` describes every
-//! route, `v1`, `v2`, `admin`, `console` and `replicate` have the handlers, `dispatch` calls them, and `layers` runs
-//! before it.
+//! The HTTP interface. Its modules, from the lowest level to the highest:
+//!
+//! - `common` defines requests, responses and errors.
+//! - `route_table` describes every route.
+//! - `v1`, `v2`, `admin`, `console` and `replicate` contain the handlers.
+//! - `dispatch` calls the handlers.
+//! - `layers` is the middleware that runs before `dispatch`.
 
 mod admin;
 mod common;

@@ -1,5 +1,5 @@
-//! The database server: an HTTP interface and its layers above the write and query services, which share one storage
-//! engine. [`app`] assembles the parts.
+//! The database server. Its HTTP interface and middleware sit on top of the write and query services, which share one
+//! storage engine. [`app`] assembles the parts.
 
 pub mod app;
 pub mod cli;

@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use layer_rules::LayerRules;
 
-/// From bottom to top: an entry may use those in earlier rows.
+/// The layers, lowest first. A module may use the modules of earlier rows.
 type Levels = &'static [&'static [&'static str]];
 
 /// The module layers of each source directory.
@@ -72,8 +72,8 @@ fn modules_depend_only_on_lower_layers() {
 /// The crates that are only useful to an executable, not to a core library.
 const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 
-/// Each library crate with the other libraries that it may use. The libraries of the subcommands (`client`, `import`,
-/// `migrate`, `commands`) use none of the server's, and vice versa.
+/// Each library crate with the other libraries that it may use. The subcommand libraries (`client`, `import`,
+/// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("chdb", &[]),

@@ -1,7 +1,7 @@
 //! An OpenTelemetry layer that records each span and passes it on when it closes. A root span starts a trace. Other
 //! spans belong to the trace of their parent.
 //!
-//! The library turns unsigned numbers into text, so spans record numbers as `i64`.
+//! The OpenTelemetry library converts unsigned numbers to text, so spans record numbers as `i64`.
 
 use std::time::Duration;
 
@@ -19,8 +19,8 @@ use tracing_subscriber::registry::LookupSpan;
 /// The maximum length of an attribute's text in bytes.
 const MAX_TEXT_BYTES: usize = 1024;
 
-/// Creates a layer that passes the given fraction of traces to `queue`. Spans carry only their own fields: log events
-/// may quote user data, so an error event only marks its span as failed.
+/// Creates a layer that samples the fraction `ratio` of all traces and passes them to `queue`. Log events are not
+/// attached to spans, because they may quote user data. An error event only marks its span as failed.
 pub(crate) fn layer<S>(
     queue: impl SpanProcessor + 'static,
     service: &'static str,
@@ -48,8 +48,8 @@ where
         .with_tracked_inactivity(false)
 }
 
-/// Marks root spans as server spans, and truncates text attributes before they are queued, because clients control the
-/// length of some of them.
+/// Prepares spans for the queue. It marks root spans as server spans, and truncates text attributes because clients
+/// control the length of some of them.
 #[derive(Debug)]
 struct SpanNormalizer<P>(P);
 

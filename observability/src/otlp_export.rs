@@ -87,7 +87,8 @@ impl OtlpExporter {
             .with_timeout(EXPORT_DEADLINE)
             .build()
             .map_err(std::io::Error::other)?;
-        // Has a worker thread, so that the client notices between batches when the collector closes an idle connection.
+        // A worker thread keeps the HTTP client running between batches, so that it notices when the collector closes
+        // an idle connection.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .thread_name("otlp")

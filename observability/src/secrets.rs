@@ -4,8 +4,8 @@ const REDACTED: &str = "[REDACTED]";
 /// Query parameters that carry a secret.
 const SECRET_PARAMETERS: [&str; 3] = ["p", "password", "token"];
 
-/// Redacts a value that was meant to be a URL: everything between its scheme, if it has one, and its last `@`, and the
-/// values of secret parameters.
+/// Redacts the credentials in a URL, which need not be valid. Removes everything between the scheme (if any) and the
+/// last `@`, as well as the values of secret query parameters.
 #[must_use]
 pub fn redact_url(url: &str) -> String {
     let Some((prefix, address)) = url.rsplit_once('@') else {
@@ -19,7 +19,7 @@ pub fn redact_url(url: &str) -> String {
     format!("{scheme}{REDACTED}@{}", redact_parameters(address))
 }
 
-/// Redacts every word of a text that contains a URL.
+/// Redacts the credentials of every URL in a text.
 #[must_use]
 pub fn redact_urls_in(text: &str) -> String {
     let redact_word = |word: &str| {

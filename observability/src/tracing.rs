@@ -129,7 +129,8 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
         .map_err(|error| format!("{level:?} is not a valid filter: {error}"))
 }
 
-/// Crates that existing filters may name, with the crates that now have their code.
+/// Crates that were renamed or split but may still appear in users' filters, each with the crates that now contain its
+/// code.
 const FORMER_CRATES: [(&str, &str); 3] = [
     ("bucket", "s3"),
     ("commands", "client import migrate"),
@@ -139,8 +140,8 @@ const FORMER_CRATES: [(&str, &str); 3] = [
     ),
 ];
 
-/// Repeats each directive for a former crate for its successors. These go first, so that the filter's own directives
-/// override them.
+/// For each directive that names a former crate, adds the same directive for each of its successors. The added
+/// directives come first, so that the filter's own directives override them.
 fn expand_former_crates(filter: &str) -> String {
     let mut directives = Vec::new();
     for directive in filter.split(',') {

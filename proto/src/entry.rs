@@ -1,16 +1,16 @@
 //! The parts of a WAL entry header (format 2) that replication needs. The payload belongs to the storage engine and is
 //! sent unchanged.
 //!
-//! All numbers are little-endian: format (1 byte, 2), version (8), flags (1), kind (1), origin node (8), origin WAL
-//! (8), origin position (8), position of the previous local entry (8), schema index (8), database and policy (each as a
-//! length of 4 bytes and the name), payload. The origin fields of local entries are zero, because their position in the
-//! WAL identifies them.
+//! The fields, with their sizes in bytes: format (1, always the value 2), version (8), flags (1), kind (1), origin node
+//! (8), origin WAL (8), origin position (8), position of the previous local entry (8), schema index (8), database name,
+//! policy name, payload. Each name is preceded by a 4-byte length. All numbers are little-endian. In local entries the
+//! origin fields are zero, because the position in the WAL already identifies such an entry.
 
 use crate::ids::{NodeId, WalId};
 
 /// The supported format.
 pub const FORMAT: u8 = 2;
-/// The flag for an entry that another node accepted. Such entries are not replicated further.
+/// Marks an entry that was received from another node. Such entries are not replicated further.
 pub const FLAG_REPLICATED: u8 = 1;
 /// The size of the fixed part of the header, which precedes the names.
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
@@ -20,13 +20,13 @@ pub const MAX_NAME_BYTES: usize = 64 << 10;
 /// The type of the payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum EntryKind {
-    /// One batch with the version of the entry.
+    /// One batch, all of whose points have the entry's version.
     Batch,
     /// Rows with their own versions.
     Rows,
-    /// No payload; it only advances the origin's position.
+    /// An entry without a payload. It only advances the position in the origin's WAL.
     Marker,
-    /// One batch that a migration has copied, with a version of its own.
+    /// One batch copied by a migration. It carries its own version instead of using the entry's.
     Migrated,
 }
 
@@ -129,7 +129,7 @@ impl<'a> EntryHeader<'a> {
         })
     }
 
-    /// Returns true if another node accepted the entry.
+    /// Returns true if the entry was received from another node.
     #[must_use]
     pub fn is_replicated(&self) -> bool {
         self.flags & FLAG_REPLICATED != 0

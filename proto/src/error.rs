@@ -1,5 +1,5 @@
-//! The table of all errors between the processes of a cluster: each has a code, which is sent as text, and a status in
-//! gRPC and in HTTP.
+//! The table of all errors that the processes of a cluster return to each other. Each error has a code, which is sent
+//! as text, a gRPC status and an HTTP status.
 
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Status};
@@ -19,7 +19,7 @@ macro_rules! codes {
             /// All codes.
             pub const ALL: &[ErrorCode] = &[$(ErrorCode::$name,)*];
 
-            /// The code in messages, headers and logs.
+            /// The text form of the code, as used in messages, headers and logs.
             #[must_use]
             pub fn text(self) -> &'static str {
                 match self {
@@ -64,7 +64,7 @@ codes! {
     OtherCluster = "other_cluster", PermissionDenied, 403;
     /// Two addresses have the same node id, or a disk was cloned.
     SameNodeId = "same_node_id", PermissionDenied, 403;
-    /// The node was removed and may not return in its current state.
+    /// The node was removed from the cluster and may not rejoin in its current state.
     Removed = "removed", PermissionDenied, 403;
     /// The request is meant for another raft_id or address.
     WrongTarget = "wrong_target", FailedPrecondition, 409;
@@ -76,9 +76,9 @@ codes! {
     Protocol = "protocol", Unimplemented, 505;
     /// The WAL id does not belong to the receiver's database.
     OtherLog = "other_log", FailedPrecondition, 409;
-    /// Entries before the requested ones are missing: `after` is above the watermark.
+    /// The receiver lacks entries that precede the ones in the request: `after` is above its watermark.
     Behind = "behind", OutOfRange, 409;
-    /// A newer call of the same kind has ended this one.
+    /// This call was cancelled because a newer call of the same kind replaced it.
     Superseded = "superseded", Cancelled, 409;
     /// A message violates the protocol.
     Malformed = "malformed", InvalidArgument, 400;
@@ -101,7 +101,7 @@ impl ErrorCode {
     }
 }
 
-/// A code, and a message that names the affected thing and the remedy.
+/// An error code with a message that says what is affected and how to fix it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ClusterError {

@@ -1,6 +1,6 @@
-//! The body of a replication request: WAL entries in order, each as a varint of its position, a varint of its length,
-//! and its bytes as in the WAL. Above [`COMPRESSION_THRESHOLD`] bytes the whole body is one zstd frame, indicated by
-//! `Content-Encoding: zstd`.
+//! The body of a replication request: a sequence of WAL entries in order. Each is encoded as its position (varint), its
+//! length (varint) and its bytes as stored in the WAL. A body above [`COMPRESSION_THRESHOLD`] bytes is compressed into
+//! one zstd frame and sent with `Content-Encoding: zstd`.
 //!
 //! A request covers the positions `(after, through]` of the origin's WAL. Positions without an entry in the body belong
 //! to entries that the origin received from other nodes.
@@ -14,7 +14,7 @@ use prost::encoding::{decode_varint, encode_varint};
 pub const CONTENT_TYPE: &str = "application/vnd.hyperbytedb.entries.v1";
 /// The `Content-Encoding` of a compressed body.
 pub const ZSTD: &str = "zstd";
-/// Larger bodies are compressed.
+/// Bodies larger than this are compressed.
 pub const COMPRESSION_THRESHOLD: usize = 4 << 10;
 /// The maximum number of entries in a body.
 pub const MAX_ENTRIES: usize = 4096;
@@ -37,7 +37,8 @@ pub mod header {
     pub const THROUGH: &str = "x-hyperbytedb-through";
     /// The cluster of the sender, 32 hexadecimal digits; absent if it does not know one yet.
     pub const CLUSTER: &str = "x-hyperbytedb-cluster";
-    /// `true` if the entries that the receiver lacks up to `after` will never arrive.
+    /// `true` if the entries up to `after` can no longer be delivered, so the receiver must not wait for those that it
+    /// lacks.
     pub const GAP: &str = "x-hyperbytedb-gap";
     /// In a response: the receiver's watermark for this WAL, in decimal.
     pub const WATERMARK: &str = "x-hyperbytedb-watermark";
@@ -116,7 +117,8 @@ pub fn encode(frames: &[Frame]) -> Result<EncodedBody, FrameError> {
     })
 }
 
-/// Decodes the entries of a body with at most `max_bytes` bytes after decompression. The entries share its memory.
+/// Decodes the entries of a body, which may have at most `max_bytes` bytes after decompression. The entries are slices
+/// of the decompressed body, not copies.
 ///
 /// # Errors
 /// When the body is malformed or too large. None of its entries may be used then.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The highest node id, because a version has 10 bits for it.
 pub const MAX_NODE_ID: u32 = 1023;
 
-/// A node's id, set by the operator and part of every version: 1 to [`MAX_NODE_ID`], or 0 if unknown.
+/// A node's id, from 1 to [`MAX_NODE_ID`], or 0 if unknown. The operator sets it, and it is part of every version.
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
@@ -70,7 +70,7 @@ random_id! {
     WalId
 }
 random_id! {
-    /// The id of a Raft disk. It changes when the disk is lost. 0: none.
+    /// Identifies a node's Raft storage. A node that loses this storage gets a new id. 0: none.
     RaftId
 }
 

@@ -1,11 +1,11 @@
-//! Limits for the size of messages and of the lists in them. Decoding enforces the sizes in bytes; receivers of a
-//! message must call its `check` for the rest.
+//! Limits on the size of messages and on the length of the lists in them. The decoder enforces the size in bytes. For
+//! the other limits, the receiver must call the message's `check` method.
 
 use crate::error::{ClusterError, ErrorCode};
 use crate::v1;
 use prost::Message;
 
-/// The maximum size of a gRPC message: an entry from a body of 25 MiB exceeds tonic's default of 4 MiB.
+/// The maximum size of a gRPC message. tonic's default of 4 MiB is too small for the WAL entry of a 25 MiB write.
 pub const MAX_MESSAGE_BYTES: usize = 64 << 20;
 /// The maximum size of the data in one chunk of a stream.
 pub const MAX_CHUNK_BYTES: usize = 1 << 20;
@@ -15,7 +15,7 @@ pub const MAX_CHANGE_BYTES: usize = 32 << 20;
 pub const FOLLOW_WINDOW_BYTES: u64 = 8 << 20;
 /// The maximum number of entries in an `Apply` request.
 pub const MAX_APPLY_ENTRIES: usize = 1024;
-/// The maximum number of watermarks, and of gaps, in one message.
+/// The maximum number of watermarks in one message. The same limit applies to gaps.
 pub const MAX_WATERMARKS: usize = 4096;
 /// The maximum number of last-run records of continuous queries in one message.
 pub const MAX_LAST_RUNS: usize = 10_000;

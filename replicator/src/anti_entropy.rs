@@ -8,13 +8,13 @@
 //!
 //! A `session` first compares one digest for each table. Where they differ, it narrows the time range from about a year
 //! down to an hour, and then to single series (`plan`). It stops narrowing as soon as fetching the whole range is
-//! cheaper. Equal replicas thus exchange very little, and the rows transferred depend on the difference, not on the
-//! size of the table.
+//! cheaper. Equal replicas thus exchange very little, and the number of rows transferred depends on how much the
+//! replicas differ, not on the size of the table.
 //!
 //! A session only pulls. Fetched rows keep their versions and the higher version wins, so a node need not know which
 //! side is right, and an interrupted session can simply be repeated. The peer gets what it lacks in a session of its
-//! own. Before storing rows, a node waits until it has applied all schema changes that the peer has; otherwise it would
-//! discard rows of a database that it does not know yet.
+//! own. Before storing rows, a node waits until it has applied every schema change that the peer has applied; otherwise
+//! it would discard rows of a database that it does not know yet.
 //!
 //! # When sessions run
 //!
@@ -25,9 +25,9 @@
 //! 2. A session with the peer that can close the most gaps.
 //! 3. A routine session at the configured interval, with each peer in turn.
 //!
-//! Routine sessions skip hours with unflushed points, which differ while replication is under way, and hours that are
-//! about to expire. An initial sync, or a session that closes a gap, must miss nothing, so both nodes flush first and
-//! those hours are included.
+//! Routine sessions skip two kinds of hours: those with unflushed points, because they differ while replication is
+//! under way, and those that are about to expire. An initial sync or a session that closes a gap must miss nothing, so
+//! it makes both nodes flush first and then includes those hours.
 //!
 //! # Tombstones
 //!

@@ -139,8 +139,8 @@ impl App {
         }
     }
 
-    /// Waits until this node's database differs from the one at startup, for instance because its disk was replaced.
-    /// Raft would otherwise apply changes that depend on missing ones.
+    /// Waits until this node's database is no longer the one seen at startup, for instance because its disk was
+    /// replaced. The replicator must then restart, or Raft would apply changes that build on ones the database lacks.
     pub async fn wait_until_outdated(&self) {
         let mut outdated = self.node.alarms.is_outdated.subscribe();
         if outdated.wait_for(|is_outdated| *is_outdated).await.is_err() {
@@ -179,7 +179,7 @@ impl App {
         })
     }
 
-    /// Releases the disks. The parts of a node form reference cycles, so dropping the node is not enough.
+    /// Closes the on-disk stores. The parts of a node form reference cycles, so dropping the node is not enough.
     fn release(&self) {
         *self.node.replication.queue.write() = None;
     }

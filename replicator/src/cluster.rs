@@ -22,7 +22,7 @@ use crate::raft::log_store::LogStore;
 use crate::raft::state_machine::StateMachine;
 use crate::raft::types::{Raft, to_members};
 
-/// The number of Raft log entries to keep behind a snapshot.
+/// The number of Raft log entries to retain even though a snapshot already covers them.
 const RETAINED_LOG_ENTRIES: u64 = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -136,7 +136,7 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
             return;
         }
         let is_leader = current.current_leader == Some(current.id) && current.state.is_leader();
-        // Voters wait longer than this before they elect another leader.
+        // The leader's lease is shorter than the time that voters wait before they elect another leader.
         let lease_ms = node.config.cluster.raft_election_timeout_ms * 9 / 10;
         let since_quorum_ack_ms = current.millis_since_quorum_ack.unwrap_or(u64::MAX);
         let may_run_queries = is_leader

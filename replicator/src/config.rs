@@ -110,8 +110,9 @@ impl Config {
     }
 }
 
-/// The log filter for a level, unless the setting is a filter itself. The Raft library logs every failed attempt to
-/// reach a member, several per second. The replicator itself reports an unreachable member only once.
+/// Builds the log filter from `logging.level`. It quiets the Raft library unless the setting mentions `openraft`: the
+/// library logs every failed attempt to reach a member, several per second, and the replicator already reports an
+/// unreachable member once.
 #[must_use]
 pub fn log_filter(level: &str) -> String {
     match level.trim() {

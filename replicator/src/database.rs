@@ -28,9 +28,9 @@ use crate::sockets::Sockets;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const STATE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Long, because a schema change may have to wait for a flush or a slow disk.
+/// This timeout is long because a schema change may have to wait for a flush or a slow disk.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
-/// Long, because a response may require reading all files.
+/// This timeout is long because the database may have to read all its files to respond.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(120);
 /// Largest accepted schema snapshot, in bytes.
@@ -48,7 +48,7 @@ enum DatabaseAddress {
 pub struct LocalDatabase {
     address: DatabaseAddress,
     client: DatabaseClient<Channel>,
-    /// A separate connection, because an unread stream would stall other calls.
+    /// Streaming calls use a separate connection, because an unread stream would stall other calls.
     stream_client: DatabaseClient<Channel>,
     secret: Option<MetadataValue<tonic::metadata::Ascii>>,
 }
@@ -69,7 +69,7 @@ impl LocalDatabase {
         Self {
             client: client(address.clone().channel(sockets.clone())),
             stream_client: client(address.clone().channel(sockets.clone())),
-            // A socket file needs no secret: its mode decides who may open it.
+            // A Unix socket needs no secret, because its file permissions decide who may connect.
             secret: match &address {
                 DatabaseAddress::Unix(_) => None,
                 DatabaseAddress::Tcp(_) => cluster.secret.parse().ok(),
@@ -258,7 +258,7 @@ impl LocalDatabase {
         Ok(response.into_inner().rows)
     }
 
-    /// Marks gaps in the WALs of other nodes as closed, because their points have arrived as rows.
+    /// Marks gaps in the WALs of other nodes as closed, after anti-entropy has fetched the missing points.
     ///
     /// # Errors
     /// When the database does not respond.

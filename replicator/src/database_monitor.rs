@@ -58,7 +58,7 @@ pub async fn watch(node: Arc<Node>) {
 
 /// Fetches the state of the database and publishes it to all tasks.
 pub async fn refresh_state(node: &Node) {
-    // Read first, because it may advance while the database responds.
+    // Read Raft's applied index first. It may advance during the call, which would look like a rollback.
     let applied = *node.raft.applied.borrow();
     let state = match node.database.state().await {
         Ok(state) => state,
@@ -113,14 +113,15 @@ pub async fn refresh_state(node: &Node) {
     node.database_status.state.send_replace(Some(state));
 }
 
-/// Whether peers have entries of this node's WAL that the node itself lacks. Then its disk was rolled back, and it
-/// would use the positions of those entries a second time.
+/// Whether peers have entries of this node's WAL that the node itself lacks. If so, its disk was rolled back, and it
+/// would reuse the positions of those entries.
 pub async fn was_rolled_back(node: &Node) -> bool {
     let started_at = Instant::now();
     while !node.directory.has_contacted_all() && started_at.elapsed() < PEER_CONTACT_TIMEOUT {
         tokio::time::sleep(PEER_CONTACT_POLL_INTERVAL).await;
     }
-    // Read before the state of the database, which then includes every entry that peers have reported.
+    // Read the heartbeats before the database state. That way, unless there was a rollback, the state covers every
+    // entry that peers have reported.
     let heartbeats = node.directory.heartbeats_within(MAX_HEARTBEAT_AGE);
     let Ok(state) = node.database.state().await else {
         return false;
@@ -137,7 +138,7 @@ pub async fn was_rolled_back(node: &Node) -> bool {
 /// votes, so this node rejoins as a new member. This process restarts when it sees the new identities.
 async fn renew_identity(node: &Node) -> Result<(), String> {
     let directory = PathBuf::from(node.config.cluster.raft_dir());
-    // Done first, because the renewal removes all traces of the rollback.
+    // Discard the Raft identity first, because the rollback can no longer be detected after the renewal.
     RaftIdentity::discard(&directory).map_err(|error| error.to_string())?;
     let result = node.database.renew_identity().await;
     result.map_err(|error| error.to_string())?;

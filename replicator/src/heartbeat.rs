@@ -101,7 +101,8 @@ async fn send_heartbeat(node: &Arc<Node>, peer: &PeerAddress) -> Result<(), Stri
     }
 }
 
-/// The root cause of an error, which names the certificate or the node that rejects the connection.
+/// Returns the innermost cause of an error. That is the one that names the offending certificate, or the node that
+/// rejected the connection.
 fn root_cause(error: &dyn std::error::Error) -> String {
     let mut cause = error;
     while let Some(source) = cause.source() {

@@ -1,4 +1,4 @@
-//! The hint log: entries on this node's disk for unreachable peers (hinted handoff).
+//! The hint log, which keeps entries for unreachable peers on this node's disk (hinted handoff).
 
 mod memory;
 #[cfg(feature = "rocks")]
@@ -43,13 +43,13 @@ pub trait HintStore: Send + Sync + 'static {
     /// When the hint log cannot be read.
     fn wals(&self) -> Result<Vec<HintedWal>, HintError>;
 
-    /// Stores frames and the range that they complete, durably.
+    /// Durably stores frames, and records `range` as the range of the WAL that the hint log now covers.
     ///
     /// # Errors
     /// When nothing was stored.
     fn append(&self, wal_id: WalId, range: HintRange, frames: &[Frame]) -> Result<(), HintError>;
 
-    /// Reads frames above a position, up to `max_bytes` but at least one.
+    /// Reads the frames after a position, up to `max_bytes` in total. The first frame is returned even if it is larger.
     ///
     /// # Errors
     /// When the hint log cannot be read.

@@ -1,4 +1,5 @@
-//! The last runs of continuous queries. Nodes exchange the newest ones, so that the next leader continues from there.
+//! Tracks the last run of each continuous query. Nodes exchange these records, so that a new leader can continue where
+//! the previous one stopped.
 
 use std::collections::BTreeMap;
 
@@ -10,8 +11,9 @@ use proto::v1::LastRun;
 pub struct LastRuns(BTreeMap<(String, String), LastRun>);
 
 impl LastRuns {
-    /// Merges newer runs and outcomes, and returns whether there were any. Times after `latest_ns` come from a wrong
-    /// clock and are ignored. Beyond the limit, the oldest runs are evicted; they likely belong to dropped queries.
+    /// Merges the reported runs and outcomes that are newer than the stored ones, and returns whether anything changed.
+    /// Times after `latest_ns` come from a wrong clock and are ignored. If there are more than `MAX_LAST_RUNS` records,
+    /// the oldest are evicted; they likely belong to dropped queries.
     pub fn merge(&mut self, reported: &[LastRun], latest_ns: i64) -> bool {
         let is_newer = |time: i64, current: Option<i64>| {
             time <= latest_ns && current.is_none_or(|current| current < time || current > latest_ns)
@@ -77,7 +79,7 @@ mod tests {
         };
         let mut runs = LastRuns::default();
         assert!(runs.merge(&[failed_run(i64::MIN, 5)], 10));
-        // A node of an earlier version knows a later run, but no outcomes.
+        // A node that runs an older release reports a later run, but it never reports outcomes.
         assert!(runs.merge(&[run("a", 3)], 10));
         assert!(!runs.merge(&[failed_run(3, 4), failed_run(3, 5), failed_run(3, 11)], 10));
         assert_eq!(runs.list(), [failed_run(3, 5)]);
@@ -92,7 +94,7 @@ mod tests {
         assert!(!runs.merge(&[run("a", 4), run("b", 7), run("b", 11)], 10));
         assert!(runs.merge(&[run("a", 6)], 10));
         assert_eq!(runs.list(), [run("a", 6), run("b", 7)]);
-        // This node's clock was ahead.
+        // This node's clock was ahead and has been set back, so the stored time 7 is now in the future.
         assert!(runs.merge(&[run("b", 5)], 6));
         assert_eq!(runs.list(), [run("a", 6), run("b", 5)]);
     }

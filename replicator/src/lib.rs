@@ -1,8 +1,8 @@
 //! The replicator of a node. It sends the writes of the node's database to its peers, stores them as hints while a peer
 //! is unreachable, and orders schema changes with the other replicators through Raft.
 //!
-//! Decisions are pure functions, tested with random histories, and tasks carry them out. The clock, random numbers and
-//! sockets come from an environment that simulations replace.
+//! Decisions are made by pure functions, which are tested with random histories; tasks then carry them out. The clock,
+//! random numbers and sockets come from an environment that simulations replace.
 
 pub mod anti_entropy;
 pub mod app;

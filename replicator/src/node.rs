@@ -44,7 +44,7 @@ pub struct Node {
     pub replicated_version: ReplicatedVersion,
     pub last_runs: watch::Sender<LastRuns>,
     pub is_draining: AtomicBool,
-    /// The message of a peer that rejects this node, because it was removed from the cluster.
+    /// Set if a peer rejects this node because it was removed from the cluster. Contains the peer's message.
     pub removal_message: Mutex<Option<String>>,
 }
 
@@ -74,7 +74,7 @@ pub struct RaftState {
     pub view: watch::Sender<RaftView>,
     /// `None` while this node has no identity.
     pub handle: watch::Sender<Option<Raft>>,
-    /// The index that the database has applied, counted from 1.
+    /// The index of the last Raft entry that the database has applied. Indexes start at 1.
     pub applied: watch::Sender<u64>,
     /// Whether this process took part in bootstrapping the cluster.
     pub is_founder: AtomicBool,

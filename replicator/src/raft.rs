@@ -1,5 +1,5 @@
-//! The parts of Raft that do not depend on this node: its types, its log on disk, and the database as its state
-//! machine.
+//! The Raft building blocks that do not depend on the `Node` state: the types, the log on disk, and the adapter that
+//! makes the database Raft's state machine.
 
 pub mod disk;
 pub mod error;

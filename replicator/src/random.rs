@@ -13,7 +13,7 @@ pub trait Random: Send + Sync + 'static {
     }
 }
 
-/// Random numbers from the operating system, drawn through the seeds of hash maps.
+/// Random numbers derived from the operating system's randomness, by way of the seeds of `RandomState`.
 #[derive(Debug, Default)]
 pub struct SystemRandom {
     calls: AtomicU64,

@@ -16,8 +16,8 @@ pub enum RocksOpenError {
     Database(#[from] rocksdb::Error),
 }
 
-/// Opens or creates a database. A corrupt one is replaced by an empty one, because RocksDB would silently drop all
-/// records after the corruption, and other nodes have its content.
+/// Opens or creates a database. A corrupt database is replaced by an empty one: RocksDB would otherwise silently drop
+/// all records after the corruption, and the content can be recovered from other nodes.
 ///
 /// # Errors
 /// When the directory cannot be used, or is in use by another process.
@@ -106,7 +106,7 @@ mod tests {
         }
     }
 
-    /// Flips a bit, but not at the end of a file: corruption there could also be the effect of a power loss.
+    /// Flips a random bit. It avoids the end of a file, where corruption is indistinguishable from a power loss.
     fn flip_random_bit(directory: &Path, rng: &mut StdRng) -> String {
         let files = std::fs::read_dir(directory).unwrap();
         let mut files: Vec<PathBuf> = files.map(|entry| entry.unwrap().path()).collect();

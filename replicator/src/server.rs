@@ -37,7 +37,8 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of connections from peers and scrapers.
 const MAX_CONNECTIONS: usize = 1024;
 
-/// Binds the socket for the database. A socket file without a listener was left by a killed process and is replaced.
+/// Binds the Unix socket to which the database connects. If the socket file exists but nothing listens on it, it was
+/// left by a killed process and is replaced.
 ///
 /// # Errors
 /// When another process is listening on the path, or the socket cannot be created.
@@ -153,8 +154,8 @@ async fn serve_peer_connection(
     .await;
 }
 
-/// Serves the database. Never returns. Over TCP, the database must send the cluster secret. A socket file is protected
-/// by its mode.
+/// Serves requests from this node's database. Never returns. Over TCP, the database must send the cluster secret. A
+/// Unix socket is protected by its file permissions instead.
 pub async fn serve_database(node: Arc<Node>, listener: Box<dyn Listener>, requires_secret: bool) {
     let mut connections = tokio::task::JoinSet::new();
     loop {

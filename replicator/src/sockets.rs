@@ -39,7 +39,7 @@ impl Listener for TcpListener {
     fn accept(&self) -> IoFuture<'_, (Stream, String)> {
         Box::pin(async {
             let (stream, remote_addr) = TcpListener::accept(self).await?;
-            // Ignored, because a failure only delays responses.
+            // Ignore the error: without `TCP_NODELAY`, responses are merely slower.
             let _result = stream.set_nodelay(true);
             Ok((Box::new(stream) as Stream, remote_addr.to_string()))
         })

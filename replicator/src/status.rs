@@ -55,7 +55,8 @@ fn last_sender(node: &Node, address: &str) -> Option<proto::v1::Sender> {
 #[must_use]
 pub fn local_status(node: &Node) -> PeerStatus {
     let introduction = local_introduction(node);
-    // A copy, because `node_state` borrows the view again, which deadlocks if a writer waits in between.
+    // Clone the view instead of holding the borrow. `node_state` borrows it again, which would deadlock if a writer
+    // began to wait in between.
     let view = node.raft.view.borrow().clone();
     PeerStatus {
         node_id: node.config.cluster.node_id,

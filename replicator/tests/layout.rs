@@ -11,7 +11,7 @@ use std::path::Path;
 
 use layer_rules::LayerRules;
 
-/// From the bottom up: a module may use only the modules in earlier rows.
+/// The layers, lowest first. A module may use only the modules of earlier rows.
 const LEVELS: &[&[&str]] = &[
     &[
         "blocking",

@@ -215,7 +215,7 @@ async fn node_with_lost_raft_disk_rejoins_as_new_member() {
     .await;
 }
 
-/// The corrupt part of the log may have contained votes.
+/// The node must not keep its Raft id, because the corrupt part of the log may have contained votes.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
     let mut cluster = TestCluster::start(3).await;
@@ -337,7 +337,7 @@ async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
     }
 }
 
-/// In a cluster of two, neither node can do anything alone.
+/// Also covers a two-node cluster, in which neither node can make progress alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
     for count in [2, 3] {
@@ -363,7 +363,7 @@ async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
             change: Some(change_members_request::Change::Add(added)),
             ..ChangeMembersRequest::default()
         };
-        // In a cluster of two, the other node has no peer to ask.
+        // In a two-node cluster, send the command to the moved node, because the other node cannot reach it yet.
         let coordinator = if count == 2 { moved } else { leader };
         change_members(&node(&cluster, coordinator), request).await;
         wait_until("the node is a voter at its new address only", || {

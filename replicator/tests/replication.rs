@@ -141,7 +141,7 @@ async fn wiped_peer_receives_remaining_wal_entries() {
     wait_until_acknowledged(&cluster, 0).await;
     model.truncate(40);
     cluster.nodes[1].model.wipe();
-    // Nothing new is written: the heartbeat of the peer is enough.
+    // No new write is needed: the peer's next heartbeat reveals the wipe and triggers the resend.
     let expected: Vec<u64> = (41..=100).collect();
     wait_until("the tail is resent", || {
         cluster.stored_positions(0, 1) == expected

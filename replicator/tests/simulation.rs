@@ -1,5 +1,5 @@
-//! Tests whole clusters in simulated time: real replicators and models of databases, while the network fails, nodes
-//! crash and disks are lost. Seeds determine what happens and when.
+//! Tests whole clusters in simulated time. Real replicators run against model databases while the network fails,
+//! nodes crash and disks are lost. The seed determines what happens and when.
 //!
 //! `SIM_SEEDS=1000` runs 1000 seeds (`make sim`). `TEST_SEED=7` runs only that seed, and reproduces its run exactly.
 
@@ -17,7 +17,8 @@ use process_tests::random::{seed_or, seeds};
 use simulated::determinism::run_seeded;
 use simulated::{ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster};
 
-/// The duration of the faults in simulated time. Some runs are long enough for tombstones to be purged.
+/// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
+/// enough for tombstones to be purged.
 const FAULT_DURATIONS: [Duration; 4] = [
     Duration::from_secs(90),
     Duration::from_secs(40),
@@ -93,8 +94,8 @@ fn simulate(seed: u64, bug: InjectedBug) -> String {
     format!("{summary}, equal after {elapsed:?}, trace {trace:016x}")
 }
 
-/// Runs a simulation in a separate process, so that random numbers that libraries draw once per process are the same
-/// each time. Returns the summary, or the whole output if the run failed.
+/// Runs a simulation in a separate process. Some libraries draw random numbers once per process, so only a fresh
+/// process makes them the same in every run. Returns the summary, or the whole output if the run failed.
 fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args(["single_run", "--exact", "--ignored", "--nocapture"]);

@@ -107,7 +107,7 @@ impl Client {
         assert_eq!(reply.status, 204, "write: {}", reply.text());
     }
 
-    /// Executes statements, with times in nanoseconds in the response.
+    /// Executes statements, requesting nanosecond timestamps in the response.
     ///
     /// # Errors
     /// When there is no response.
@@ -156,7 +156,7 @@ impl Client {
             .to_string()
     }
 
-    /// The rows of the first series of the first statement, or none.
+    /// The rows of the first series in the result of the first statement. Empty if there is no series.
     #[must_use]
     pub fn rows(&self, database: &str, statement: &str) -> Vec<Vec<Value>> {
         let document = self.query(database, statement);

@@ -40,9 +40,9 @@ pub struct ClusterNode {
     /// `None` while the database is stopped.
     pub database: Option<Node>,
     replicator: Option<Child>,
-    /// The address at which other nodes reach its database.
+    /// The address at which other nodes reach this node's database.
     pub address: String,
-    /// The address at which other nodes reach its replicator.
+    /// The address at which other nodes reach this node's replicator.
     pub replicator_address: String,
 }
 
@@ -68,7 +68,7 @@ impl Cluster {
         cluster
     }
 
-    /// Configures nodes with the given addresses of databases and replicators.
+    /// Configures one node for each pair of database address and replicator address.
     fn from_addresses(addresses: &[(String, String)]) -> Self {
         let nodes = addresses.iter().map(|(address, replicator_address)| {
             let others = addresses.iter().map(|(other, _)| other.as_str());
@@ -200,7 +200,7 @@ impl Cluster {
         });
     }
 
-    /// Panics unless each running node returns all of these numbers in the second column of the result of `query`.
+    /// Runs `query` on each running node, and panics unless the second column of the result contains all of `numbers`.
     pub fn assert_contains(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
         for node in self.nodes.iter().filter(|node| node.database.is_some()) {
             let rows = node.client().rows(database, query);
@@ -211,7 +211,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until every running node knows a leader and has the data of the others.
+    /// Waits until every running node knows a leader and has finished its initial sync.
     pub fn wait_for_leader(&self) {
         wait::until("a leader is known everywhere", RECOVERY_TIMEOUT, || {
             let mut running = self.nodes.iter().filter(|node| node.is_running());
@@ -220,7 +220,7 @@ impl Cluster {
         });
     }
 
-    /// Waits until a node reports that all others have the same data, as an operator would.
+    /// Waits until a node reports that all its peers have the same data. Uses `cluster status`, as an operator would.
     pub fn wait_in_sync(&self, index: usize) {
         let sandbox = &self.nodes[index].sandbox;
         let config = sandbox.write_config();
@@ -346,7 +346,8 @@ impl ClusterNode {
         local_node.is_none_or(|local_node| local_node["state"] == "syncing")
     }
 
-    /// A metric of the replicator, without the common prefix of the name; `None` if the replicator does not respond.
+    /// Reads the replicator's metric `hyperbytedb_replicator_{name}`. Returns `None` if the replicator does not respond
+    /// or has no such metric.
     #[must_use]
     pub fn replicator_metric(&self, name: &str) -> Option<f64> {
         let scheme = self.sandbox.scheme();

@@ -1,5 +1,5 @@
-//! Runs the services of docker-compose.yml as configured there: with a Docker engine, or as plain processes if there is
-//! none.
+//! Runs the services defined in docker-compose.yml, either in Docker or, if no Docker engine is available, as plain
+//! processes.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -13,7 +13,7 @@ const SECRET: (&str, &str) = ("CLUSTER_SECRET", "what-all-share");
 
 /// A backend that runs the Compose services.
 pub trait ServiceRunner {
-    /// Starts over without any state, with the variables of a profile in `deploy/`; `""` selects none.
+    /// Discards all state and loads the variables of `profile` from `deploy/`. Pass `""` for no profile.
     fn reset(&mut self, profile: &str);
     /// Starts stopped services.
     fn start(&mut self, services: &[&str]);

@@ -14,7 +14,7 @@ const CHUNK_SIZE: usize = 16 << 10;
 /// The faults in one direction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct LinkFaults {
-    /// Holds all bytes back until this is reset.
+    /// Holds all bytes back while set.
     pub blocked: bool,
     /// Delays each chunk.
     pub delay: Duration,
@@ -45,7 +45,7 @@ impl LinkFaults {
 struct ProxyState {
     directions: Mutex<[LinkFaults; 2]>,
     changed: Condvar,
-    /// Connections of an earlier generation are reset.
+    /// Incrementing this resets all connections that were opened before.
     generation: AtomicU64,
     stopping: AtomicBool,
     bytes: [AtomicU64; 2],
@@ -139,7 +139,7 @@ fn forward(state: &Arc<ProxyState>, client: &TcpStream, server: &TcpStream) {
     }
 }
 
-/// Forwards bytes in one direction until an end closes or the connection is reset.
+/// Forwards bytes in one direction until either side closes or the connection is reset.
 fn copy_with_faults(
     state: &ProxyState,
     generation: u64,
@@ -227,7 +227,7 @@ mod tests {
                 ..LinkFaults::default()
             },
         );
-        // Delayed bytes arrive first.
+        // The response that was blocked above arrives first.
         stream.read_exact(&mut [0]).expect("late, not lost");
         let start = Instant::now();
         assert!(round_trip(&mut stream, long_timeout));

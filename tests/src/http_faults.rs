@@ -48,8 +48,8 @@ pub struct HttpFaultProxy {
 }
 
 impl HttpFaultProxy {
-    /// Starts a proxy for the service at `target` (host and port). The seed determines the faults, which are off at
-    /// first.
+    /// Starts a proxy for the service at `target` (host and port). Faults are initially disabled. The seed determines
+    /// which faults are injected.
     #[must_use]
     pub fn start(target: &str, seed: u64) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("an address for the proxy");
@@ -93,7 +93,7 @@ impl HttpFaultProxy {
         self.shared.is_down.store(outage, Ordering::SeqCst);
     }
 
-    /// Holds back all object listings until this is reset.
+    /// Holds back all object listings while set.
     pub fn block_lists(&self, blocked: bool) {
         self.shared.lists_blocked.store(blocked, Ordering::SeqCst);
     }
@@ -193,7 +193,7 @@ fn forward(target: &str, request: &RawRequest) -> std::io::Result<Vec<u8>> {
     Ok(response)
 }
 
-/// Handles one request per connection, so that the client opens a new one for the next.
+/// Handles one request and closes the connection, so that the client has to reconnect for its next request.
 fn serve(shared: &ProxyState, mut client: &TcpStream) -> std::io::Result<()> {
     let Some(request) = read_request(client)? else {
         return Ok(());

@@ -173,7 +173,7 @@ impl CertifiedKey {
     }
 }
 
-/// A self-signed certificate without an address, shared by all nodes of a cluster.
+/// A self-signed certificate that names no host address. All nodes of a cluster share it.
 #[derive(Debug)]
 pub struct SelfSignedCert {
     pub certificate: PathBuf,
@@ -224,8 +224,8 @@ pub struct HttpsClient {
 pub type HttpsConnection = StreamOwned<ClientConnection, TcpStream>;
 
 impl HttpsClient {
-    /// Creates a client that trusts `authority` and presents the certificate `client_cert`, if given. It never resumes a
-    /// session, so that each connection performs a full handshake.
+    /// Creates a client that trusts `authority` and presents the certificate `client_cert`, if given. The client never
+    /// resumes a session, so each connection performs a full handshake.
     #[must_use]
     pub fn new(
         address: &str,
@@ -284,7 +284,7 @@ impl HttpsClient {
     /// Opens a connection and completes the handshake. Also returns the server's certificate in DER form.
     ///
     /// # Errors
-    /// When the server refuses it.
+    /// When the server refuses the connection or the handshake fails.
     pub fn connect(&self) -> io::Result<(RawConnection<HttpsConnection>, Vec<u8>)> {
         let name = ServerName::try_from("127.0.0.1").expect("a name");
         let session = ClientConnection::new(self.config.clone(), name).expect("a session");

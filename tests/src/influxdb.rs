@@ -28,7 +28,7 @@ impl InfluxDb {
     /// Starts an InfluxDB that checks for due continuous queries every second.
     ///
     /// # Errors
-    /// When it is not installed.
+    /// When InfluxDB is not installed.
     pub fn start() -> Result<Self, String> {
         Self::start_with(&[])
     }
@@ -36,7 +36,7 @@ impl InfluxDb {
     /// Like [`InfluxDb::start`], with environment variables that override its configuration.
     ///
     /// # Errors
-    /// When it is not installed.
+    /// When InfluxDB is not installed.
     pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
         let program = tools::find_program("influxd", "influxdb")?;
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
@@ -47,7 +47,7 @@ impl InfluxDb {
             config_text(directory.path(), &http_address, &rpc_address),
         )
         .expect("its configuration");
-        // Limits its memory, because a faulty statement once used up all memory of a machine.
+        // Limit InfluxDB's memory, because a faulty statement once made it use up all the memory of a machine.
         let mut command = Command::new("prlimit");
         command.arg("--as=16000000000").arg(program);
         command.arg("run").arg("-config").arg(&config);
@@ -71,7 +71,8 @@ impl InfluxDb {
         &self.client
     }
 
-    /// Writes a backup to a directory: a portable one of everything, or one of `database` in the legacy format.
+    /// Writes a backup to a directory. If `database` is given, backs up that database in the legacy format. Otherwise
+    /// backs up everything in the portable format.
     pub fn back_up(&self, directory: &Path, database: Option<&str>) {
         let mut command = Command::new("influxd");
         command.args(["backup", "-host", &self.rpc_address]);

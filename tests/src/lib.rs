@@ -34,8 +34,9 @@ pub use s3_service::S3Service;
 pub use test_support::{random, setting};
 pub use writers::WriterPool;
 
-/// The path of a file in the directory of these tests. Determined at run time, because several checkouts can share one
-/// target directory, and a test built by another checkout would read that checkout's files.
+/// Resolves a path relative to this crate's directory. The directory is determined at run time because several
+/// checkouts can share one target directory. With a compile-time path, a test binary built by another checkout would
+/// read that checkout's files.
 #[must_use]
 pub fn tests_path(relative: &str) -> std::path::PathBuf {
     let compile_time_dir = env!("CARGO_MANIFEST_DIR").to_string();

@@ -30,7 +30,7 @@ impl MachineGroup {
     /// Boots machines from the Debian installation in `root`, which is not modified.
     ///
     /// # Panics
-    /// When they do not start.
+    /// When the machines do not start.
     #[must_use]
     pub fn boot(root: &Path, count: usize) -> Self {
         let directory = tempfile::tempdir().expect("a directory");
@@ -71,8 +71,8 @@ impl MachineGroup {
         tools::run(command.arg(format!("exec 2>&1; {commands}")))
     }
 
-    /// Merges settings from the manual into a file. The manual shows the node id and address of the first machine, so
-    /// they are adapted to this one.
+    /// Merges settings from the manual into a file on `machine`. The manual shows the first machine's node id and
+    /// address, so these are replaced with the values for `machine`.
     fn configure(&self, machine: usize, path: &str, settings: &str) {
         let adapted = settings
             .replace("node_id = 1\n", &format!("node_id = {machine}\n"))
@@ -86,8 +86,8 @@ impl MachineGroup {
         let _output = self.run(machine, &command);
     }
 
-    /// Executes the blocks marked `on` on the machines that they list, and compares each `text output` with the output
-    /// of the preceding commands. Returns the last output.
+    /// Executes each block tagged `on` on the machines that its tags name. Checks each `text output` block against the
+    /// output of the preceding commands. Returns the last output.
     pub fn run_blocks<'a>(&self, blocks: impl IntoIterator<Item = &'a CodeBlock>) -> String {
         let mut output = String::new();
         for block in blocks {

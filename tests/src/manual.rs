@@ -1,11 +1,11 @@
 //! Executes the instructions in the manual exactly as written.
 //!
-//! The first word after an opening fence is the language of the block, and the only word that is rendered. The others
-//! tell the tests how to use the block:
+//! The first word after an opening code fence is the block's language, and only that word affects rendering. The
+//! remaining words tell the tests how to use the block:
 //!
 //! | block | use |
 //! |---|---|
-//! | `sh run` | commands to run in order in an empty directory, next to a new node on 127.0.0.1:8086 |
+//! | `sh run` | commands to run in order in an empty directory, while a new node runs on 127.0.0.1:8086 |
 //! | `sh on db1 db2` | commands to run on these machines ([`crate::MachineGroup`]) |
 //! | `toml on db1 /a/file` | settings for this file on these machines |
 //! | `text output` | lines that the preceding commands must print, in this order; `…` matches anything |
@@ -59,7 +59,7 @@ pub fn parse_blocks(text: &str) -> Vec<CodeBlock> {
     blocks
 }
 
-/// The code blocks of a page, by its path in the repository.
+/// The code blocks of a page. `name` is the page's path relative to the repository root.
 ///
 /// # Panics
 /// When the page does not exist.
@@ -89,7 +89,7 @@ fn line_matches(line: &str, pattern: &str) -> bool {
     rest.is_empty()
 }
 
-/// Checks that `output` contains these lines in this order, with any others in between.
+/// Checks that `output` contains the lines of `expected` in order. Other lines may come between them.
 ///
 /// # Panics
 /// When a line is missing.
@@ -103,7 +103,7 @@ pub fn assert_output_matches(output: &str, expected: &str) {
     }
 }
 
-/// An empty directory and network, with selected programs on the `PATH`.
+/// A shell that runs in an empty directory and its own network namespace, with selected programs added to the `PATH`.
 #[derive(Debug)]
 pub struct IsolatedShell {
     directory: TempDir,
@@ -111,7 +111,7 @@ pub struct IsolatedShell {
 }
 
 impl IsolatedShell {
-    /// Returns `None`, and reports that `test` is skipped, if this machine does not support it.
+    /// Creates the shell. If this machine does not support it, reports that `test` is skipped and returns `None`.
     ///
     /// # Panics
     /// When the directory cannot be created.
@@ -183,7 +183,8 @@ impl IsolatedShell {
         tools::run(&mut self.command(script))
     }
 
-    /// Like [`IsolatedShell::run`], next to a new node on 127.0.0.1:8086 with its data in this directory.
+    /// Like [`IsolatedShell::run`], but first starts a new node on 127.0.0.1:8086 that stores its data in the working
+    /// directory.
     #[must_use]
     pub fn run_with_node(&self, script: &str) -> String {
         self.run(&format!(
@@ -204,7 +205,7 @@ impl IsolatedShell {
     }
 }
 
-/// A DuckDB command line that supports `-c STATEMENT`, based on the Python library.
+/// Creates a stand-in for the DuckDB CLI that supports `-c STATEMENT`. It is a script that uses the Python library.
 ///
 /// # Errors
 /// When the library is not available.

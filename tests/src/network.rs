@@ -1,4 +1,5 @@
-//! Separate hosts for the nodes of a cluster: network namespaces on a bridge, between which packets can be dropped.
+//! Separate hosts for the nodes of a cluster. Each is a network namespace on a bridge, and tests can drop packets
+//! between them.
 //! Needs root, iproute2 and nftables.
 
 use std::process::{Command, Stdio};
@@ -144,7 +145,7 @@ impl Network {
         }
     }
 
-    /// Redirects new connections of a host from one address to another.
+    /// Redirects the connections that `host` opens to `address` from now on, so that they reach `to` instead.
     pub fn redirect(&self, host: usize, address: &str, to: &str) {
         let (ip, port) = address.rsplit_once(':').expect("a port");
         let rule = format!("add rule ip faults output ip daddr {ip} tcp dport {port} dnat to {to}");
@@ -161,7 +162,7 @@ impl Network {
 
 impl Drop for Network {
     fn drop(&mut self) {
-        // Delete the links first, because closing connections keep their namespaces alive for a while.
+        // Delete the links first, because connections that are still closing keep their namespaces alive for a while.
         let links = (0..self.host_count).map(|host| format!("link del {}v{host}", self.name));
         let namespaces =
             (0..self.host_count).map(|host| format!("netns del {}", self.namespace(host)));

@@ -261,7 +261,7 @@ impl Sandbox {
                 text.push_str(&format!("{key} = {value}\n"));
             }
         }
-        // Another process of the node may be about to read the file.
+        // Replace the file atomically, because the node's other process may be about to read it.
         let path = self.path().join("node.toml");
         let temp_path = self.path().join("node.toml.new");
         fs::write(&temp_path, text).expect("the configuration file");

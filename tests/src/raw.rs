@@ -1,5 +1,5 @@
-//! Hand-written HTTP/1.1, for clients that do what no library does: stop in the middle, send byte by byte, or hold
-//! thousands of connections.
+//! A minimal HTTP/1.1 client for tests that need what client libraries do not offer: stopping in the middle of a
+//! request, sending byte by byte, or holding thousands of connections.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -18,7 +18,7 @@ pub struct RawConnection<S> {
 #[derive(Debug)]
 pub struct RawReply {
     pub status: u16,
-    /// With lower-case names, without the status line.
+    /// The headers, with names in lower case. The status line is not included.
     pub headers: Vec<(String, String)>,
     pub body: String,
 }
@@ -85,7 +85,7 @@ impl<S: Read + Write> RawConnection<S> {
     /// Reads the next response.
     ///
     /// # Errors
-    /// When there is none.
+    /// When no valid response arrives.
     pub fn read_reply(&mut self) -> io::Result<RawReply> {
         let status = self.read_line()?;
         let status = status

@@ -70,7 +70,7 @@ impl S3Service {
         let client = Client::new(&format!("http://{address}"));
         wait::until("the bucket", START_TIMEOUT, || {
             let reply = client.send("PUT", &format!("/{BUCKET}"), &[AUTH_HEADER], "");
-            // The bucket is a directory that must exist before the service starts.
+            // If the bucket is a directory, it was created before the service started, so any response will do.
             reply
                 .ok()
                 .filter(|reply| reply.status == 200 || bucket.is_some())

@@ -10,13 +10,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::node::kill_and_reap;
 
-/// The packages for [`python`] with the oldest supported DuckDB, and with the current one.
+/// Two package lists for [`python`]: one with the oldest supported DuckDB, and one with the current version.
 pub const DUCKDB_ENVIRONMENTS: [&[&str]; 2] = [
     &["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"],
     &["duckdb==2.0.1"],
 ];
 
-/// Fails a test because a program or library is missing, so that it cannot pass without having run.
+/// Fails a test because a program or library is missing, so that the test never passes without running.
 ///
 /// # Panics
 /// Always.
@@ -24,8 +24,8 @@ pub fn cannot_run(test: &str, reason: &str) {
     panic!("{test} cannot run: {reason}");
 }
 
-/// Reports a test that lacks privileges, such as those to mount or to create namespaces. The report bypasses the output
-/// capture of the test runner.
+/// Reports that a test is skipped because it lacks privileges, for example to mount file systems or create namespaces.
+/// The report bypasses the test runner's output capture.
 ///
 /// # Panics
 /// Unless the user has chosen to skip such tests with `HYPERBYTEDB_UNPRIVILEGED=1`.
@@ -126,7 +126,7 @@ impl Drop for ChildGuard {
     }
 }
 
-/// Starts a program that runs until it is dropped and writes its output to `log`.
+/// Starts a program and sends its output to `log`. The program is killed when the returned guard is dropped.
 #[must_use]
 pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
     let log = File::create(log).expect("a log file");
@@ -195,7 +195,7 @@ pub fn cargo_install(package: &str, features: &str) -> Result<PathBuf, String> {
         let target_dir = directory.join("built");
         try_run(
             Command::new("cargo")
-                // Its speed does not matter, but its build time does.
+                // Build time matters more than the speed of the program.
                 .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
                 .env("CARGO_TARGET_DIR", &target_dir)
                 .args(["install", "--quiet", "--locked", "--no-track"])
@@ -257,8 +257,8 @@ fn try_run(command: &mut Command) -> Result<(), String> {
     }
 }
 
-/// Runs `install` into a cache directory, unless an earlier run has done so, and returns the directory. Concurrent
-/// processes wait for each other, and a failed attempt is never mistaken for a complete one.
+/// Runs `install` to populate a cache directory, unless an earlier run has done so, and returns the directory. A file
+/// lock serializes concurrent processes. A marker file is written last, so a failed install never looks complete.
 fn cached_install(
     kind: &str,
     packages: &[&str],

@@ -123,7 +123,7 @@ impl WriterState {
 
 impl Drop for WriterPool {
     fn drop(&mut self) {
-        // Also stops them when the test fails.
+        // Also stops the writers when the test fails.
         self.shared.stopping.store(true, Ordering::SeqCst);
     }
 }

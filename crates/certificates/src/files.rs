@@ -10,8 +10,8 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::expiry::expiry_time;
 
-/// The maximum number of bytes read from a file. A chain has a few thousand bytes, a system's list of trusted roots a
-/// few hundred thousand.
+/// The maximum number of bytes read from a file. A certificate chain takes a few kilobytes, and a system's bundle of
+/// trusted roots takes a few hundred kilobytes.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// The reason why certificates cannot be used.
@@ -95,7 +95,7 @@ impl PemContents {
         })
     }
 
-    /// The CA certificates in a file. Other certificates in it are skipped.
+    /// Loads the certificates in a file as trust anchors. Certificates that cannot be parsed are skipped.
     ///
     /// # Errors
     /// Like [`PemContents::certificates`].

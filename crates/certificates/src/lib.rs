@@ -1,8 +1,10 @@
-//! The TLS certificates of both processes and of the commands.
+//! Loads the TLS certificates for the database process, the replicator and the command-line tools.
 //!
-//! `files` reads certificates and names the file that cannot be used, `server` and `client` turn them into TLS
-//! configurations, `trust` decides which servers a client trusts, `reload` reloads files that were replaced while a
-//! process runs, and `expiry` reads when a certificate expires.
+//! - `files` reads certificates and keys. Its errors name the file that cannot be used.
+//! - `server` and `client` turn them into TLS configurations.
+//! - `trust` decides which servers a client trusts.
+//! - `reload` reloads files that were replaced while a process runs.
+//! - `expiry` reads when a certificate expires.
 
 mod client;
 mod expiry;

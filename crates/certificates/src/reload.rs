@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 type BuildFn<T> = Box<dyn Fn(&PemContents) -> Result<T, TlsError> + Send + Sync>;
 
-/// Detects that a file was written or replaced, without reading it.
+/// File metadata that changes when the file is written or replaced, so a change is detected without reading the file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct FileStamp {
     inode: u64,

@@ -8,8 +8,9 @@ use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-/// Accepts a server whose certificate is signed by a trusted certificate, or is itself trusted. The latter holds even
-/// for a CA certificate, because `openssl req -x509` creates such certificates.
+/// Accepts a server whose certificate is either signed by a trusted certificate or is itself in the trusted list.
+/// A listed certificate is accepted even if it is marked as a CA, because `openssl req -x509` creates such
+/// certificates.
 #[derive(Debug)]
 struct TrustVerifier {
     trusted: Vec<CertificateDer<'static>>,
@@ -22,7 +23,7 @@ pub fn server_verifier(
     provider: Arc<CryptoProvider>,
 ) -> Result<Arc<dyn ServerCertVerifier>, rustls::client::VerifierBuilderError> {
     let mut roots = RootCertStore::empty();
-    // Certificates that are not CAs are skipped here, but can still match the server's certificate exactly.
+    // Certificates that cannot be parsed are skipped here, but can still match the server's certificate exactly.
     roots.add_parsable_certificates(trusted.iter().cloned());
     let chain_verifier = if roots.is_empty() {
         None
@@ -46,7 +47,7 @@ impl ServerCertVerifier for TrustVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        // The handshake proves that the server has the key.
+        // A trusted certificate needs no chain verification. The handshake proves that the server has its private key.
         if self
             .trusted
             .iter()

@@ -15,8 +15,8 @@ pub fn set_private_umask() {
     umask(Mode::from_raw_mode(GROUP_AND_OTHER_BITS));
 }
 
-/// Revokes the access to a directory and its contents that earlier versions granted to other users. Scans the directory
-/// only if others have access to it.
+/// Removes group and other permissions from a directory and its contents, since earlier releases granted them. Does
+/// nothing if the directory itself is already private.
 pub fn make_private(directory: &Path) {
     let is_shared =
         |metadata: &fs::Metadata| metadata.permissions().mode() & GROUP_AND_OTHER_BITS != 0;
@@ -32,8 +32,8 @@ pub fn make_private(directory: &Path) {
     }
 }
 
-/// Changes the directory itself last: if the scan is interrupted, the next start repeats it. Entries that cannot be
-/// changed, such as root's `lost+found`, are protected by their directory.
+/// Restricts permissions recursively. The directory itself is changed last, so that an interrupted scan is repeated at
+/// the next start. Entries that cannot be changed, such as root's `lost+found`, are protected by their directory.
 fn restrict_permissions(directory: &Path) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;

@@ -112,7 +112,7 @@ pub fn find_corrupt_files(directory: &Path) -> io::Result<Vec<(PathBuf, LogCorru
     Ok(corrupt_files)
 }
 
-/// Copies a corrupt file, then changes the records that RocksDB would read forever, so that it skips them.
+/// Backs up a corrupt file, then patches the records on which RocksDB would loop forever so that it skips them.
 ///
 /// # Errors
 /// When the copy or the file cannot be written.
@@ -206,8 +206,8 @@ mod tests {
                 "{length}"
             );
         }
-        // Corrupts the content, the checksum and the length. After a wrong length, the next record does not begin
-        // where it seems to.
+        // Flips a bit in the payload, in the checksum and in each byte of the length. With a wrong length, the header
+        // no longer points to the start of the next record.
         for offset in [50, 1, 4, 5] {
             let mut flipped = intact.clone();
             flipped[offset] ^= 1;

@@ -89,7 +89,7 @@ impl NodeServices {
             ..Environment::default()
         };
         let engine = Arc::new(Engine::open_with(config.engine(), environment)?);
-        // Inside a directory that the engine has locked, so that no other process uses it.
+        // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
         let scratch_dir = Path::new(&config.storage.meta_dir).join("chdb");
         let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch_dir)?);
         if settings::executor(config) == ExecutorChoice::ClickHouse {
@@ -184,7 +184,7 @@ impl NodeServices {
             panicked_workers: workers.panicked(),
             mirror,
             scrape,
-            // Absolute, for programs with another working directory.
+            // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             console_enabled: config.console.enabled,
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),

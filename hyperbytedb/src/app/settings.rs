@@ -13,13 +13,13 @@ use query::read::ExecutorChoice;
 use services::statement_summary::StatementRecorder;
 use services::{subscriber, udp};
 
-/// The lower bound of the default concurrency limit. A request that waits in the queue costs a third more than one
-/// that waits in the WAL's group commit, and hundreds of clients that each send a single line are common
-/// (`docs/benchmarks.md`, small writes).
+/// The lower bound of the default concurrency limit. It is this high because hundreds of clients that each send a
+/// single line are common, and a request costs a third more if it waits in the request queue than if it waits in the
+/// WAL's group commit (`docs/benchmarks.md`, small writes).
 const MIN_CONCURRENT_REQUESTS: usize = 256;
 /// The number of requests that may be queued for each running one.
 const QUEUED_PER_RUNNING: usize = 8;
-/// The open-file limit divided by this number is reserved for the storage engine.
+/// A quarter of the open-file limit is reserved for the storage engine.
 const RESERVED_FILES_DIVISOR: usize = 4;
 
 /// The authentication settings.
@@ -69,7 +69,7 @@ pub fn udp(config: &Config) -> Option<udp::UdpSettings> {
     })
 }
 
-/// The settings of deliveries to subscribers, if these are on.
+/// The settings for delivery to subscribers, if subscriptions are enabled.
 #[must_use]
 pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     let section = &config.subscriptions;
@@ -82,7 +82,7 @@ pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     })
 }
 
-/// The settings of continuous queries, if these are on.
+/// The settings of continuous queries, if they are enabled.
 #[must_use]
 pub fn continuous_queries(config: &Config) -> Option<continuous_queries::ContinuousQuerySettings> {
     let section = &config.continuous_queries;

@@ -1,7 +1,7 @@
 //! The order of the middleware layers, with the reasons.
 //!
-//! A request that can be refused by its headers alone is refused before its body is read, and the routes check again
-//! whatever may have changed since. Health probes bypass all limits (`http::request_class`).
+//! If the headers are enough to refuse a request, it is refused before its body is read. The routes then recheck
+//! anything that may have changed while the body was read. Health probes bypass all limits (`http::request_class`).
 
 use std::convert::Infallible;
 
@@ -46,13 +46,13 @@ where
 {
     let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
     ServiceBuilder::new()
-        // Outermost, so that every response, including errors of the layers below, carries the version that clients
-        // look for and a request id.
+        // This layer is outermost, so that every response, including errors from the layers below, carries a request id
+        // and the version header that clients look for.
         .layer(IdentifyLayer)
         .layer(InFlightLayer(in_flight))
         .layer(TraceLayer)
         .layer(MetricsLayer::new(metric_label))
-        // Below these layers, so that they see and modify uncompressed responses.
+        // Compression sits above the remaining layers, so that they see and modify uncompressed responses.
         .layer(
             CompressionLayer::new()
                 .gzip(true)
@@ -60,11 +60,11 @@ where
                 .quality(CompressionLevel::Precise(COMPRESSION_LEVEL.into()))
                 .compress_when(SizeAbove::new(MIN_COMPRESSED_BYTES).and(is_success)),
         )
-        // Above all layers that may respond before the body is complete.
+        // Draining sits above all layers that may respond before the request body has been fully received.
         .layer(DrainLayer::new(body_limits))
         // The only place where errors of the layers below become responses.
         .layer(HandleErrorLayer)
-        // Above the limits, so that a cross-origin web page cannot use them up.
+        // The origin check precedes the limits, so that a cross-origin web page cannot exhaust them.
         .layer(CheckOriginLayer::new(
             settings::origin_policy(&config.server),
             HttpOriginGuard::new(config, gate.engine.clone()),
@@ -73,16 +73,17 @@ where
             config.rate_limit.per_second(),
             request_class,
         ))
-        // Above the layer that reads the body, so that unauthorized clients are refused before they send it.
+        // Authentication precedes reading the body, so that unauthorized clients are refused before they send it.
         .layer(AuthenticateLayer::new(gate))
-        // Inside authentication, because the identity decides whether the replication header is trusted.
+        // The loop guard follows authentication, because the identity decides whether to trust the replication header.
         .layer(LoopGuardLayer::<_, PeerCertificate>::new(
             settings::peer_auth(config),
             |error| HttpError::from(error).to_response(ResponseFormat::default()),
         ))
-        // Above the concurrency limits: a slow sender must not occupy a slot that a complete request could use.
+        // The body is read before the concurrency limits apply, so that a slow sender does not occupy a slot that a
+        // complete request could use.
         .layer(ReceiveLayer::new(body_limits))
-        // Above load shedding, so that a write keeps its slot after its client has timed out.
+        // The timeout wraps load shedding, so that a write keeps its slot even after its client has timed out.
         .layer(TimeoutLayer::new(
             config.server.write_timeout(),
             request_class,

@@ -74,7 +74,7 @@ pub struct RouteBackends {
 /// arrives. The handlers check again, because databases and privileges may change in the meantime.
 ///
 /// # Errors
-/// Like the handler of the route.
+/// When the route's handler would reject the request.
 pub fn check_head(
     request: &Parts,
     admission: &Admission,
@@ -102,7 +102,7 @@ pub fn check_head(
     }
 }
 
-/// Counts a request, in total and for its route. A request with an unsupported method counts only in total.
+/// Increments the total request counter and, if the route supports the method, the route's own counter.
 pub fn count_request(path: &str, method: &Method, statistics: &Statistics) {
     statistics.requests.add(1);
     let route = route_table::find(path).filter(|route| route.check_method(method).is_ok());

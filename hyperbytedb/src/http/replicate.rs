@@ -1,4 +1,4 @@
-//! `POST /write` between nodes: WAL entries of another node, in their stored form.
+//! `POST /write` between nodes: receives the WAL entries of another node, in the form in which that node stored them.
 
 use bytes::Bytes;
 use hyper::StatusCode;
@@ -28,7 +28,7 @@ fn header_number(headers: &HeaderMap, name: &str) -> Result<u64, HttpError> {
 }
 
 /// Stores the entries and responds when they are durable. The status is 204, or 409 if earlier entries are missing.
-/// Both responses contain this node's position in the sender's WAL.
+/// Both responses contain the watermark: the position up to which this node has applied the sender's WAL.
 ///
 /// # Errors
 /// When the sender is not a trusted node, the request is malformed, or nothing can be stored now.
@@ -84,8 +84,8 @@ pub async fn handle(
     Ok(build_response(cluster, outcome))
 }
 
-/// Rejects entries from a node with this node's id or from another cluster, because the nodes would overwrite each
-/// other's data. A node that belongs to no cluster yet is rejected, too, since it may never join this one.
+/// Rejects a sender that has this node's id or belongs to another cluster, because the two nodes would overwrite each
+/// other's data. Also rejects a sender that belongs to no cluster yet, since it may never join this one.
 fn check_sender(cluster: &Cluster, headers: &HeaderMap, sender_id: u64) -> Result<(), HttpError> {
     let reject = |code, message: String| {
         tracing::error!(node = sender_id, "{message}");

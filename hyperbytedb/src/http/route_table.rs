@@ -1,4 +1,4 @@
-//! The single table of routes. The layers, the gate, the metrics and the manual all use it.
+//! The single table of routes. The middleware, access control, the metrics and the manual all use it.
 
 use auth::PublicRoutes;
 use http_server::layers::RequestClass;
@@ -12,14 +12,14 @@ use super::common::error::HttpError;
 /// A path and its properties.
 pub struct Route {
     pub path: &'static str,
-    /// Formatted for the `Allow` header.
+    /// The allowed methods, formatted as for the `Allow` header.
     pub methods: &'static str,
     pub action: RouteAction,
     /// The class that decides which limits apply.
     pub class: RequestClass,
     pub access: RouteAccess,
-    /// True if the route returns points. A node that is still syncing rejects such requests. For `/query`, this depends
-    /// on the statement.
+    /// True if the route returns points, in which case a node rejects it during its initial sync. For `/query`, that
+    /// check is made per statement instead.
     pub returns_points: bool,
     /// InfluxDB's counter for requests to this route.
     pub counter: Option<fn(&Statistics) -> &Counter>,
@@ -83,14 +83,14 @@ pub enum RouteAccess {
     /// The handler itself checks privileges on databases.
     Users,
     Admins,
-    /// Public, unless `metrics.require_auth` is set; then any user.
+    /// Public by default. If `metrics.require_auth` is set, any authenticated user has access.
     Metrics,
     /// Admins only, except that `GET` is public unless `statement_summary.require_auth` is set.
     Statements,
 }
 
 impl RouteAccess {
-    /// The effective access for a method under this configuration: one of the first three variants.
+    /// Resolves the access for a method under the given configuration to `Public`, `Users` or `Admins`.
     pub fn effective(self, method: &Method, public_routes: PublicRoutes) -> Self {
         match self {
             RouteAccess::Metrics if public_routes.metrics => RouteAccess::Public,
@@ -139,7 +139,7 @@ impl Route {
         }
     }
 
-    /// A health check, which no limit applies to.
+    /// A health check route, which is exempt from all limits.
     const fn probe(path: &'static str, methods: &'static str, action: RouteAction) -> Self {
         Self {
             class: RequestClass::Probe,

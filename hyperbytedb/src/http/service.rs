@@ -1,4 +1,4 @@
-//! The whole stack as a single type, which the server clones for every connection.
+//! Wraps the whole middleware stack in a single type, which the server clones for every connection.
 
 use std::convert::Infallible;
 
@@ -10,12 +10,12 @@ use hyper::{Request, Response};
 use tower::util::BoxCloneSyncService;
 use tower::{BoxError, Service, ServiceExt};
 
-/// The body type of any layer.
+/// A type-erased body that can hold the response body of any layer.
 pub type BoxedBody = UnsyncBoxBody<Bytes, BoxError>;
 
 type BoxedService = BoxCloneSyncService<Request<Incoming>, Response<BoxedBody>, Infallible>;
 
-/// The boxed stack. It separates the server from `app`, which knows the concrete layers.
+/// The type-erased middleware stack. Thanks to it, only `app` needs to know the concrete layers; the server does not.
 #[derive(Clone)]
 pub struct HttpService(BoxedService);
 

@@ -7,9 +7,9 @@ use std::path::Path;
 
 /// The allowed dependencies between the modules of a crate.
 pub struct LayerRules {
-    /// From bottom to top: a module may use those in earlier rows.
+    /// The layers, lowest first. A module may use the modules of earlier rows.
     pub levels: &'static [&'static [&'static str]],
-    /// Allowed dependencies within a row: a module and the neighbour that it uses.
+    /// Dependencies that are allowed within one layer, as pairs of a module and the module that it uses.
     pub exceptions: &'static [(&'static str, &'static str)],
     /// Modules above all others, which may use anything.
     pub top: &'static [&'static str],
@@ -67,7 +67,7 @@ impl LayerRules {
     }
 }
 
-/// The modules directly in `source` that a file uses, by a path from `crate` or from `super`.
+/// Returns the top-level modules of `source` that a file refers to through a `crate::` or `super::` path.
 fn used_modules(source: &Path, file: &Path) -> BTreeSet<String> {
     let text = fs::read_to_string(file).unwrap();
     // Tests may use anything.
@@ -83,12 +83,14 @@ fn used_modules(source: &Path, file: &Path) -> BTreeSet<String> {
             modules.extend(first_segments(rest).map(str::to_string));
         }
     }
-    // Only the root of a crate may re-export the types of its modules. Elsewhere, that would hide a dependency.
+    // Ignore type names only at the crate root, which may re-export the types of its modules. In any other module, such
+    // a re-export would hide a dependency.
     modules.retain(|name| !module_path.is_empty() || name.starts_with(char::is_lowercase));
     modules
 }
 
-/// The first segment of the path at the start of `text`, or of each path if it starts with a group in braces.
+/// Returns the first segment of the path that `text` starts with. If `text` starts with a `{…}` group, returns the
+/// first segment of each path in the group.
 fn first_segments(text: &str) -> impl Iterator<Item = &str> {
     let mut starts = vec![0];
     if text.starts_with('{') {

@@ -78,7 +78,7 @@ pub fn host_part(address: &str) -> &str {
 /// Parses `host:port, …`. An address without `http://` or `https://` uses TLS if this node does.
 ///
 /// # Errors
-/// One for each invalid address.
+/// Returns one error for each invalid address.
 pub fn parse_peers(text: &str, tls_enabled: bool) -> Result<Vec<PeerAddress>, Vec<AddressError>> {
     let default_scheme = if tls_enabled {
         UrlScheme::Https

@@ -16,7 +16,8 @@ impl Format for Toml {
     }
 }
 
-/// Describes a syntax error and its position. Unlike the parser's message, it omits the line, which may hold a secret.
+/// Describes a syntax error and its position. Unlike the parser's own message, this does not quote the offending line,
+/// which may hold a secret.
 #[must_use]
 pub fn describe_toml_error(text: &str, error: &toml::de::Error) -> String {
     let Some(span) = error.span() else {

@@ -52,7 +52,7 @@ async fn fetch_digests(
     Ok((local.0, remote.0))
 }
 
-/// Fails if the responses have different schema indexes, because different deletes would then be in effect.
+/// Fails if the responses have different schema indexes, because they might then reflect different sets of deletes.
 fn check_schema_index(expected: u64, actual: u64) -> Result<(), ClusterError> {
     if expected == actual {
         Ok(())

@@ -1,4 +1,4 @@
-//! Decides from which members a node that started empty fetches its data, and when it is complete.
+//! Plans the initial sync of a node that started empty: which members to fetch from, and when it has all the data.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +6,16 @@ use proto::v1::{Introduction, NodeState};
 
 use crate::heartbeat::introduction::sender_address;
 
-/// After this many consecutive failures, a member is skipped if a complete member has already delivered everything.
+/// A member is skipped after this many consecutive failures, provided that this node has already fetched all data from
+/// a complete member (one that has no gaps and is not syncing).
 const MAX_ATTEMPTS: u32 = 3;
 
 /// The progress of the initial sync of a node that started empty.
 #[derive(Debug, Default)]
 pub struct InitialSync {
-    /// The members that have delivered all their data, and whether they were complete themselves.
+    /// The members whose data has been fetched in full, each with whether that member was itself complete.
     synced_from: BTreeMap<String, bool>,
-    /// Consecutive failures by member.
+    /// The number of consecutive failed attempts for each member.
     failure_counts: BTreeMap<String, u32>,
 }
 
@@ -22,16 +23,16 @@ pub struct InitialSync {
 #[derive(Debug, PartialEq)]
 pub enum SyncStep<'a> {
     FetchFrom(&'a Introduction),
-    /// The node is complete.
+    /// The node has all the data.
     Finish,
-    /// No member can be synced from now; contains the reason.
+    /// There is no member to sync from at the moment. Contains the reason.
     Wait(String),
 }
 
 impl InitialSync {
-    /// Chooses the next member to sync from, complete members first. All reachable members are used, because one may
-    /// lack what another received a moment ago. Members that are still syncing are used only if no complete member has
-    /// delivered its data. `other_members` are the addresses of the other members.
+    /// Chooses the next member to sync from, preferring complete members. The node syncs from every reachable member,
+    /// because one may lack what another received a moment ago. Members that are themselves still syncing are used only
+    /// until a complete member has delivered its data. `other_members` are the addresses of the other members.
     #[must_use]
     pub fn next_step<'a>(
         &self,
@@ -99,7 +100,8 @@ mod tests {
         }
     }
 
-    /// Returns the members that a node syncs from, in order, and whether the sync finishes. Those in `failing` fail.
+    /// Returns the members that a node syncs from, in order, and whether the sync finishes. Every attempt to sync from
+    /// a member in `failing` fails.
     fn run_sync(
         other_members: &[&str],
         live_peers: &[Introduction],

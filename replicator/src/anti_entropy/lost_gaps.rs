@@ -1,12 +1,13 @@
-//! Gaps in WALs that no member has any more. All nodes may share such a gap, so no single peer can close it. Together,
-//! the nodes still have everything that is left.
+//! Tracks lost gaps: gaps in a WAL that no member has any more. Every node may have the same gap, in which case no
+//! single peer can close it. Instead, a node closes it after fetching from all members, which together hold every entry
+//! that still exists.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::{Gap, Watermark};
 
-/// Whether no member has the WAL of a gap any more. `wal_ids` are the WAL ids of all members, or `None` while some are
-/// unknown.
+/// Whether the gap is in a WAL that no member has any more. `wal_ids` are the WAL ids of all members, or `None` while
+/// some are unknown.
 pub fn is_lost(gap: &Gap, wal_ids: Option<&[u64]>) -> bool {
     wal_ids.is_some_and(|wal_ids| !wal_ids.contains(&gap.log_id))
 }
@@ -16,7 +17,7 @@ pub fn is_lost(gap: &Gap, wal_ids: Option<&[u64]>) -> bool {
 pub struct LostGaps(BTreeMap<(u32, u64, u64), BTreeSet<String>>);
 
 impl LostGaps {
-    /// Updates the lost gaps. `wal_ids` is as for [`is_lost`].
+    /// Starts tracking new lost gaps and forgets those that are gone. `wal_ids` has the same meaning as in [`is_lost`].
     pub fn update(&mut self, gaps: &[Gap], wal_ids: Option<&[u64]>) {
         let lost = gaps.iter().filter(|gap| is_lost(gap, wal_ids));
         let lost: BTreeSet<_> = lost
@@ -33,7 +34,8 @@ impl LostGaps {
         self.0.is_empty()
     }
 
-    /// The gaps that close once this node has all data of `peer`, because it already has that of the other members.
+    /// Returns the gaps that a full fetch from `peer` would close, because all other members have already been fetched
+    /// from.
     #[must_use]
     pub fn closed_by(&self, peer: &str, other_members: &[String]) -> Vec<Watermark> {
         let is_closable = |sources: &BTreeSet<String>| {

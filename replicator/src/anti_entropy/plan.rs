@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use proto::v1::{Cell, ComparedTable, DigestScope, TableId};
 
-/// The time span of a digest cell at each level, in hours: about a year, two months, a week, a day, an hour.
+/// The time span in hours that one digest (a cell) covers at each level: about a year, two months, a week, a day and
+/// an hour.
 pub const CELL_HOURS: [u32; 5] = [12_288, 1_536, 192, 24, 1];
-/// Up to this many values, fetching all rows is faster than narrowing the difference down.
+/// If a differing range has at most this many values, fetching all its rows is faster than comparing in more detail.
 const FETCH_ALL_MAX_VALUES: u64 = 50_000;
 /// A range of up to this many hours is fetched completely if this node has no rows in it.
 const FETCH_ALL_MAX_HOURS: u32 = 24;
 
-/// The number of hours next to the expired ones that the database also excludes from comparisons.
+/// Routine comparisons skip expired hours and, as a margin, this many hours that are about to expire.
 const EXPIRY_MARGIN_HOURS: i64 = 2;
 
 /// A measurement to compare between two nodes.
@@ -46,7 +47,8 @@ impl TablePair {
     }
 }
 
-/// The measurements that either node has. `include_busy` adds the hours that are being written to.
+/// Pairs up the measurements that exist on either node. With `include_busy`, hours that are being written to are
+/// compared, too.
 #[must_use]
 pub fn pair_tables(
     local: Vec<ComparedTable>,
@@ -96,7 +98,7 @@ pub enum RepairStep {
     FetchSeries { hours: (i64, i64), values: u64 },
 }
 
-/// The steps that follow from a comparison of cells at one level, newest first.
+/// Compares the cells of one level, and returns a step for each of the peer's cells that differs, newest first.
 #[must_use]
 pub fn next_steps(
     hours: (i64, i64),

@@ -15,8 +15,9 @@ const INTERVALS_PER_PURGE: u64 = 60;
 /// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_TIME_SHIFT: u32 = 22;
 
-/// The version below which every member has all writes and deletes; `None` if a member is unreachable or incomplete.
-/// `local_version` is the replicated version of this node, `schema_index` the index of its last schema change.
+/// Returns the version below which every member has all writes and deletes, or `None` if a member is unreachable or
+/// incomplete. All of this node's writes below `local_version` have reached its peers, and `schema_index` is the index
+/// of its last schema change.
 #[must_use]
 pub fn min_replicated_version(
     (local_version, schema_index): (u64, u64),
@@ -40,7 +41,8 @@ pub fn min_replicated_version(
         .filter(|version| *version > 0)
 }
 
-/// Updates the version up to which all peers have this node's WAL. Proposes a purge if this node is the leader.
+/// Updates the version below which this node's writes have reached all peers. If this node is the leader, also proposes
+/// a purge when one is due.
 pub async fn maybe_purge(node: &Arc<Node>) {
     let Some(state) = node.database_status.state.borrow().clone() else {
         return;
@@ -61,7 +63,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
         node.replicated_version.reset();
         return;
     };
-    // Hints of an earlier WAL may be older than everything in the current one.
+    // Do not advance while hints from an earlier WAL are undelivered: they may be older than every entry in this WAL.
     if node
         .replication
         .hint_log

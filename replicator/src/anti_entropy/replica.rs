@@ -13,10 +13,10 @@ use tonic::Streaming;
 
 use crate::node::Node;
 
-/// Long, because a response may require reading all files.
+/// This timeout is long because a node may have to read all its files to respond.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The node that has the data.
+/// The node whose data is read: this one, or the peer at the given address.
 #[derive(Clone, Copy)]
 pub enum Replica<'a> {
     Local(&'a Node),
@@ -37,7 +37,7 @@ impl Replica<'_> {
         }
     }
 
-    /// The measurements of the node. With `flush`, they include all points written before.
+    /// Lists the node's measurements. With `flush`, the node flushes first, so that all earlier writes are included.
     ///
     /// # Errors
     /// When the node does not respond.

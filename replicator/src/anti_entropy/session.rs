@@ -34,7 +34,8 @@ pub struct RepairSession<'a> {
 }
 
 impl<'a> RepairSession<'a> {
-    /// Fetches the data that a peer has and this node lacks. `include_busy` adds the hours that are being written to.
+    /// Fetches the data that a peer has and this node lacks. With `include_busy`, hours that are being written to are
+    /// included.
     ///
     /// # Errors
     /// When either node does not respond, or their schemas differ. Rows that were already fetched are kept.
@@ -81,8 +82,8 @@ impl<'a> RepairSession<'a> {
     }
 
     /// Waits until this node has applied all schema changes that the peer had applied when it responded. Otherwise,
-    /// rows of unknown measurements would not be stored. A node that is ahead need not wait, because its own deletes
-    /// still hide the fetched rows that they cover.
+    /// rows of unknown measurements would not be stored. It does no harm if this node is ahead of the peer: its newer
+    /// tombstones also hide any deleted rows that it fetches.
     async fn wait_for_schema(&mut self, schema_index: u64) -> Result<(), ClusterError> {
         let started_at = Instant::now();
         while self.schema_index < schema_index {
@@ -113,7 +114,7 @@ impl<'a> RepairSession<'a> {
         Ok((local.0, remote.0))
     }
 
-    /// The measurements that differ, each with the number of values at the peer.
+    /// Returns the measurements that differ, each with the number of values that the peer has in it.
     async fn differing_tables(
         &mut self,
         pairs: Vec<TablePair>,
@@ -131,7 +132,7 @@ impl<'a> RepairSession<'a> {
             .collect())
     }
 
-    /// Fetches what this node lacks of a measurement, newest data first.
+    /// Fetches the rows of a measurement that this node lacks, newest first.
     async fn repair_table(&mut self, pair: &TablePair) -> Result<(), ClusterError> {
         let mut pending_ranges = vec![((pair.from_hour, i64::MAX), 0)];
         while let Some((hours, level)) = pending_ranges.pop() {

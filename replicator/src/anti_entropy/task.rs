@@ -21,9 +21,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed session.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// The gaps that close once this node has all data of a peer: gaps in the peer's own WAL, and gaps that a complete peer
-/// has received. If no node has a WAL any more, the other nodes have everything that is left of it. `wal_ids` are the
-/// WAL ids of all members, or `None` while some are unknown.
+/// Returns the gaps that fetching all data from `peer` would close. A gap qualifies if:
+///
+/// - it is in the peer's own WAL, or
+/// - the peer is complete and has received the entries in the gap, or
+/// - the peer is complete and no member has that WAL any more, so the peer has all that is left of it.
+///
+/// `wal_ids` are the WAL ids of all members, or `None` while some are unknown.
 fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) -> Vec<Watermark> {
     let is_closable = |gap: &&Gap| {
         let covers_gap = |watermark: &Watermark| {
@@ -42,7 +46,7 @@ fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) ->
     closed.collect()
 }
 
-/// The peer that can close the most gaps, and these gaps.
+/// Returns the peer that can close the most gaps, together with those gaps.
 #[must_use]
 pub fn best_repair_peer(
     gaps: &[Gap],
@@ -77,7 +81,7 @@ struct SessionPlan {
     peer: String,
     /// The gaps that the session closes.
     closed_gaps: Vec<Watermark>,
-    /// Fetch everything, because the node started empty or no node has all of a WAL.
+    /// True if the session must fetch everything, because this node started empty or has a gap in a lost WAL.
     is_full_sync: bool,
 }
 

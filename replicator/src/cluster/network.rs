@@ -1,4 +1,4 @@
-//! Sends Raft messages to other replicators, on separate connections.
+//! Sends Raft messages to other replicators, over connections that are reserved for Raft.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,7 +59,7 @@ fn unreachable_error<E: std::error::Error>(error: &ClusterError) -> RpcFailure<E
     RPCError::Unreachable(Unreachable::new(error))
 }
 
-/// Whether the entries exceed the message limit together, although each one fits by itself.
+/// Whether a request with several entries is too large for one message. A single entry always fits.
 fn is_too_large(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let bytes = request.entries.iter().map(|entry| match &entry.payload {
         EntryPayload::Normal(proposal) => proposal.change.len(),

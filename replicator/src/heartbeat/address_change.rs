@@ -2,11 +2,11 @@
 
 use crate::node::Node;
 
-/// Whether a node that has the Raft identity of the member at this address can be that member at a new address, rather
-/// than a copy of its disk.
+/// Whether the member registered at `cluster_addr` may have moved. If so, a node at another address that has the same
+/// Raft id is taken to be that member, and not a clone of its disk.
 ///
-/// In a cluster of two, neither node can do anything without the other. So a copy does no harm there, and without this
-/// rule a moved node could not be readmitted.
+/// This is allowed only with at most two voters. Neither of two nodes can make progress without the other, so a clone
+/// does no harm, and without this rule a node that has moved could never be readmitted.
 #[must_use]
 pub fn may_have_moved(node: &Node, cluster_addr: &str) -> bool {
     let raft = node.raft.view.borrow();
@@ -29,7 +29,7 @@ fn is_live(node: &Node, cluster_addr: &str) -> bool {
 /// The current address of a member.
 #[must_use]
 pub fn current_address(node: &Node, raft_id: u64, cluster_addr: &str) -> String {
-    // Fast path: every Raft message passes through here, and larger clusters need no search.
+    // Fast path for every Raft message: the search below is needed only if the member may have moved.
     if !may_have_moved(node, cluster_addr) {
         return cluster_addr.to_string();
     }

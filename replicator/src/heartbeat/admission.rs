@@ -65,8 +65,8 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     Ok(())
 }
 
-/// Rejects a node that has the id or the catalog of a node at another address. The node that came first is trusted as
-/// long as it sends heartbeats.
+/// Rejects a sender that has the same node id or catalog id as a node at another address. The node that was seen first
+/// keeps its place for as long as it sends heartbeats.
 fn check_duplicate_ids(node: &Node, sender: &Sender) -> Result<(), ClusterError> {
     let heartbeats = node
         .directory

@@ -11,21 +11,21 @@ fn is_behind(node: &Introduction, introductions: &[Introduction]) -> bool {
     lagging.any(|lagging_address| *lagging_address == address)
 }
 
-/// Whether a node has everything that the others report.
+/// Whether a node is complete and no other node reports a backlog for it.
 #[must_use]
 pub fn is_caught_up(node: &Introduction, introductions: &[Introduction]) -> bool {
     node.is_whole && !is_behind(node, introductions)
 }
 
-/// Whether this node may run continuous queries. It waits for entries that are on their way. If all nodes lack entries
-/// that may never arrive, one of them runs the queries anyway.
+/// Whether this node may run continuous queries. It may not while a peer has a backlog for it. It must also be complete
+/// itself, unless no peer is: the missing entries may then never arrive, so one node runs the queries anyway.
 #[must_use]
 pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) -> bool {
     let has_complete_peer = peers.iter().any(|other| other.is_whole);
     (local.is_whole || !has_complete_peer) && !is_behind(local, peers)
 }
 
-/// Whether another node has entries that this node lacks.
+/// Whether this node lacks entries while at least one peer is caught up.
 #[must_use]
 pub fn has_better_peer(local: &Introduction, peers: &[Introduction]) -> bool {
     let is_better = |other: &Introduction| {

@@ -50,7 +50,7 @@ pub fn local_introduction(node: &Node) -> Introduction {
     }
 }
 
-/// Peers that lag so far that their entries go to the hint log.
+/// The peers that lag so far behind that entries for them are written to the hint log.
 fn lagging_peers(node: &Node) -> Vec<String> {
     let queue = node.replication.queue.read().clone();
     let Some(queue) = queue else {

@@ -1,5 +1,5 @@
-//! Hints in RocksDB. Keys are big-endian: `1 ‖ epoch ‖ wal ‖ position` for an entry, `0 ‖ wal` for the epoch and the
-//! range of a WAL.
+//! Stores hints in RocksDB. The key `1 ‖ epoch ‖ wal ‖ position` holds an entry, and the key `0 ‖ wal` holds the epoch
+//! and the hinted range of a WAL. Numbers in keys are big-endian.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -200,7 +200,7 @@ impl HintStore for RocksHintStore {
         } else {
             wals.insert(wal_id, updated)
         };
-        // Whole files are deleted at once. RocksDB removes the rest during compaction.
+        // Delete the files that lie entirely in the range right away. RocksDB removes the rest during compaction.
         self.db
             .delete_file_in_range(from, to)
             .map_err(|error| self.io_error(error))

@@ -66,7 +66,7 @@ impl HintTask {
                     tokio::time::sleep(BATCH_DELAY).await;
                 }
                 Ok(false) => {
-                    // While a peer lags, new entries are written soon.
+                    // While a peer lags, wake up on new entries so that they reach the hint log promptly.
                     let is_hinting = self
                         .queue
                         .read(|queue| queue.peers().values().any(|cursor| cursor.is_hinting));
@@ -196,7 +196,7 @@ impl HintTask {
         .await?;
         self.state.bytes.store(bytes, Ordering::Relaxed);
         if drop_through > hint_range.from {
-            // The queue is updated before the hints are deleted, so that a concurrent reader checks again.
+            // Update the queue before deleting the hints, so that a concurrent reader notices the deletion and retries.
             self.queue
                 .update(|queue| queue.record_hints_dropped(drop_through));
             let store = self.store.clone();

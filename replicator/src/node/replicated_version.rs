@@ -2,7 +2,7 @@
 
 use parking_lot::Mutex;
 
-/// Tracks a version until all peers have confirmed the WAL position that belongs to it.
+/// Remembers a WAL position together with the version at that time, until all peers have confirmed the position.
 #[derive(Debug, Default)]
 pub struct ReplicatedVersion(Mutex<TrackerState>);
 
@@ -14,8 +14,8 @@ struct TrackerState {
 }
 
 impl ReplicatedVersion {
-    /// Takes the current position and version of the database, and the position that all peers have confirmed. Returns
-    /// the replicated version.
+    /// Advances the replicated version if possible, and returns it. `wal_head` is the database's current WAL position
+    /// and version. `confirmed` is the position that all peers have confirmed.
     pub fn update(&self, wal_head: (u64, u64), confirmed: u64) -> u64 {
         let mut state = self.0.lock();
         let (position, version) = *state.pending.get_or_insert(wal_head);
@@ -46,7 +46,7 @@ mod tests {
     fn version_is_replicated_once_its_position_is_confirmed() {
         let tracker = ReplicatedVersion::default();
         assert_eq!(tracker.update((10, 100), 7), 0);
-        // Later writes do not move the awaited position.
+        // The tracker keeps waiting for position 10, even though later writes have arrived.
         assert_eq!(tracker.update((20, 200), 9), 0);
         assert_eq!(tracker.update((30, 300), 10), 100);
         assert_eq!(tracker.update((30, 300), 25), 100);

@@ -128,8 +128,8 @@ impl PeerPipeline {
         let mut changes = self.queue.subscribe();
         let mut flow = FlowControl::new(self.max_bytes);
         let mut last_warning_at = tokio::time::Instant::now() - WARNING_INTERVAL;
-        // Saved cursors may be stale, and the peer's disk may have been replaced. No entry is dropped before the peer
-        // has reported its position.
+        // Ask the peer for its watermark first, because the saved cursors may be stale and the peer's disk may have
+        // been replaced. No entry is dropped until the peer has answered.
         let mut probed_ids: Option<(u64, u64)> = None;
         loop {
             let storage_ids = (self.peer_storage_ids)();
@@ -177,7 +177,7 @@ impl PeerPipeline {
                 Ok(SendOutcome::PositionMismatch(watermark)) => {
                     self.resume_from(watermark).await;
                     if watermark == batch.after {
-                        // The peer rejects the very position that it reports.
+                        // The peer rejected a batch that starts at its own watermark, so resending at once is futile.
                         self.back_off(outcome, &mut flow, &mut last_warning_at)
                             .await;
                     }
@@ -257,7 +257,8 @@ impl PeerPipeline {
         let is_beyond_wal_end =
             |position| !self.queue.read(|queue| queue.wal_has_reached(position));
         if response.watermark.is_some_and(is_beyond_wal_end) {
-            // The peer would skip new entries at these positions, but acknowledge them.
+            // This node is about to reuse these positions. The peer would acknowledge the new entries without storing
+            // them.
             self.is_rolled_back.send_replace(true);
             return Err(PipelineError::RolledBack);
         }

@@ -183,7 +183,7 @@ impl PipelineSet {
         let hinted_wals = self.store.wals().unwrap_or_default();
         let save = move || {
             let mut file = CursorFile::load(&directory);
-            // Cursors of earlier WALs are kept as long as the hint log has entries of them.
+            // Keep the cursors of an earlier WAL for as long as the hint log has entries from that WAL.
             file.wals
                 .retain(|id, _| hinted_wals.iter().any(|wal| wal.wal_id.to_string() == *id));
             file.wals.insert(wal_id, cursors);

@@ -16,7 +16,7 @@ use crate::replication::state::{HintRange, QueueLimits, ReplicationQueue, start_
 use crate::wal_reader::cursors::{CursorFile, SavedCursor};
 use crate::wal_reader::{follow, progress};
 
-/// The memory for this node's entries in bytes, shared by all pipelines.
+/// The size in bytes of the in-memory buffer for this node's entries, which all pipelines share.
 const RING_BYTES: usize = 64 << 20;
 /// Milliseconds that an entry waits for a peer before it goes to the hint log.
 const HINT_DELAY_MS: u64 = 2000;
@@ -107,8 +107,8 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
     }
 }
 
-/// Replicates one WAL to all peers. For the current WAL of the database, `wal_end` is the position that it has reached
-/// by now. Without `wal_end`, only the hints of an earlier WAL are left.
+/// Replicates one WAL to all peers. If it is the database's current WAL, `wal_end` is its latest position. For an
+/// earlier WAL, `wal_end` is `None`, and only the remaining hints are sent.
 fn replicate_wal(
     node: &Arc<Node>,
     store: &Arc<dyn HintStore>,

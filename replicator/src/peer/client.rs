@@ -177,8 +177,8 @@ impl PeerClient {
         let status = response
             .map_err(|_| PeerRequestError::Timeout(CONNECT_TIMEOUT))??
             .status();
-        // During an upgrade, a database of an older version may reject the method. It does so only after it has
-        // accepted the credentials.
+        // During an upgrade, a database of an older version may not support `HEAD`. It checks the credentials before
+        // the method, so a 405 also means that they are valid.
         Ok(status.is_success() || status == StatusCode::METHOD_NOT_ALLOWED)
     }
 
@@ -187,7 +187,7 @@ impl PeerClient {
         request: Request<Full<Bytes>>,
         timeout: Duration,
     ) -> Result<PeerResponse, PeerRequestError> {
-        // Taken out, so that an error leaves no connection behind.
+        // Take the connection out of `self`, so that it is dropped if the request fails.
         let mut connection = match self.connection.take() {
             Some(connection) if !connection.is_closed() => connection,
             _ => self.open().await?,

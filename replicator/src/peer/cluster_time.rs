@@ -44,7 +44,7 @@ impl ClockSamples {
         self.0.push_back(exchange.measure());
     }
 
-    /// Nanoseconds that the peer's clock is ahead, according to the fastest exchange.
+    /// How far the peer's clock is ahead in nanoseconds, according to the exchange with the shortest round trip.
     #[must_use]
     pub fn offset_ns(&self) -> Option<i64> {
         self.0
@@ -56,10 +56,11 @@ impl ClockSamples {
 
 /// Time after which a clock that has jumped is trusted without a majority.
 const SUSPECT_PERIOD_NS: i64 = 60_000_000_000;
-/// Clocks that differ by no more than this have not jumped.
+/// A clock has jumped if it deviates from the previous estimate of cluster time by more than this.
 const JUMP_THRESHOLD_NS: i64 = 1_000_000_000;
 
-/// Cluster time, kept by the monotonic clock, so that a jump of this node's wall clock does not affect it.
+/// Cluster time. It is tracked as an offset from the monotonic clock, so that a jump of this node's wall clock does not
+/// affect it.
 #[derive(Debug, Default)]
 pub struct ClusterTime(Mutex<Option<TimeEstimate>>);
 
@@ -73,8 +74,9 @@ struct TimeEstimate {
 }
 
 impl ClusterTime {
-    /// Cluster time in nanoseconds since 1970. `offsets` are the offsets of this node's wall clock and those of its
-    /// peers from the monotonic clock. The result is remembered once all peers have been contacted.
+    /// Returns cluster time in nanoseconds since 1970. `offsets` holds the offset of each wall clock (this node's and
+    /// its peers') from this node's monotonic clock. The estimate is remembered for later calls only with
+    /// `has_enough_samples`, that is, once all peers have been contacted.
     pub fn now_ns(&self, offsets: Vec<i64>, monotonic_ns: i64, has_enough_samples: bool) -> i64 {
         let mut previous = self.0.lock();
         let estimate = estimate_time(*previous, offsets, monotonic_ns);
@@ -85,8 +87,9 @@ impl ClusterTime {
     }
 }
 
-/// Takes the lower median of three or more clocks. With only one or two, no majority can identify the wrong clock: a
-/// clock that has not jumped wins, and if all have jumped, the nearest one wins after [`SUSPECT_PERIOD_NS`].
+/// Estimates cluster time. With three or more clocks, it is their lower median. With one or two, no majority can
+/// identify a wrong clock, so the clock nearest to the previous estimate is used. If even that clock has jumped, the
+/// previous estimate stays in force for [`SUSPECT_PERIOD_NS`] first.
 fn estimate_time(
     previous: Option<TimeEstimate>,
     mut offsets: Vec<i64>,
@@ -126,7 +129,7 @@ mod tests {
     fn offset_comes_from_fastest_exchange() {
         let mut samples = ClockSamples::default();
         assert_eq!(samples.offset_ns(), None);
-        // The peer is 1,000 ahead, and the response takes 300 longer.
+        // The peer's clock is 1,000 ns ahead. In the first exchange, the response takes 300 ns longer than the request.
         samples.add(&ClockExchange {
             sent_ns: 0,
             received_ns: 1100,
@@ -153,7 +156,8 @@ mod tests {
 
     const SECOND: i64 = 1_000_000_000;
 
-    /// The offset of cluster time from the monotonic clock in seconds, after some readings one second apart.
+    /// Feeds in one set of clock offsets per second, and returns the final offset of cluster time from the monotonic
+    /// clock, in seconds.
     fn final_offset_secs(readings: &[&[i64]]) -> i64 {
         let time = ClusterTime::default();
         let mut offset = 0;
@@ -170,7 +174,7 @@ mod tests {
         // One of three clocks is an hour ahead or behind, from any node's point of view.
         assert_eq!(final_offset_secs(&[&[3600, 0, 0]]), 0);
         assert_eq!(final_offset_secs(&[&[0, -3600, 0]]), 0);
-        // Nothing is known yet, so the earlier one of two clocks is trusted.
+        // Without a previous estimate, the earlier of two clocks is trusted.
         assert_eq!(final_offset_secs(&[&[0, 300]]), 0);
         assert_eq!(final_offset_secs(&[&[0, -300]]), -300);
     }

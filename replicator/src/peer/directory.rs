@@ -42,7 +42,7 @@ struct PeerInfo {
     /// The address of its replicator, once known.
     replicator_addr: Option<String>,
     client: Option<(String, PeerRpcClient)>,
-    /// Uses a separate connection, so that other traffic cannot delay Raft heartbeats.
+    /// Raft has a connection of its own, so that other traffic cannot delay its heartbeats.
     raft_client: Option<(String, PeerRpcClient)>,
     last_heartbeat: Option<Heartbeat>,
     clock_samples: ClockSamples,
@@ -50,8 +50,8 @@ struct PeerInfo {
     block_reason: Option<String>,
     /// Whether the peer was contacted, with or without a response.
     was_contacted: bool,
-    /// The time of the first failed request since the last response, and the latest error. The peer may still send a
-    /// heartbeat to this node.
+    /// Set while requests to the peer are failing: when they began to fail, and the latest error. The peer's own
+    /// heartbeats may still be reaching this node.
     outage: Option<(Instant, String)>,
 }
 
@@ -280,7 +280,7 @@ impl PeerDirectory {
         }
     }
 
-    /// The last error of a peer that has not responded to this node for `min_duration`.
+    /// Returns the latest error if the peer has not responded to this node for longer than `min_duration`.
     #[must_use]
     pub fn outage_reason(&self, address: &str, min_duration: Duration) -> Option<String> {
         let peers = self.peers.lock();

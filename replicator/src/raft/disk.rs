@@ -92,8 +92,8 @@ mod rocks {
     pub struct RocksDisk(DB);
 
     impl RocksDisk {
-        /// Opens or creates the database in the directory that contains the Raft identity. A corrupt Raft log may have
-        /// lost votes, so the identity is then discarded to keep it from voting again.
+        /// Opens or creates the database in the directory that contains the Raft identity. If the Raft log is corrupt,
+        /// it may have lost votes, so the identity is discarded to keep this node from voting twice under the same id.
         ///
         /// # Errors
         /// When the directory cannot be used, or is in use.

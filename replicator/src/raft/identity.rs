@@ -37,7 +37,7 @@ impl RaftIdentity {
     /// Reads the identity; `None` if there is none yet.
     ///
     /// # Errors
-    /// When the file cannot be read. Such an identity must not be replaced by accident.
+    /// When the file is unreadable or corrupt. This is not treated as a missing identity, which would be replaced.
     pub fn load(directory: &Path) -> Result<Option<Self>, RaftStoreError> {
         let path = Self::path(directory);
         let bytes = match std::fs::read(&path) {

@@ -1,7 +1,7 @@
 //! The Raft log. Every write is durable before it is acknowledged. After a failed write the state of the disk is
 //! unknown, and the store rejects all writes until it is reopened.
 
-// The traits of the Raft library require its large errors unboxed.
+// The Raft library's traits require its large error types to be returned unboxed.
 #![allow(clippy::result_large_err)]
 
 use std::fmt::Debug;
@@ -132,7 +132,7 @@ impl LogStore {
             || self.disk.get(PURGED_KEY)?.is_some())
     }
 
-    /// The index up to which entries were purged, counted from 1.
+    /// The index of the last purged entry, counting from 1. Returns 0 if nothing has been purged.
     ///
     /// # Errors
     /// When the disk cannot be read.

@@ -7,8 +7,8 @@ use rand_core::{RngCore, impls};
 
 use crate::random::{Random, SystemRandom};
 
-/// The library waits one heartbeat interval for a response to entries, which is too short between continents. Its
-/// timeouts are multiplied by this factor.
+/// The factor by which the Raft library's timeouts are multiplied. By itself, the library waits only one heartbeat
+/// interval for a response to `AppendEntries`, which is too short for intercontinental links.
 pub const TIMEOUT_FACTOR: u32 = 8;
 
 /// See [`TokioRuntime`].

@@ -1,7 +1,7 @@
 //! The database as the Raft state machine. Calls are retried while the database is unresponsive, because an error
 //! would stop Raft permanently.
 
-// The traits of the Raft library require its large errors unboxed.
+// The Raft library's traits require its large error types to be returned unboxed.
 #![allow(clippy::result_large_err)]
 
 use std::io::Cursor;
@@ -34,7 +34,7 @@ const MAX_APPLY_BYTES: usize = 16 << 20;
 #[derive(Clone)]
 pub struct StateMachine {
     database: LocalDatabase,
-    /// The applied index, counted from 1.
+    /// The index of the last applied entry, counting from 1.
     applied: watch::Sender<u64>,
 }
 

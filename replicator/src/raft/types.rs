@@ -72,7 +72,8 @@ pub type Raft = openraft::Raft<TypeConfig>;
 pub type Entry = openraft::Entry<TypeConfig>;
 pub type RaftMembership = StoredMembership<u64, RaftNode>;
 
-/// Converts a log id. Raft counts from 0. The database counts from 1, because 0 means none.
+/// Converts a Raft log id to the database's form. Raft indexes start at 0, whereas the database's start at 1 because it
+/// uses 0 for none.
 #[must_use]
 pub fn to_position(log_id: &LogId<u64>) -> RaftPosition {
     RaftPosition {

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::state::ReplicationQueue;
 
-/// Longest wait for the WAL reader to read the WAL again.
+/// How long to wait for the WAL reader to act on a rewind request.
 const REWIND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A [`ReplicationQueue`] that notifies tasks of changes.
@@ -89,7 +89,7 @@ impl SharedQueue {
         });
         let mut requests = self.rewind_request.subscribe();
         let done = requests.wait_for(Option::is_none);
-        // After a timeout, entries from memory and from the hint log are sent anyway.
+        // On a timeout, carry on with the entries that are available in memory and in the hint log.
         let _timeout = tokio::time::timeout(REWIND_TIMEOUT, done).await;
     }
 }

@@ -1,16 +1,20 @@
 //! The state of replication as a pure state machine: the entries to send, and the position of each peer.
 //!
-//! This node's own entries arrive in order. They stay in memory, in the *ring*, until every peer has confirmed them or
-//! they are in the hint log on disk. Each peer has a cursor, `confirmed`. A peer is *hinting* while it is behind the
-//! ring, or once its next entry has waited for too long. All entries above the lowest cursor of the hinting peers are
-//! then written to the hint log, once each. They stay there until every peer has confirmed them.
+//! This node's own entries arrive in order. They stay in an in-memory buffer, the *ring*, until every peer has
+//! confirmed them or they are in the hint log on disk. Each peer has a cursor, `confirmed`. A peer is *hinting* (it
+//! needs hints) if its next entry has already left the ring or has waited in it for too long. All entries after the
+//! lowest cursor of any hinting peer are then written to the hint log, in a single copy that all peers share. They stay
+//! there until every peer has confirmed them.
 //!
-//! Invariants: an entry that some peer has not confirmed is in the ring, in the hint log, or in a gap that will be
-//! reported to that peer. For each peer, every entry up to the *acknowledged* position is confirmed, in the hint log,
-//! or permanently lost.
+//! Invariants:
 //!
-//! The database truncates its WAL only up to the acknowledged position, unless the WAL exceeds its own limits of size
-//! or age. Entries that are lost that way, or to the limits of the hint log, become a gap, which anti-entropy closes.
+//! - If a peer has not confirmed an entry, the entry is in the ring, in the hint log, or in a gap that will be reported
+//!   to that peer.
+//! - Every entry up to the *acknowledged* position has been confirmed by each peer, is in the hint log, or is
+//!   permanently lost.
+//!
+//! The database truncates its WAL only up to the acknowledged position, unless the WAL exceeds its own size or age
+//! limit. Entries that are dropped because the WAL or the hint log hit a limit become a gap, which anti-entropy closes.
 
 mod hints;
 mod lag;
@@ -58,7 +62,7 @@ pub struct HintRange {
 pub struct PeerCursor {
     /// All entries up to this position are confirmed by the peer or part of a gap. The next request starts here.
     pub confirmed: u64,
-    /// Between `confirmed` and this position there are only entries of other nodes, so the peer lacks nothing.
+    /// The positions from `confirmed` up to this one hold only entries received from other nodes, which are not sent.
     pub scanned_through: u64,
     /// The next request declares a gap that ends at `confirmed`.
     pub has_pending_gap: bool,
@@ -67,8 +71,8 @@ pub struct PeerCursor {
     /// The last entry that the peer dropped because it does not have the entry's database.
     pub dropped_through: u64,
     pub is_hinting: bool,
-    /// The write time of the first hinted entry that the peer lacks, as of the last check, in milliseconds since 1970;
-    /// 0 if never checked.
+    /// When the oldest hinted entry that the peer lacks was written, in milliseconds since 1970. This is refreshed
+    /// periodically, and is 0 before the first refresh.
     pub oldest_hint_ms: u64,
 }
 
@@ -200,7 +204,7 @@ impl ReplicationQueue {
         }
     }
 
-    /// Records that all positions up to `through` that were not pushed hold entries of other nodes.
+    /// Records that the WAL has been read up to `through`. Positions that were not pushed hold entries of other nodes.
     pub fn advance(&mut self, through: u64) {
         self.read_through = self.read_through.max(through);
         self.record_wal_end(through);
@@ -214,7 +218,7 @@ impl ReplicationQueue {
         (self.peers.clone(), self.acknowledged())
     }
 
-    /// Moves the cursors of peers that lack nothing past the entries of other nodes.
+    /// Advances the cursor of each caught-up peer past the entries received from other nodes, which are never sent.
     fn skip_foreign_entries(&mut self) {
         let (ring, floor, read_through) = (&self.ring, self.floor, self.read_through);
         for cursor in self.peers.values_mut() {
@@ -225,7 +229,7 @@ impl ReplicationQueue {
         }
     }
 
-    /// Restarts from an earlier position, to read entries that a peer lacks from the WAL again.
+    /// Moves the queue back to an earlier position, so that entries that a peer lacks are read from the WAL again.
     pub fn rewind(&mut self, after: u64) {
         if after < self.floor {
             self.ring.clear();
@@ -235,7 +239,7 @@ impl ReplicationQueue {
         }
     }
 
-    /// The lowest position above which all entries are available without the WAL.
+    /// The lowest position from which the ring and the hint log together hold all later entries.
     #[must_use]
     pub fn lowest_available(&self) -> u64 {
         let hint_range = self.hint_range.filter(|range| range.through >= self.floor);
@@ -264,7 +268,7 @@ impl ReplicationQueue {
         self.evict();
     }
 
-    /// The next step for a peer. A batch has at most `max_bytes` bytes, or a single entry.
+    /// Returns the next step for a peer. A batch has at most `max_bytes` bytes, unless its only entry is larger.
     pub fn next_step(&mut self, peer: &str, max_bytes: usize) -> PipelineStep {
         let Some(cursor) = self.peers.get_mut(peer) else {
             return PipelineStep::Wait;
@@ -328,7 +332,7 @@ impl ReplicationQueue {
     }
 
     /// Moves a peer's cursor to the watermark that the peer reports, which may be lower or higher than assumed. Returns
-    /// whether everything above it is available here.
+    /// whether all later entries are in the ring or the hint log.
     pub fn reset_cursor(&mut self, peer: &str, watermark: u64) -> bool {
         let lowest = self.lowest_available();
         if let Some(cursor) = self.peers.get_mut(peer) {
@@ -347,7 +351,8 @@ impl ReplicationQueue {
         position >= lowest
     }
 
-    /// The position up to which each local entry is, for every peer, confirmed, in the hint log, or lost.
+    /// The position up to which the database may truncate its WAL. Every local entry up to it has been confirmed by
+    /// each peer, is in the hint log, or is lost.
     #[must_use]
     pub fn acknowledged(&self) -> u64 {
         let safe_position = |cursor: &PeerCursor| self.safe_position(cursor);
@@ -364,8 +369,8 @@ impl ReplicationQueue {
             && range.from <= position
             && range.through > position
         {
-            // Stops at the end of the range even if only entries of other nodes follow: after a restart, only the range
-            // proves that nothing is missing.
+            // Do not go past the end of the hinted range, even if only entries of other nodes follow. After a restart,
+            // that range is the only proof that the peer is missing nothing.
             return range.through;
         }
         let has_no_backlog = first_above(&self.ring, position) == self.ring.len();
@@ -417,7 +422,7 @@ pub fn start_position(cursors: impl Iterator<Item = u64>, hints: Option<HintRang
 }
 
 impl PeerCursor {
-    /// The position up to which nothing is left to send.
+    /// The position up to which nothing remains to be sent to the peer.
     #[must_use]
     pub fn position(&self) -> u64 {
         self.confirmed.max(self.scanned_through)

@@ -108,8 +108,8 @@ async fn wait_for_heartbeat(node: &Node, address: &str) -> bool {
     true
 }
 
-/// Plans to add a node. If its id is known at another address, the node has moved with its disks. The old address is
-/// removed once its heartbeats have stopped.
+/// Plans the addition of a node. If its id is already known at another address, the node has moved and kept its disks.
+/// The plan then also removes the old address, after waiting for the heartbeats from there to stop.
 async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembers, ClusterError> {
     let reject = |message: String| ClusterError::new(ErrorCode::MembersRefused, message);
     if !(1..=proto::ids::MAX_NODE_ID).contains(&new_member.node_id) {
@@ -134,7 +134,7 @@ async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembe
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     if node.raft.view.borrow().members.is_empty() {
-        // Only the membership knows the old address of a moved node.
+        // The old address of a moved node is recorded only in the Raft membership, which is not known yet.
         return Err(ClusterError::new(
             ErrorCode::NoLeader,
             no_leader_message(node),
@@ -151,7 +151,7 @@ async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembe
     })
 }
 
-/// Another address from which the node id has sent a heartbeat recently.
+/// Returns another address from which a node with the same id has sent a heartbeat recently.
 fn conflicting_address(node: &Node, new_member: &ListedMember) -> Option<String> {
     let heartbeats = node
         .directory
@@ -165,7 +165,8 @@ fn conflicting_address(node: &Node, new_member: &ListedMember) -> Option<String>
     other.map(|sender| sender.cluster_addr)
 }
 
-/// The previous address of an added node. This node finds its own in the Raft membership.
+/// Returns the previous address of the node being added. If that is this node, the address comes from the Raft
+/// membership.
 fn previous_address(node: &Node, new_member: &ListedMember) -> Option<String> {
     if new_member.cluster_addr != node.address() {
         return find_by_id(node, new_member.node_id).map(|sender| sender.cluster_addr);
@@ -176,7 +177,7 @@ fn previous_address(node: &Node, new_member: &ListedMember) -> Option<String> {
     Some(local_member.cluster_addr.clone())
 }
 
-/// Removes only an address, because the disks of its node may return.
+/// Builds a removal that names only an address and no disk ids, so that the node may rejoin with the same disks.
 fn address_removal(node_id: u32, cluster_addr: String) -> RemovedMember {
     RemovedMember {
         cluster_addr,
@@ -185,7 +186,7 @@ fn address_removal(node_id: u32, cluster_addr: String) -> RemovedMember {
     }
 }
 
-/// The node with an id: this one, one that has sent a heartbeat, or one that was added by command.
+/// Finds a node by id among this node, the peers that have sent a heartbeat, and the nodes that an operator has added.
 fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
     let peers = node.directory.peers().into_iter();
     let heartbeats = peers.filter_map(|peer| node.directory.last_heartbeat(&peer.address));
@@ -204,8 +205,8 @@ fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
     })
 }
 
-/// The member at an address, unless it is known to have another id. It may not have sent a heartbeat since this
-/// process started.
+/// Finds the member at an address, unless it is known to have an id other than `node_id`. This also works for a member
+/// that has not sent a heartbeat since this process started.
 fn find_by_address(node: &Node, node_id: u32, address: &str) -> Option<Sender> {
     let known_sender = if address == node.address() {
         Some(node.sender())

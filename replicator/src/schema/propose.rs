@@ -2,9 +2,9 @@
 //!
 //! A proposal is retried until the leader responds; its request id keeps it from being applied twice. The leader
 //! checks the clocks and appends the change to the Raft log, and each node's state machine hands it to its database.
-//! The proposer waits until its own node has applied the change, and for a drop also for the other reachable members. A
-//! node that was down gets the entry, or a snapshot of the schema, when it returns. Points that arrive late for a
-//! dropped database are recognized by their version and discarded.
+//! The proposer waits until its own node has applied the change. For a drop, it also waits for the other reachable
+//! members. A node that was down gets the entry, or a snapshot of the schema, when it returns. Points that arrive late
+//! for a dropped database are recognized by their version and discarded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,11 +27,11 @@ use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 /// The total time limit of a proposal.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// Longest time that a drop waits for other members.
+/// How long a drop waits for the other members to apply it.
 const PEER_APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Only members with a heartbeat within this time are waited for.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
-/// The number of bits in a version below its milliseconds.
+/// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_BITS: u32 = 22;
 
 /// A new proposal id.
@@ -174,7 +174,7 @@ fn check_version(
     }
 }
 
-/// Appends a change from the node `origin` to the Raft log of this node, the leader.
+/// Commits a change that the node `origin` has proposed. This node must be the leader.
 ///
 /// # Errors
 /// When this node is no longer the leader, or one of the two nodes has a wrong clock.
@@ -242,7 +242,7 @@ pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) ->
     }
 }
 
-/// Waits for all members with a recent heartbeat. Returns those that have not applied the index in time.
+/// Waits until all members with a recent heartbeat have applied the index. Returns those that did not do so in time.
 async fn wait_applied_on_peers(node: &Arc<Node>, index: u64) -> Vec<String> {
     let mut tasks = tokio::task::JoinSet::new();
     let heartbeats = node

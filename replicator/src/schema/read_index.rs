@@ -13,7 +13,7 @@ use crate::raft::types::Raft;
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The leader's committed index, starting at 1.
+/// Returns the leader's committed index, counting from 1.
 ///
 /// # Errors
 /// When there is no leader, or no majority responds.
@@ -64,7 +64,7 @@ async fn query_leader(node: &Arc<Node>) -> Result<u64, ClusterError> {
     }
 }
 
-/// The committed index of this node, the leader.
+/// Returns this node's committed index. This node must be the leader.
 ///
 /// # Errors
 /// When this node is no longer the leader, or no majority responds.

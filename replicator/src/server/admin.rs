@@ -253,7 +253,7 @@ fn count(counter: &std::sync::atomic::AtomicU64) -> f64 {
     counter.load(Ordering::Relaxed) as f64
 }
 
-/// The samples of the per-peer metrics: the name, and the label followed by the value.
+/// Returns the samples of the per-peer metrics. Each is a metric name and the rest of its line: the label and value.
 fn peer_samples(node: &Node, peers: &[proto::v1::PeerStatus]) -> Vec<(String, String)> {
     let mut samples = Vec::new();
     let peer_timeout_ms = node.peer_timeout().as_millis() as u64;

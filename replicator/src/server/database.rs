@@ -1,4 +1,4 @@
-//! Serves this node's database.
+//! Serves the requests of this node's database.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

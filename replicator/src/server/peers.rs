@@ -27,7 +27,7 @@ use crate::schema::{propose, read_index};
 
 /// Largest accepted snapshot, in bytes.
 const MAX_SNAPSHOT_BYTES: u64 = 1 << 30;
-/// Longest wait for an index, in milliseconds.
+/// The longest time that a `WaitApplied` request may wait, in milliseconds.
 const MAX_WAIT_MS: u64 = 10_000;
 
 /// The gRPC service for other replicators.
@@ -97,7 +97,7 @@ impl Peer for PeerService {
                 if self.node.is_same_cluster(peer_introduction.sender.as_ref()) {
                     self.node.merge_last_runs(&peer_introduction.last_runs);
                     if self.has_moved(peer_introduction.sender.as_ref()) {
-                        // In a cluster of two, the other node can do nothing until this one knows its address.
+                        // In a two-node cluster, the moved node can do nothing until this node knows its new address.
                         self.node.directory.add(&address);
                     }
                 }
@@ -201,7 +201,8 @@ impl Peer for PeerService {
         &self,
         _request: Request<PeerChangeMembersRequest>,
     ) -> Result<Response<PeerChangeMembersResponse>, Status> {
-        // Any node can propose the change, because the list of members is part of the schema.
+        // There is no need to forward this to the leader: the member list is part of the schema, so any node can
+        // propose the change itself.
         Err(ClusterError::new(
             ErrorCode::Protocol,
             "send membership changes to a node's database",
@@ -287,7 +288,7 @@ impl PeerService {
         })
     }
 
-    /// The address under which a member was added, if the sender has a different one.
+    /// Returns the address under which the sender was added as a member, if that differs from its current address.
     fn registered_address(&self, sender: &Sender) -> Option<String> {
         let view = self.node.raft.view.borrow();
         let mut members = view.members.iter();
@@ -321,7 +322,7 @@ impl PeerService {
         }
     }
 
-    /// Rejects a copy of a member's disk, because it could vote a second time.
+    /// Rejects a node that runs on a copy of a member's disk, because it could cast that member's vote a second time.
     fn check_address(&self, sender: Option<&Sender>) -> Result<(), ClusterError> {
         let Some(sender) = sender else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! The cursors of peers, saved for a restart. They may be stale, because peers skip entries that they already have.
+//! The cursors of peers, saved for a restart. Stale cursors are harmless, because peers skip entries that they already
+//! have.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -37,7 +38,7 @@ impl CursorFile {
         directory.join("cursors.json")
     }
 
-    /// Reads the cursors. Without them, all entries are sent again.
+    /// Reads the cursors. If the file is missing or unreadable, there are none, and all entries are sent again.
     #[must_use]
     pub fn load(directory: &Path) -> Self {
         let path = Self::path(directory);

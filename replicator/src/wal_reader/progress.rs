@@ -12,9 +12,9 @@ use crate::node::Node;
 use crate::replication::shared::SharedQueue;
 use crate::replication::state::PeerCursor;
 
-/// Longest interval between updates, so that leases and clocks do not expire.
+/// The longest interval between updates. It keeps the database's lease and cluster time from expiring.
 const MAX_UPDATE_INTERVAL: Duration = Duration::from_millis(250);
-/// Shortest interval between updates. Quorum writes wait for them.
+/// The shortest interval between updates. It is tiny because quorum writes wait for these updates.
 const MIN_UPDATE_INTERVAL: Duration = Duration::from_millis(1);
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -29,7 +29,7 @@ pub async fn run(node: Arc<Node>, queue: Arc<SharedQueue>, consumed_bytes: Arc<A
             last_runs.mark_changed();
             loop {
                 let mut update = build_update(&node, &queue, &consumed_bytes);
-                // Updates are frequent, so the list is sent only after a change.
+                // Updates are frequent, so include the last runs only when they have changed.
                 if last_runs.has_changed().unwrap_or(false) {
                     update.last_runs = last_runs.borrow_and_update().list();
                 }

@@ -1,4 +1,4 @@
-//! The clock of a database, as in the storage engine.
+//! The clock of the model database, built on the storage engine's hybrid clock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,13 +29,13 @@ impl MonotonicClock for ClockAdapter {
     }
 }
 
-/// Clones share one clock.
+/// The clock of a model database. Clones share one clock.
 #[derive(Clone)]
 pub struct DatabaseClock {
     node_clock: Arc<dyn NodeClock>,
     hybrid: Arc<Mutex<HybridClock>>,
     is_time_known: Arc<AtomicBool>,
-    /// Whether the database trusts its wall clock, regardless of cluster time.
+    /// If true, the database uses its own wall clock and ignores cluster time.
     pub ignores_cluster_time: bool,
 }
 

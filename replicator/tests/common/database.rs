@@ -83,9 +83,9 @@ pub struct DatabaseModel {
     pub reject_status: Arc<AtomicU16>,
     pub requests: Arc<AtomicU64>,
     wal_end: watch::Sender<u64>,
-    /// With an observer, the model reports gaps and closes them.
+    /// If set, the model also reports its gaps and lets anti-entropy close them.
     pub observer: Option<Arc<ClusterObserver>>,
-    /// Acknowledges every fourth request without storing its entries.
+    /// If true, the model acknowledges every fourth request without storing its entries.
     pub drops_writes: bool,
     pub clock: DatabaseClock,
 }
@@ -449,7 +449,7 @@ impl DatabaseModel {
 }
 
 fn next_version(disk: &mut DiskState, now_ms: u64) -> u64 {
-    // Rounded, so that clocks of different nodes assign equal versions now and then.
+    // Round the time, so that different nodes occasionally assign equal versions.
     disk.max_version = (disk.max_version + 1).max((now_ms & !63) << 22);
     disk.max_version
 }
@@ -576,8 +576,8 @@ async fn handle_http(
     builder.body(Full::default()).unwrap()
 }
 
-/// The content of a snapshot besides the list of changes: the cluster id, the version below which tombstones are
-/// purged, and the deletes.
+/// Encodes the part of a snapshot other than the list of changes: the cluster id, the version below which tombstones
+/// are purged, and the deletes. `RemovedMember` is used only as a container for them.
 fn encode_snapshot_state(disk: &DiskState) -> Vec<RemovedMember> {
     let id = disk.cluster_id.iter().map(|byte| format!("{byte:02x}"));
     let id = RemovedMember {
@@ -701,7 +701,7 @@ impl Database for ModelService {
         request: Request<CloseGapsRequest>,
     ) -> Result<Response<CloseGapsResponse>, Status> {
         if self.0.observer.is_none() {
-            // The gaps stay, because tests without an observer check them afterwards.
+            // Leave the gaps open, because tests without an observer inspect them afterwards.
             return Err(Status::unimplemented("gaps stay"));
         }
         let mut disk = self.0.disk.lock();

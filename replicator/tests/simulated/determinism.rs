@@ -1,5 +1,5 @@
-//! Controls the random numbers and clocks of whole threads, libraries included, so that a seed always leads to the same
-//! run.
+//! Makes a run reproducible from its seed, by controlling the random numbers and clocks that all code on a thread sees,
+//! including library code.
 
 use std::thread;
 
@@ -8,8 +8,8 @@ use mad_turmoil::time::SimClocksGuard;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// Runs a function on a separate thread, where the seed determines the random numbers of hash maps and libraries. Works
-/// once per process. Returns an error if the function panics.
+/// Runs a function on a separate thread, where the seed determines the random numbers of hash maps and libraries. Can
+/// be called only once per process. Returns an error if the function panics.
 pub fn run_seeded<T: Send + 'static>(
     seed: u64,
     run: impl FnOnce() -> T + Send + 'static,

@@ -100,7 +100,7 @@ impl HintStore for SimulatedHintStore {
     }
 }
 
-/// A Raft disk that tracks separately what is visible to the process and what survives a crash.
+/// A Raft disk that keeps two copies of its content: what the process sees, and what would survive a crash.
 pub struct SimulatedRaftDisk {
     visible: RwLock<MemoryDisk>,
     durable: RwLock<MemoryDisk>,

@@ -28,7 +28,7 @@ use crate::common::database::ClusterObserver;
 use crate::common::points::{ConflictRule, PointKey, VersionedValue};
 use crate::common::{DatabaseModel, ModelServer};
 
-/// There are few keys, so that nodes write to the same ones.
+/// The test data uses few distinct keys, so that different nodes write to the same ones.
 const SERIES: u64 = 4;
 const HOURS: u64 = 5;
 const FIELDS: u64 = 2;

@@ -27,7 +27,7 @@ pub struct SeededRng(Mutex<random::SeededRng>);
 
 impl SeededRng {
     pub fn new(seed: u64) -> Self {
-        // Mixes the seed. Neighbouring seeds would otherwise lead to the same numbers, one step apart.
+        // Scramble the seed first. Otherwise, adjacent seeds would produce the same sequence, shifted by one step.
         let state = random::SeededRng::new(seed).next_u64();
         Self(Mutex::new(random::SeededRng::new(state)))
     }
@@ -71,7 +71,7 @@ pub struct SimulatedCluster {
     history: Arc<ClientHistory>,
     watermarks: WatermarkChecker,
     has_lost_disk: bool,
-    /// The node to wipe once it is no longer a member.
+    /// The node that is being replaced. It is wiped once it has been removed from the cluster.
     leaving_node: Option<usize>,
     trace: DefaultHasher,
     _home: tempfile::TempDir,
@@ -240,7 +240,7 @@ impl SimulatedCluster {
         difference
     }
 
-    /// A hash of the state at every check.
+    /// A hash of the states seen at all checks so far.
     pub fn trace(&self) -> u64 {
         self.trace.finish()
     }

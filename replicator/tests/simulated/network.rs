@@ -1,4 +1,4 @@
-//! The connections of the simulation.
+//! The replicator's sockets, implemented on the simulated network.
 
 use replicator::sockets::{IoFuture, Listener, Sockets, Stream};
 use turmoil::net::{TcpListener, TcpStream};

@@ -1,12 +1,12 @@
-//! The load generator of `make bench`. It sends the lines of a file as writes over a fixed number of connections, each
-//! of which waits for its responses, and prints the measurements as JSON.
+//! The load generator of `make bench`. It sends the lines of a file as writes over a fixed number of connections and
+//! prints the measurements as JSON. Each connection waits for a response before it sends its next request.
 //!
 //!     bench-client URL FILE CONNECTIONS LINES [gzip]   POST, LINES lines of FILE per request
 //!     bench-client URL - CONNECTIONS REQUESTS          GET, to measure the limit of the client itself
 //!     bench-client URL FILE CONNECTIONS 1 paths        GET each line of FILE; accepts gzip and decompresses it
 //!
-//! Requests are created before the measurement starts. The output includes the client's CPU time, which shows whether the
-//! client or the server was the bottleneck.
+//! Requests are created before the measurement starts. The output includes the client's CPU time, which shows whether
+//! the client or the server was the bottleneck.
 
 use std::error::Error;
 use std::fs;
@@ -294,7 +294,7 @@ fn read_chunks(reader: &mut impl BufRead) -> BoxResult<Vec<u8>> {
 /// The user and system CPU time of this process.
 fn cpu_seconds() -> BoxResult<f64> {
     let stat = fs::read_to_string("/proc/self/stat")?;
-    // The program name comes first. It may contain anything, so the last parenthesis marks its end.
+    // Skip the program name. It is in parentheses and may contain any character, so look for the last `)`.
     let fields = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
     let ticks = fields.split_ascii_whitespace().skip(11).take(2);
     let ticks: f64 = ticks.filter_map(|field| field.parse::<f64>().ok()).sum();

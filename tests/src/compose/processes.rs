@@ -1,5 +1,5 @@
-//! Runs services as processes, for machines without a Docker engine. Each has its own address, its volumes at the
-//! configured paths, and its variables, so that docker-compose.yml is followed exactly. Needs root.
+//! Runs services as processes, for machines without a Docker engine. To follow docker-compose.yml exactly, each process
+//! gets its own address and environment variables, and has its volumes mounted at the configured paths. Needs root.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -18,7 +18,8 @@ use crate::{dist, tools};
 /// The user id of the processes, the same as in our images.
 const USER_ID: u32 = 1500;
 
-/// Mounts an empty overlay over the machine's files, and then the volumes (pairs of source and target, up to `--`).
+/// Mounts an empty overlay over the machine's files, and then mounts the volumes. The volumes are passed as pairs of
+/// source and target arguments, terminated by `--`.
 const ENTER_SCRIPT: &str = r#"
 root=$1
 shift
@@ -78,11 +79,11 @@ fn string_list(value: &Value) -> Vec<String> {
 }
 
 impl ProcessRunner {
-    /// Creates hosts for all services. Returns `None`, and reports that `test` is skipped, if this machine does not
-    /// support it.
+    /// Creates a host for each service. If this machine does not support that, reports that `test` is skipped and
+    /// returns `None`.
     ///
     /// # Panics
-    /// When their prerequisites cannot be created.
+    /// When the services' prerequisites cannot be created.
     #[must_use]
     pub fn new(test: &str) -> Option<Self> {
         if let Err(reason) = tools::find_program("docker-compose", "docker-compose") {
@@ -253,7 +254,8 @@ impl ServiceRunner for ProcessRunner {
         let is_one_shot = |service: &&str| self.services[*service]["restart"] == "no";
         let (one_shot, others): (Vec<&str>, Vec<&str>) =
             services.iter().partition(|name| is_one_shot(name));
-        // Docker would restart the other services until these are done. Here, the others wait for them.
+        // Docker would keep restarting the other services until the one-shot services finish. Here, the one-shot
+        // services simply run first.
         for service in one_shot {
             let status = self.spawn(service).wait().expect("a process");
             assert!(status.success(), "{service}: {status}");

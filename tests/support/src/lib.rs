@@ -1,5 +1,5 @@
-//! Random numbers, seeds and settings for the tests of all crates. Separate from the harness of the process tests, so
-//! that a change there does not recompile unit tests.
+//! Random numbers, seeds and settings for the tests of all crates. This crate is separate from the process-test
+//! harness, so that a change to the harness does not recompile the unit tests.
 
 pub mod random;
 pub mod setting;

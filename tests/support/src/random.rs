@@ -34,7 +34,7 @@ impl SeededRng {
         self.below_u64(count as u64) as usize
     }
 
-    /// Like [`SeededRng::below`].
+    /// Like [`SeededRng::below`], but for `u64`.
     pub fn below_u64(&mut self, count: u64) -> u64 {
         self.next_u64() % count.max(1)
     }
@@ -78,7 +78,8 @@ pub fn seed() -> u64 {
     seed_or(now.map_or(1, |elapsed| elapsed.as_nanos() as u64))
 }
 
-/// The seeds to run: only `TEST_SEED` if it is set, otherwise `0..n`, where `n` comes from `count_variable`.
+/// The seeds to run. If `TEST_SEED` is set, only that seed. Otherwise `0..n`, where `n` is read from the environment
+/// variable `count_variable`.
 #[must_use]
 pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
     match env_seed() {

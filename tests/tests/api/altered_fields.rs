@@ -3,7 +3,7 @@
 use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
 
-/// Returns the numbers of cast, rounded, changed and hidden values.
+/// Changes the type of field `v`. Returns the counts of cast, rounded, changed and hidden values.
 fn alter(client: &Client, new_type: &str) -> Value {
     json!(
         client.rows(

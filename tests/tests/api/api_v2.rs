@@ -196,7 +196,7 @@ fn delete_removes_only_matching_points() {
         (count(&node, "long.m"), count(&node, "long.other")),
         (7, 10)
     );
-    // Without a policy, all policies are affected, as with `DELETE`.
+    // If the bucket names no retention policy, the delete applies to all policies, like `DELETE`.
     assert_eq!(
         delete(&node, "db", MIN_TIME, MAX_TIME, "_measurement='m'").status,
         200

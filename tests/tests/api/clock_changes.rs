@@ -1,6 +1,6 @@
-//! `GROUP BY time(every, offset) tz(…)` on days with a daylight saving change. The time of a row must be the start of
-//! the bucket that contains its points, for every function and both executors. Continuous queries and their backfills
-//! must write these same rows.
+//! Tests `GROUP BY time(every, offset) tz(…)` on days with a daylight saving change. For every function and both
+//! executors, a row's timestamp must be the start of the bucket that contains its points. Continuous queries and their
+//! backfills must write the same rows.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -11,7 +11,8 @@ use serde_json::Value;
 
 const HOUR_NS: i64 = 3_600_000_000_000;
 
-/// Time ranges around DST changes in Rome: start, end, length in hours, and points per daily bucket (from 08:00).
+/// Time ranges around DST changes in Rome. Each entry has the start, the end, the length in hours, and the number of
+/// points in each daily bucket. The buckets start at 08:00 local time.
 const DST_CHANGES: &[(&str, &str, i64, [i64; 4])] = &[
     (
         "2020-03-26T07:00:00Z",
@@ -132,7 +133,7 @@ fn check_daily_buckets(client: &Client, label: &str) {
             (starts.clone(), bucket_counts.to_vec()),
             "{context}"
         );
-        // The buckets of a subquery are whole buckets of the outer statement.
+        // Each bucket of the subquery must coincide with a bucket of the outer statement.
         let statement = format!(
             "SELECT sum(n) FROM (SELECT count(v) AS n FROM m WHERE time >= '{from}' AND \
              time < '{to}' GROUP BY time(1d, 8h) tz('Europe/Rome')) WHERE time >= '{from}' AND \
@@ -180,7 +181,8 @@ const MINUTE_NS: i64 = HOUR_NS / 60;
 const DAY_NS: i64 = 24 * HOUR_NS;
 const TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Zones with DST changes in 2018: by an hour at night, at midnight, and by half an hour.
+/// Time zones whose clocks changed in 2018 in different ways: by an hour during the night, at midnight, or by half an
+/// hour. UTC has no change.
 const ZONES: &[&str] = &[
     "Europe/Berlin",
     "Atlantic/Azores",
@@ -188,11 +190,12 @@ const ZONES: &[&str] = &[
     "Australia/Lord_Howe",
     "UTC",
 ];
-/// 2018-03-15 and 2018-10-01: within the next 35 days each zone but UTC has a DST change.
+/// The starts of two 35-day test periods ("seasons"): 2018-03-15 and 2018-10-01. Each zone except UTC has a DST change
+/// in both.
 const SEASON_STARTS: [i64; 2] = [17_605 * DAY_NS, 17_805 * DAY_NS];
 const SEASON_NS: i64 = 35 * DAY_NS;
 
-/// A continuous query that writes into the measurement with its name.
+/// A continuous query whose target measurement has the same name as the query.
 #[derive(Debug)]
 struct Rollup {
     name: String,
@@ -204,7 +207,7 @@ struct Rollup {
 impl Rollup {
     fn random(number: usize, rng: &mut SeededRng) -> Self {
         const MINUTES: &[u64] = &[180, 200, 360, 420, 720, 1440, 1440, 2880, 10_080];
-        // Each point has a value of its own, so a sum shows every point that is missing or in the wrong interval.
+        // Each test point has a unique value, so a sum reveals any point that is missing or in the wrong interval.
         const FIELDS: &[&str] = &["sum(v)", "sum(v)", "count(v)", "difference(sum(v))"];
         let minutes = MINUTES[rng.below(MINUTES.len())];
         let every = [
@@ -243,7 +246,8 @@ impl Rollup {
         ));
     }
 
-    /// Compares the intervals that begin in a time range with those of one `SELECT` over all points.
+    /// Checks the stored results against one `SELECT` over all points. Only intervals that start in `times` are
+    /// compared.
     fn check(&self, client: &Client, times: std::ops::Range<i64>) {
         let rows = |select: String| {
             let mut rows = client.rows("db", &select);
@@ -261,7 +265,8 @@ impl Rollup {
     }
 }
 
-/// Random rollups and the start of a season. `TEST_SEED` sets the seed, and `ROLLUPS` the number of rollups.
+/// Generates random rollups and picks one of the `SEASON_STARTS`. `TEST_SEED` sets the seed, and `ROLLUPS` the number
+/// of rollups.
 fn random_rollups(default_seed: u64) -> (Vec<Rollup>, i64, SeededRng) {
     let seed = seed_or(default_seed);
     let mut rng = SeededRng::new(seed);

@@ -1,4 +1,4 @@
-//! Both executors must return the same results from several files, and notice a missing file.
+//! Both executors must return the same results when reading several files, and must notice a missing file.
 
 use std::time::Duration;
 
@@ -72,8 +72,9 @@ fn clickhouse_reads_all_files_or_says_which_is_missing() {
     check_multi_file_read("clickhouse");
 }
 
-/// Two series with more points than fit on a page, and one with few. Their fields are a random walk, a counter beyond
-/// the signed range, numbers with few decimals, full-precision floats, and a field that is often absent.
+/// Generates two series that span several pages, and one short series. Their fields are a random walk (`i`), a counter
+/// above the signed range (`u`), numbers with few decimals (`d`), full-precision floats (`x`), and a field that is
+/// usually absent (`rare`).
 fn mixed_series() -> Vec<String> {
     let mut lines = Vec::new();
     for (host, points) in [("a", 9_000_u64), ("b", 20_000), ("c", 100)] {
@@ -93,7 +94,7 @@ fn mixed_series() -> Vec<String> {
     lines
 }
 
-/// A node with these series in a file.
+/// Starts a node and stores the points of `mixed_series` in one data file.
 fn node_with_mixed_series(executor: &str) -> (Sandbox, Node) {
     let sandbox = Sandbox::new()
         .with("flush", "interval_secs", "1")
@@ -119,17 +120,18 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
         rows("SELECT i, d FROM k WHERE d > 99.5 AND i > 100 LIMIT 500"),
         rows("SELECT min(d), max(d), max(x) FROM k WHERE host = 'a'"),
         rows("SELECT max(u), min(u) FROM k"),
-        // ClickHouse used to lose a repeated comparison.
+        // Regression test: with ClickHouse, a comparison that appeared twice used to get lost.
         rows("SELECT i FROM k WHERE i != 51 AND (host = 'c' OR i != 51) LIMIT 50"),
-        // Needs only the counts in the statistics: one field that all points have, and one that some have.
+        // These need only the counts in the file statistics. Every point has `d`, `x` and `u`, but only some have
+        // `rare`.
         rows("SELECT count(d), count(x) FROM k"),
         rows("SELECT count(u), count(rare) FROM k WHERE host != 'b'"),
-        // Needs only the first or last row of each series, which may or may not have a value.
+        // These need only the first or last row of each series, although that row may lack the field.
         rows("SELECT last(i) FROM k"),
         rows("SELECT last(rare) FROM k"),
         rows("SELECT first(i), first(rare) FROM k WHERE time > '2024-01-01T00:00:01Z'"),
         rows("SELECT last(x) FROM k WHERE time < '2024-01-01T00:10:00Z'"),
-        // Needs only the first or the last rows of each group, which may lack the field.
+        // These need only the first or last few rows of each group, although those rows may lack the field.
         rows("SELECT i, x FROM k GROUP BY host ORDER BY time DESC LIMIT 1"),
         rows("SELECT * FROM k GROUP BY host LIMIT 3"),
         rows("SELECT rare FROM k GROUP BY host ORDER BY time DESC LIMIT 2 OFFSET 1"),
@@ -142,7 +144,7 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
     ]
 }
 
-/// Generates a statement about these series.
+/// Generates a random statement that queries the data of `mixed_series`.
 fn random_statement(rng: &mut SeededRng) -> String {
     fn pick(rng: &mut SeededRng, choices: &[&'static str]) -> &'static str {
         choices[rng.below(choices.len())]
@@ -173,7 +175,7 @@ fn random_statement(rng: &mut SeededRng) -> String {
             field.to_string()
         } else {
             let function = pick(rng, FUNCTIONS);
-            // Adjacent floats of this magnitude differ by thousands.
+            // Avoid stddev(u). Its values are so large that adjacent floats are thousands apart.
             let is_imprecise = field == "u" && function.starts_with("stddev");
             function.replace('_', if is_imprecise { "i" } else { field })
         });
@@ -280,7 +282,8 @@ fn filtered_scan_is_chunked_to_fit_memory_limit() {
     );
 }
 
-/// Memtable points share buffers with other series. Those series must not count towards the query's memory.
+/// In the memtable, the selected points share buffers with other series. Those other series must not count towards the
+/// query's memory.
 #[test]
 fn memory_limit_counts_only_selected_memtable_points() {
     let sandbox = Sandbox::new().with("query", "memory_max_mb", "16");
@@ -295,7 +298,8 @@ fn memory_limit_counts_only_selected_memtable_points() {
     assert_eq!(rows.len(), 100);
 }
 
-/// Regression test: once the deleted series had reached its limit, the other one read the delete's time range twice.
+/// Regression test: once the partly deleted series `a` had reached its `LIMIT`, the time range of the delete was read
+/// twice for series `b`.
 #[test]
 fn newest_rows_are_not_duplicated_after_delete() {
     let sandbox = Sandbox::new();

@@ -29,7 +29,7 @@ fn assert_type_conflict(client: &Client, line: &str, types: &str) {
     assert!(text.contains(CONFLICT) && text.contains(types), "{text}");
 }
 
-/// Executes a statement without results.
+/// Executes a statement and checks that it returns an empty result.
 fn execute(client: &Client, statement: &str) {
     let response = client.query("d", statement);
     assert_eq!(
@@ -46,7 +46,7 @@ fn field_has_one_type_per_shard_group() {
     node.client().run("CREATE DATABASE d");
     for restart in [false, true] {
         if restart {
-            // Once from memory and the WAL, once from files.
+            // The first pass reads from memory and the WAL. The restart makes the second pass read from files.
             node.stop();
             node = sandbox.start();
         }
@@ -208,7 +208,7 @@ fn widen_integers_stores_integers_in_float_fields() {
     client.run("CREATE DATABASE d");
     assert_stored(client, "m v=1.5 1600000000000000000");
     assert_stored(client, "m v=42i 1600000000000000001");
-    // The field is also a float in other shard groups, and in a request that contains both types.
+    // Integers are also widened in other shard groups, and in a request that contains both types.
     assert_stored(client, "m v=7i 1610000000000000000");
     assert_stored(client, "m v=0.5 1610000000000000001");
     assert_stored(client, "n v=1i 1\nn v=2.5 2");

@@ -153,7 +153,8 @@ fn errors_are_json_with_influxdb_text() {
     );
 }
 
-/// As in InfluxDB 1.6.7, errors that the client can fix take precedence, and only their points count as dropped.
+/// As in InfluxDB 1.6.7, errors that the client can fix take precedence over "points beyond retention policy". Only the
+/// points with such errors then count as dropped.
 #[test]
 fn points_beyond_retention_do_not_hide_other_errors() {
     let sandbox = Sandbox::new();
@@ -227,7 +228,7 @@ fn request_bodies_may_be_compressed_and_chunked() {
         .send("POST", "/write?db=db", &gzip, &compressed)
         .unwrap();
     assert_eq!(reply.status, 204, "{}", reply.text());
-    // A reader of unknown length is sent in chunks, as Telegraf does.
+    // A body of unknown length is sent with chunked encoding, which is what Telegraf uses.
     let plain = std::io::Cursor::new(lines(20_000));
     let body = SendBody::from_owned_reader(plain);
     let reply = client.send("POST", "/write?db=db", &[], body).unwrap();
@@ -250,8 +251,8 @@ fn request_bodies_may_be_compressed_and_chunked() {
     assert_eq!(reply.status, 400, "{}", reply.text());
 }
 
-/// A client that sends everything before it reads must still receive the reason for the rejection, and can reuse the
-/// connection.
+/// A client that sends the whole body before reading the response must still receive the reason for the rejection, and
+/// must be able to reuse the connection.
 #[test]
 fn connection_can_be_reused_after_a_large_write_is_rejected() {
     let sandbox = Sandbox::new();
@@ -339,7 +340,8 @@ fn query_sees_preceding_write() {
     }
 }
 
-/// While files cannot be written, memory fills up. Writes then get Retry-After, and no accepted point is lost.
+/// While data files cannot be written, the memtable fills up. Writes are then rejected with `Retry-After`, and no
+/// accepted point is lost.
 #[test]
 fn full_memtable_applies_backpressure_without_loss() {
     let sandbox = Sandbox::new()
@@ -349,7 +351,7 @@ fn full_memtable_applies_backpressure_without_loss() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
-    // A file in place of the database's directory.
+    // Make flushes fail by putting a file where the database's directory belongs.
     let obstacle = sandbox.data_dir().join("db");
     fs::write(&obstacle, "in the way").unwrap();
     let batch = |number: u32| -> String {

@@ -45,7 +45,7 @@ fn query_with_stalled_client_can_be_killed() {
             .first()
             .copied()
     });
-    // The query waits for its reader and would run until somebody kills it.
+    // The query is blocked on its client, which does not read, so it would run until it is killed.
     assert_eq!(running_query_ids(client, "SELECT * FROM m"), [id]);
     let _response = client.query("", &format!("KILL QUERY {id}"));
     wait::until("the query has ended", TIMEOUT, || {

@@ -43,7 +43,7 @@ fn default_limits_accept_what_influxdb_accepts() {
     client.write("db", &points);
     let count = client.rows("db", "SELECT count(v) FROM p");
     assert_eq!(count[0][1], json!(600_000));
-    // Larger than the body size limit, which applies before decompression.
+    // This body exceeds the size limit only after decompression. The limit applies to the compressed size.
     let line = format!("t s=\"{}\" ", "x".repeat(400));
     let points: String = (0..100_000).map(|n| format!("{line}{n}\n")).collect();
     assert!(points.len() > 40_000_000);
@@ -81,7 +81,7 @@ fn decompressed_body_has_separate_size_limit() {
 const ROWS: u32 = 200_000;
 const TEXT_LENGTH: usize = 150;
 
-/// As in InfluxDB 1.13, whose setting `skip-field-size-validation` is `write.max_string_bytes` here.
+/// Matches InfluxDB 1.13. The counterpart of its `skip-field-size-validation` setting is `write.max_string_bytes`.
 #[test]
 fn string_fields_have_maximum_length() {
     const MAX_BYTES: usize = 1 << 20;
@@ -109,8 +109,8 @@ fn string_fields_have_maximum_length() {
     }
 }
 
-/// The timeout of a query does not include the time that its client needs to read, with either executor. The response
-/// is larger than the buffers between node and client.
+/// With either executor, time spent waiting for the client to read does not count towards the query timeout. The test's
+/// response is larger than the buffers between node and client.
 #[test]
 fn query_timeout_excludes_client_read_time() {
     for executor in ["direct", "clickhouse"] {

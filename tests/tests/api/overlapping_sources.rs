@@ -1,4 +1,5 @@
-//! Queries that are answered without reading all points, on series whose points are in several overlapping sources.
+//! Queries that are answered without reading all points, on series that are spread over overlapping data files and the
+//! memtable.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,7 @@ const START_S: u64 = 1_704_067_200;
 const HOSTS: usize = 8;
 const BATCH_COUNT: usize = 5;
 
-/// The second field is rare, and the third one is in every point.
+/// In the generated points, `v` is usually present, `w` is present less often, and `n` is always present.
 const FIELDS: [&str; 3] = ["v", "w", "n"];
 
 /// The values of each point, by host and second.

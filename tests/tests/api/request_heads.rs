@@ -1,4 +1,5 @@
-//! Request heads as hand-written clients send them, and requests that are rejected before their body is read.
+//! Request heads (request line and headers) as hand-written clients send them, and requests that are rejected before
+//! their body is read.
 
 use std::io::Write;
 use std::time::Duration;
@@ -120,7 +121,7 @@ fn request_head_size_is_limited() {
         let reply = connection.read_reply().unwrap();
         assert_eq!(reply.status, 200, "{length}: {reply:?}");
         assert!(reply.body.contains("[[1,1]]"), "{length}: {}", reply.body);
-        // The next request is not read as a continuation.
+        // The next request on the connection must not be mistaken for part of the long one.
         let next = connection
             .request("GET", "/query?q=SHOW+DATABASES", "")
             .unwrap();
@@ -156,8 +157,8 @@ fn credentials_in_long_url_are_checked() {
     node.stop();
 }
 
-/// The server refuses everything that two parsers could interpret as different requests, and never reads the rest of
-/// the connection.
+/// The server rejects any request that two HTTP parsers could interpret differently, and reads nothing more from that
+/// connection.
 #[test]
 fn ambiguous_request_closes_connection() {
     let sandbox = Sandbox::new();
@@ -235,7 +236,7 @@ fn incomplete_head_times_out_with_408() {
     node.stop();
 }
 
-/// The gauge of memory used by bodies.
+/// Reads the gauge of the memory used by request bodies.
 fn body_bytes(node: &Node) -> f64 {
     let metrics = node.client().get("/metrics").text();
     let line = metrics
@@ -275,7 +276,7 @@ fn unauthorized_write_is_rejected_before_body() {
     ] {
         let mut connection = RawConnection::connect(node.address()).unwrap();
         let mut sender = connection.sender();
-        // Only a part of the body. The client sends the rest after the response.
+        // Send only half of the body now, and the rest after the response.
         let head = format!("POST {target} HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n");
         sender.write_all(head.as_bytes()).unwrap();
         sender.write_all(&[b'x'; 500_000]).unwrap();
@@ -297,7 +298,8 @@ fn unauthorized_write_is_rejected_before_body() {
     node.stop();
 }
 
-/// Responds without requesting the body. The connection is closed, because the client may send the body anyway.
+/// The server rejects the request without asking for its body. It then closes the connection, because the client may
+/// send the body anyway.
 #[test]
 fn rejected_request_gets_no_100_continue() {
     let sandbox = Sandbox::new();

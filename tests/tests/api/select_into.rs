@@ -24,7 +24,8 @@ fn export(client: &Client, database: &str) -> BTreeSet<String> {
     values.collect()
 }
 
-/// Points whose fields have a random type in each measurement and, if `types_vary`, in each shard group.
+/// Generates random points. Each field gets a random type per measurement. If `types_vary`, the type is also chosen
+/// anew for each shard group.
 fn random_points(rng: &mut SeededRng, types_vary: bool) -> BTreeSet<String> {
     let mut lines = BTreeSet::new();
     for (measurement, field) in (0..5).flat_map(|m| [(m, "value"), (m, "other")]) {

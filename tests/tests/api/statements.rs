@@ -1,4 +1,4 @@
-//! The statement summary and the log of slow statements, and the secrets that neither may contain.
+//! Tests the statement summary and the slow statement log. Neither may contain secrets.
 
 use process_tests::client::url_encode;
 use process_tests::{Client, Node, Sandbox};
@@ -20,7 +20,7 @@ fn start_with_data(sandbox: &Sandbox) -> Node {
     node
 }
 
-/// Every ClickHouse scan takes this path: it starts as a short query, is abandoned, and restarts as a long one.
+/// A query that scans with ClickHouse always starts as a short query, is abandoned, and restarts as a long query.
 #[test]
 fn restarted_long_query_counts_as_one_statement() {
     let node = start_with_data(&Sandbox::new().with("query", "executor", "\"clickhouse\""));
@@ -95,7 +95,7 @@ fn failures_are_counted_with_last_error() {
         (&json!(2), &json!(2))
     );
     assert_eq!(entry["last_error"], "database not found: nosuch");
-    // Texts that are not statements share one entry per kind of error.
+    // Queries that fail to parse share one entry per kind of error.
     for text in [
         "SELEKT 1",
         "SHOW NOSUCH",

@@ -67,7 +67,7 @@ fn datagrams_are_stored_in_auto_created_database() {
     assert_eq!(stats["tags"]["bind"], json!(sandbox.udp_address()));
 }
 
-/// A point without a time gets its time of arrival, so two such points remain separate.
+/// A point without a timestamp is stamped with its arrival time, so two such points remain distinct.
 #[test]
 fn points_without_timestamp_stay_distinct() {
     let sandbox = udp_sandbox();

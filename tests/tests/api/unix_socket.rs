@@ -27,7 +27,7 @@ fn unix_socket_accepts_writes() {
         node.client().rows("db", "SELECT v FROM m"),
         [[json!(1), json!(1)]]
     );
-    // A killed node leaves its socket file, which the next one replaces.
+    // A killed node leaves its socket file behind. The node replaces the file when it restarts.
     node.kill();
     assert!(path.exists());
     let node = sandbox.start();

@@ -48,7 +48,7 @@ fn unauthenticated_status(client: &Client, state: &str) -> u16 {
     max_status.unwrap()
 }
 
-/// The status of each route for a user who may read the database `d`, for one who may write to it, and for the admin.
+/// Routes with their expected status for three users: a reader of database `d`, a writer of `d`, and the admin.
 const EXPECTED_STATUSES: [(&str, &str, &str, [u16; 3]); 6] = [
     ("GET", "/query?db=d&q=SHOW%20SERIES", "", [200, 403, 200]),
     ("GET", "/query?q=SHOW%20USERS", "", [403, 403, 200]),
@@ -130,7 +130,7 @@ fn wiped_node_rejects_new_first_admin() {
     wipe(cluster.nodes[2].sandbox.path(), &STATE_DIRS);
     cluster.nodes[2].start_database();
     assert_eq!(unauthenticated_status(cluster.client(2), "emptied"), 503);
-    // The cluster's admin cannot be authenticated there either.
+    // The wiped node cannot authenticate the cluster's admin either.
     assert_eq!(
         run_as(cluster.client(2), ADMIN_TOKEN, "SHOW USERS").status,
         503

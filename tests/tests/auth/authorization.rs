@@ -7,7 +7,7 @@ use process_tests::node::quote_path;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::Value;
 
-/// The users of the matrix, with the statements that grant their privileges.
+/// The test users, with the statements that grant their privileges.
 const USERS: [(&str, &str); 5] = [
     ("nobody", ""),
     ("reader", "GRANT READ ON db TO reader"),
@@ -15,12 +15,12 @@ const USERS: [(&str, &str); 5] = [
     ("both", "GRANT ALL ON db TO both"),
     ("admin", ""),
 ];
-/// The indexes of the columns in [`ROUTE_CASES`]: no credentials, a wrong password, then the users.
+/// The first two indexes into the statuses of a [`ROUTE_CASES`] entry. The statuses for the test users follow.
 const ANONYMOUS: usize = 0;
 const WRONG_PASSWORD: usize = 1;
 
-/// Method, target, body, and the status for each of: no credentials, a wrong password, nobody, reader, writer, both,
-/// admin.
+/// Method, target, body and expected statuses. The statuses are, in order, for no credentials, a wrong password, and
+/// the users `nobody`, `reader`, `writer`, `both` and `admin`.
 type RouteCase = (&'static str, &'static str, &'static str, [u16; 7]);
 
 const ROUTE_CASES: &[RouteCase] = &[
@@ -487,7 +487,7 @@ fn continuous_query_runs_with_owner_privileges() {
     create("reader", "forbidden");
     run_as_admin(client, "GRANT READ ON db TO reader");
     create("both", "allowed");
-    // Write current points until an interval of one second with points has ended.
+    // Keep writing points at the current time until the query has processed a one-second interval that contains some.
     wait::until(
         "the authorized query has run",
         Duration::from_secs(30),

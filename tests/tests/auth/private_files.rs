@@ -55,7 +55,7 @@ fn files_are_private_and_old_permissions_are_tightened() {
     assert!(status.unwrap().success());
     assert_eq!(exposed_paths(), Vec::<PathBuf>::new());
 
-    // The permissions that older versions left.
+    // Simulate the looser permissions that older versions used.
     cluster.nodes[0].kill();
     for subdir in &subdirs[..4] {
         let mut files = process_tests::node::find_files(&home.join(subdir), "");

@@ -26,7 +26,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
         directory.path().join("cert.pem"),
         directory.path().join("key.pem"),
     );
-    // As documented: one certificate for all nodes, without their addresses.
+    // As the manual describes, all nodes share one certificate, which does not list their addresses.
     tools::run(
         Command::new("openssl")
             .args(["req", "-x509", "-newkey", "rsa:4096", "-nodes"])
@@ -198,7 +198,7 @@ fn nodes_authenticate_each_other_by_certificate() {
     let forged = [&forged[..], &["--data-binary", "m v=9 9", &url]].concat();
     assert!(curl(&forged).ends_with(" 403"));
 
-    // The CA is replaced while all nodes are running. A node that starts afterwards knows only the new one.
+    // Replace the CA while all nodes are running. A node that starts afterwards knows only the new CA.
     let expiry = |address: &String| {
         const NAME: &str = "hyperbytedb_replicator_tls_certificate_expires_timestamp_seconds ";
         let metrics = curl(&[&format!("https://{address}/metrics")]);

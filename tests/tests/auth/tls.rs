@@ -29,7 +29,7 @@ fn start_with_certificate(pair: &CertifiedKey) -> (Sandbox, Node) {
     (sandbox, node)
 }
 
-/// The output of curl: the body, followed by version and status.
+/// Runs curl and returns its output: the body, followed by the HTTP version and the status.
 fn curl(authority: &CertificateAuthority, arguments: &[&str]) -> String {
     let mut command = Command::new("curl");
     command

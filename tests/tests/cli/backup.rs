@@ -210,7 +210,7 @@ fn lost_catalog_is_rebuilt_from_data_files() {
     assert_eq!(node.client().query("d", QUERIES[0]), expected);
 }
 
-/// The same commands with a bucket as the location.
+/// Runs the backup and restore commands against an S3 bucket.
 #[test]
 fn s3_backup_restores_identical_node() {
     for service in S3Service::all() {

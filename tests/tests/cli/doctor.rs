@@ -29,7 +29,7 @@ fn populate(server: &Client, now: u64) {
     );
 }
 
-/// Uses the older option names, which must keep working.
+/// Runs doctor. Deliberately uses the older option names, which must keep working.
 fn run_doctor(
     sandbox: &Sandbox,
     influxdb_url: &str,
@@ -336,7 +336,7 @@ fn doctor_accepts_tsi1_differences_caused_by_a_rollup_with_fewer_tags() {
     pair.write_file("log", access_log("telegraf", &["SELECT * FROM year.cpu"]));
     let rules = ["#tags-of-other-policies", "#series-of-other-policies"];
     pair.assert_doctor(&["--access-log", "log"], 0, &rules);
-    // The rule does not excuse an additional series in the default policy.
+    // These rules for known differences must not hide an extra series in the default policy.
     pair.node
         .client()
         .write("telegraf", "cpu,host=stray idle=1");
@@ -375,7 +375,7 @@ fn doctor_says_which_server_denied_access_and_which_option_to_use() {
     );
 }
 
-/// Mocks Grafana's API, because Grafana itself is not packaged. Requests must carry the token `t`.
+/// Mocks Grafana's API, because Grafana itself is not available as a package. Requests must carry the token `t`.
 fn serve_grafana(routes: Vec<(&'static str, u16, Value)>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));

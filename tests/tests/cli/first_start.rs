@@ -1,4 +1,4 @@
-//! Starts a node with the variables and the configuration file of InfluxDB's container image.
+//! Starts a node with the environment variables and configuration file that InfluxDB's container image uses.
 
 use std::fs;
 
@@ -43,7 +43,7 @@ fn influxdb_image_variables_create_database_and_users_once() {
     assert_eq!(status(drop_request), 200);
     node.stop();
 
-    // A dropped object is not created again.
+    // The dropped database is not created again after a restart.
     let node = sandbox.start();
     let databases = node
         .client()

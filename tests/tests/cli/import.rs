@@ -310,7 +310,7 @@ fn complete_lines_of_a_truncated_file_are_imported() {
     assert!((10_000..40_000).contains(&written), "{output:?}");
     let rows = fixture.rows("SELECT count(v), last(v) FROM m");
     assert_eq!(rows[0][1], json!(written));
-    // The last line is the same as before the truncation.
+    // The last imported line is intact: its value was not cut short by the truncation.
     assert_eq!(rows[0][2].as_f64(), Some(noise(written - 1) as f64));
 }
 
@@ -358,7 +358,7 @@ fn csv_can_be_imported_in_any_encoding_and_dialect() {
         assert_eq!(actual, expected, "{name}");
         fixture.client().run("DROP DATABASE d; CREATE DATABASE d");
     }
-    // A pipe cannot be read twice.
+    // Import must also work from standard input, which cannot be read twice.
     let path = fixture.write_file("piped", SAMPLE_CSV);
     let mut piped =
         fixture.command(&[&["import", "--db", "d", "--path", "-"], &options[..]].concat());

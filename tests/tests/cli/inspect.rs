@@ -167,7 +167,7 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
     assert_eq!(client.query("db", query), expected);
     let _deleted = client.query("db", "DELETE FROM m WHERE host = 'h7'");
     compact();
-    // Compacted files are deleted a moment later.
+    // Files that compaction has replaced are deleted after a short delay.
     wait::until("no file has the host", Duration::from_secs(30), || {
         let has_host = |file: &PathBuf| {
             let (_, text) = run(

@@ -210,7 +210,7 @@ fn data_can_be_migrated_from_files_backups_or_a_running_server() {
             &query_all(target.node.client(), &USER_QUERIES),
         );
     }
-    // The points of the running server equal those in its files.
+    // The points migrated from the running server must also match InfluxDB's files.
     let output = live_target.migrate("verify", path_str(files.path()));
     assert_eq!(output.status, Some(0), "{}", output.text);
 }
@@ -260,7 +260,7 @@ fn passwords_are_migrated_and_continuous_queries_are_created_only_by_finish() {
 fn series_with_a_missing_point_is_reported_by_verify() {
     let influxdb = InfluxDb::start().unwrap();
     populate(influxdb.client());
-    // A second start writes the WAL to files.
+    // Stop InfluxDB and migrate from its files.
     let files = influxdb.stop();
     let target = TargetNode::start();
     let output = target.migrate("run", path_str(files.path()));
@@ -339,7 +339,7 @@ fn run_that_would_undo_newer_data_is_rejected() {
     assert!(rename.contains("being migrated"), "{rename}");
 
     let write_shadow_copy = || {
-        // The user hyperbytedb_migration with the password x.
+        // Basic authentication as `hyperbytedb_migration:x`.
         let login = [("authorization", "Basic aHlwZXJieXRlZGJfbWlncmF0aW9uOng=")];
         client
             .send("POST", "/write?db=d", &login, "m v=3 3")

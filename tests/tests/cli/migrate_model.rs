@@ -1,11 +1,11 @@
 //! Black-box tests of a migration from a real InfluxDB, driven by seeds.
 //!
 //! `scenario` migrates a server that is in use, and compares the result with a ledger of acknowledged changes.
-//! `planted_faults` corrupts a complete migration, and expects `migrate verify` to name each fault.
+//! `planted_faults` injects faults after a complete migration, and expects `migrate verify` to report each one.
 //!
-//! `make migration` runs many seeds. `MIGRATION_SEEDS=200` sets the number of runs, `PLANTED_SEEDS=10` the number of
-//! rounds of 20 faults, and `TEST_SEED=7` repeats one. The seed does not determine when `migrate` is killed, so a
-//! repeated run can behave differently; a failure prints the history.
+//! `make migration` runs many seeds. `MIGRATION_SEEDS=200` sets the number of `scenario` runs. `PLANTED_SEEDS=10` sets
+//! the number of `planted_faults` rounds, with 20 faults each. `TEST_SEED=7` repeats a single seed. The seed does not
+//! determine when `migrate` is killed, so a repeated run can behave differently. A failure prints the run's history.
 
 mod change;
 mod generate;

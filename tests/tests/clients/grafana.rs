@@ -64,7 +64,7 @@ fn query_editor_lists_policies() {
     );
 }
 
-/// Grafana's streaming parser depends on the order of the JSON members.
+/// Grafana's streaming parser depends on the order of the keys in JSON objects.
 #[test]
 fn columns_precede_values_in_the_response_to_a_panel_query() {
     let sandbox = Sandbox::new();

@@ -20,7 +20,7 @@ fn integration_can_connect_write_and_read() {
     let mut command = Command::new(python);
     let output = tools::run(command.args([script_path("home_assistant.py").as_str(), node.port()]));
     assert!(output.ends_with("all good\n"), "{output}");
-    // These names become part of file names.
+    // Restart to flush the points, because measurement names such as `°C` become part of file names.
     node.stop();
     let node = sandbox.start();
     let rows = node.client().rows(

@@ -68,8 +68,8 @@ fn cli_can_import_a_dump() {
         "# DDL\nCREATE DATABASE imported WITH NAME forever\n\n# DML\n\
          # CONTEXT-DATABASE: imported\n# CONTEXT-RETENTION-POLICY: forever\n\n",
     );
-    // More lines than fit into one request of the importer, with one field per line, as `influx_inspect export` writes
-    // them.
+    // Generate more lines than the importer sends in one request. Each line has one field, as in the output of
+    // `influx_inspect export`.
     for n in 0..6000 {
         dump.push_str(&format!(
             "load,host=h{} a={n} {}\n",

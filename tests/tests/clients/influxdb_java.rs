@@ -7,7 +7,7 @@ use crate::replay::{
     FORM_CONTENT_TYPE, assert_empty_result, assert_error, assert_written, results, rows, send,
 };
 
-/// The library uses MessagePack only with version 1.4 or later.
+/// The library uses MessagePack only if the server reports version 1.4 or later.
 #[test]
 fn library_can_ping_write_and_query() {
     let sandbox = Sandbox::new();

@@ -66,7 +66,7 @@ fn subscription_is_created_listed_and_dropped() {
     );
 }
 
-/// In the other formats, the list is an array in MessagePack and a cell with commas in CSV.
+/// The list of destinations is an array in MessagePack, and a single comma-separated cell in CSV.
 #[test]
 fn destinations_are_listed_in_every_format() {
     let sandbox = Sandbox::new();

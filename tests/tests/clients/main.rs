@@ -1,6 +1,6 @@
-//! Programs and libraries that people use with InfluxDB 1.x. If a package registry has them, the tests run the
-//! published version. Otherwise, they replay the requests in the client's source and check the responses as the source
-//! does.
+//! Tests the programs and libraries that people use with InfluxDB 1.x. If a client is available from a package
+//! registry, the tests run the published version. Otherwise they replay the requests found in the client's source code,
+//! and check the responses the way that code does.
 
 mod chronograf;
 mod collectd;

@@ -1,5 +1,5 @@
-//! Node-RED: node-red-contrib-influxdb. It uses the library `influx` (see `node_influx.rs`) or, in its modes for
-//! 1.8-flux and 2.0, the library for version 2.
+//! Node-RED's node-red-contrib-influxdb package. It uses the `influx` library (see `node_influx.rs`), except in its
+//! "1.8-flux" and "2.0" modes, where it uses the InfluxDB 2.x client library.
 
 use process_tests::Sandbox;
 use serde_json::json;

@@ -126,7 +126,8 @@ fn v2_output_plugin_can_write_points() {
     assert_error(&rejection, 404, "database not found: \"nowhere\"");
 }
 
-/// The input plugin expects an object of objects. Apart from five special keys, each entry must describe a point.
+/// The input plugin expects a JSON object whose values are objects. Except for five special keys, each entry must
+/// describe a point.
 #[test]
 fn input_plugin_can_parse_debug_vars() {
     let sandbox = Sandbox::new();

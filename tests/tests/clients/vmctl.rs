@@ -44,7 +44,7 @@ fn vmctl_migrates_all_points() {
         let health = victoria.send("GET", "/health", &[], ()).ok()?;
         (health.status == 200).then_some(())
     });
-    // vmctl draws a progress bar and exits if there is no terminal.
+    // vmctl draws a progress bar and exits if it has no terminal, so run it under `script`.
     let command = format!(
         "{} influx -s --influx-database leaving --influx-addr {} --vm-addr http://{address}",
         vmctl.display(),

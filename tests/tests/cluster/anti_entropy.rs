@@ -15,7 +15,7 @@ fn has_count(count: u64) -> impl Fn(&Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
 }
 
-/// Nodes that flush to files and compare their data as often as possible.
+/// Configures a cluster whose nodes flush and run anti-entropy every second.
 fn eager_sync_cluster(count: usize) -> Cluster {
     let mut cluster = Cluster::new(count);
     cluster.set("flush", "interval_secs", "1");
@@ -23,7 +23,8 @@ fn eager_sync_cluster(count: usize) -> Cluster {
     cluster
 }
 
-/// Writes until all earlier entries have left the WALs, so that missing data can only come from files.
+/// Writes filler data until all earlier entries have been truncated from the WALs. After that, a node can get its
+/// missing data only from data files.
 fn truncate_wals(cluster: &Cluster) {
     let wal_info = |node: &ClusterNode| -> Option<Value> {
         let config = node.sandbox.write_config().display().to_string();
@@ -114,15 +115,16 @@ fn gap_without_hints_is_repaired_from_files() {
     for time in 2..=100 {
         cluster.client(0).write("d", &format!("m v={time} {time}"));
     }
-    // Entries that are no longer retained for a peer become a gap after a timeout.
+    // With hinted handoff off, entries are kept for an unreachable peer only until a timeout. Wait for them to become a
+    // gap.
     std::thread::sleep(Duration::from_secs(4));
     cluster.nodes[1].start();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(100));
     cluster.wait_in_sync(1);
 }
 
-/// All data was written to the node that loses its disk. Its WAL, which the other nodes replicated, is gone, and
-/// their own WALs were always empty.
+/// All data is written through the node that then loses its disk. The other nodes replicated its WAL, but that WAL is
+/// now gone, and their own WALs never held any entries.
 #[test]
 fn wiped_node_never_returns_partial_results() {
     let mut cluster = eager_sync_cluster(3).start_all();
@@ -155,8 +157,8 @@ fn wiped_node_never_returns_partial_results() {
     }
 }
 
-/// Simulates a virtual machine that is reset to a snapshot. Other nodes have entries of its WAL that it now replaces
-/// with different ones.
+/// Simulates a virtual machine that is reset to a snapshot. The node then reuses WAL positions for new entries,
+/// although its peers have already received different entries at those positions.
 #[test]
 fn node_restored_from_snapshot_converges_with_peers() {
     let mut cluster = eager_sync_cluster(3).start_all();
@@ -193,7 +195,7 @@ fn node_restored_from_snapshot_converges_with_peers() {
     }
 }
 
-/// No later write reveals the missing data to the other nodes.
+/// The node must recover even though no later write reveals to its peer that data is missing.
 #[test]
 fn node_that_lost_only_wal_recovers_from_peer() {
     let mut cluster = Cluster::new(2);
@@ -265,7 +267,7 @@ fn lost_file_and_flipped_bit_are_repaired() {
     }
 }
 
-/// Tombstones are purged once all nodes have the older data, and the deleted points do not reappear.
+/// Tombstones are purged once all nodes have the data that precedes them. The deleted points must not reappear.
 #[test]
 fn tombstones_are_purged_without_resurrecting_points() {
     let mut cluster = eager_sync_cluster(3).start_all();
@@ -281,7 +283,7 @@ fn tombstones_are_purged_without_resurrecting_points() {
             .find(|line| line.starts_with("hyperbytedb_tombstones "));
         line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok()) == Some(0.0)
     };
-    // Tombstones are purged once every 60 rounds.
+    // Tombstones are purged once every 60 anti-entropy intervals.
     wait::until("all tombstones are purged", RECOVERY_TIMEOUT * 3, || {
         cluster.client(0).write("d", "n v=1");
         std::thread::sleep(Duration::from_millis(200));

@@ -31,14 +31,14 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     cluster.nodes[0].start();
     cluster.nodes[1].start();
     cluster.wait_for_leader();
-    // The others have the schema and receive new writes.
+    // The empty node adopts the first node's schema, and new writes reach both.
     cluster.wait_converged("d", "SHOW RETENTION POLICIES", |response| {
         response.to_string().contains("year")
     });
     cluster.client(1).write("d", "new v=1 1700000000000000000");
     cluster.client(0).write("d", "new v=2 1700000000000000001");
     wait_for_count(&cluster, "SELECT count(v) FROM new", 2);
-    // They fetch the older data.
+    // It also fetches the first node's older data.
     wait_for_count(&cluster, "SELECT count(v) FROM old", 1);
     let term = wait::until("nothing is missing", RECOVERY_TIMEOUT, || {
         let members = &cluster.nodes[..2];
@@ -46,7 +46,7 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
         let term = members[0].replicator_metric("raft_term");
         term.filter(|_| members.iter().all(has_no_gaps))
     });
-    // The third node would lose its data.
+    // The third node must not join, because joining would make it lose its data.
     cluster.nodes[2].start();
     wait::until("the node logs why it cannot join", RECOVERY_TIMEOUT, || {
         let log = cluster.nodes[2].replicator_log();
@@ -73,7 +73,8 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     }
 }
 
-/// A member that runs standalone must not change the schema, because it would diverge permanently from the cluster's.
+/// A member that runs standalone must not change its schema, because that schema would then differ permanently from
+/// the cluster's.
 #[test]
 fn member_in_standalone_mode_accepts_writes_but_not_ddl() {
     let mut cluster = Cluster::start(3);
@@ -158,7 +159,7 @@ fn members_can_be_added_removed_and_readded() {
     assert!(removed.status.success(), "{removed:?}");
     wait_for_members(&cluster, 3);
 
-    // With its old data, it may not rejoin, and refuses writes that would reach no other node.
+    // The removed node may not rejoin while it has its old data. It refuses writes, which would reach no other node.
     cluster.nodes[2].start();
     wait::until("its writes are refused", RECOVERY_TIMEOUT, || {
         let reply = cluster
@@ -169,7 +170,7 @@ fn members_can_be_added_removed_and_readded() {
     });
     cluster.nodes[2].kill();
 
-    // After its data is deleted and it is added again, it is a member.
+    // Once its data is deleted, the node can be added again.
     for subdir in ["data", "wal", "meta", "replicator"] {
         fs::remove_dir_all(cluster.nodes[2].sandbox.path().join(subdir)).unwrap();
     }
@@ -187,7 +188,8 @@ fn members_can_be_added_removed_and_readded() {
     });
 }
 
-/// The first node usually starts the first election. It must not take back the leadership that it handed over.
+/// The first node usually starts the first election and becomes the leader. After it is drained, it must not take the
+/// leadership back.
 #[test]
 fn drained_leader_does_not_regain_leadership() {
     let mut cluster = Cluster::start(4);
@@ -205,7 +207,7 @@ fn drained_leader_does_not_regain_leadership() {
         if is_last_round {
             break;
         }
-        // After a restart of all nodes, the first one is again ahead of the others.
+        // Restart all replicators. The first node has the shortest election timeout, so it is again likely to win.
         for node in &mut cluster.nodes {
             node.kill_replicator();
         }
@@ -238,7 +240,7 @@ fn force_new_cluster_recovers_from_last_node() {
     assert!(forced.status.success(), "{forced:?}");
     cluster.nodes[0].start_replicator();
     cluster.change_schema(0, "", "CREATE DATABASE e");
-    // With its old data, a node belongs to another cluster. Without it, the node can join.
+    // While a former member has its old data, it belongs to another cluster. Once wiped, it can join the new one.
     cluster.nodes[1].start();
     wait::until("they refuse each other", RECOVERY_TIMEOUT, || {
         let log = cluster.nodes[1].replicator_log();

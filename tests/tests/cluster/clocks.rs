@@ -53,7 +53,7 @@ fn later_write_wins_after_clock_jump() {
             (clock_offset_ms(&cluster)?.abs_diff(shift * 1000) < 60_000).then_some(())
         });
         assert_later_write_wins(&cluster, round);
-        // The risk is highest right after the jump.
+        // Repeat the check, because ordering errors are most likely right after the jump.
         assert_later_write_wins(&cluster, round + 2);
     }
     cluster.change_schema(2, "d", "DELETE FROM g");
@@ -73,7 +73,7 @@ fn later_write_wins_after_start_with_skewed_clock() {
         cluster.nodes[2].kill();
         clock.set(shift);
         cluster.nodes[2].start();
-        // Immediately, before the node has compared its clock.
+        // Write immediately, before the node has compared its clock with its peers.
         assert_later_write_wins(&cluster, round);
     }
     let timeout = Duration::from_secs(20);

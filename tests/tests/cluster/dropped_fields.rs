@@ -92,7 +92,8 @@ fn drop_field_rejects_unknown_names() {
     assert!(client.rows("d", "SHOW MEASUREMENTS").is_empty());
 }
 
-/// A disconnected node neither keeps the field nor restores it through the writes that it received meanwhile.
+/// A node that is disconnected during the drop must not keep the field. Nor may the writes that it accepted while
+/// disconnected bring the field back.
 #[test]
 fn disconnected_node_does_not_resurrect_dropped_field() {
     let mut cluster = Cluster::new(3);

@@ -1,5 +1,5 @@
-//! Three nodes under all faults at once: killed or paused processes, cut, slow or reset connections, clock jumps,
-//! replaced certificates and a lost disk, while all nodes receive writes and schema changes.
+//! Runs three nodes under all kinds of faults at once, while they receive writes and schema changes. Processes are
+//! killed or paused, connections are cut, slowed or reset, clocks jump, certificates are replaced, and a disk is lost.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,7 +14,7 @@ use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Cluster, WriterPool, setting};
 
 const NODES: usize = 3;
-/// Series that exist from the start, some of which are deleted.
+/// The number of series that exist from the start. The test deletes some of them.
 const INITIAL_SERIES: usize = 200;
 /// The longest time between two renewals of the nodes' shared certificate.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(20);
@@ -47,7 +47,7 @@ impl ProxyLinks {
         self.0.iter().filter(is_match).map(|(.., proxy)| proxy)
     }
 
-    /// Drops the data from one node to another, regardless of the node that opened the connection.
+    /// Drops the data from one node to another, no matter which of them opened the connection.
     fn block(&self, from: usize, to: usize) {
         for proxy in self.between(from, to) {
             proxy.set(LinkFaults::BLOCKED, LinkFaults::default());
@@ -64,8 +64,8 @@ impl ProxyLinks {
     }
 }
 
-/// Injects a random fault and returns its description. A killed or paused process is running again on return; other
-/// faults persist.
+/// Injects a random fault and returns its description. A killed or paused process is running again by the time this
+/// function returns. Other faults stay in effect.
 fn inject_fault(
     rng: &mut SeededRng,
     cluster: &mut Cluster,
@@ -92,7 +92,7 @@ fn inject_fault(
             format!("both processes of {index} are killed")
         }
         3 => {
-            // This can exceed the election timeout of the others.
+            // The pause can exceed the other nodes' election timeout.
             let is_database = rng.below(2) == 0;
             for signal in ["STOP", "CONT"] {
                 match &node.database {
@@ -208,7 +208,7 @@ fn no_write_or_delete_is_lost_under_random_faults() {
     };
     cluster.wait_converged("d", "SELECT count(v) FROM old", has_all);
 
-    // Data that exists only on a lost disk is lost. Therefore, the node that loses its disk receives no writes.
+    // Send no writes to the node that will lose its disk, because writes that it had not yet replicated would be lost.
     let wiped = rng.below(NODES);
     let mut urls = cluster.urls();
     let all_urls = urls.clone();

@@ -1,5 +1,5 @@
-//! Using the old name of a renamed database or measurement: ordinary writes are forwarded, and anything else that
-//! would overwrite renamed data or silently do nothing is refused.
+//! Tests what happens when a client uses the old name of a renamed database or measurement. Ordinary writes are
+//! forwarded to the new name. Other operations are refused if they would overwrite renamed data or silently do nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ fn last_column(client: &Client, database: &str, statement: &str) -> Value {
         .collect()
 }
 
-/// A node whose point `m v=9 5` in the database `d` would be overwritten by [`EXPORT`].
+/// Starts a node with the point `m v=9 5` in database `d`. Importing [`EXPORT`] would overwrite that point.
 fn start(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -273,17 +273,17 @@ fn restarted_node_applies_rename_before_accepting_writes() {
         result.to_string().contains("values")
     });
     cluster.nodes[2].kill();
-    // Until a new leader is elected, a change can be applied even though it returns an error.
+    // Wait for a leader with an idempotent change. During an election, a change can be applied yet return an error.
     cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster
         .client(0)
         .run("ALTER MEASUREMENT m ON d RENAME TO n");
-    // Without a leader, the node is ready for writes before it can learn of the rename.
+    // Kill the leader, so that the restarted node is ready for writes before it can learn of the rename.
     let leader = cluster.leader();
     cluster.nodes[leader].kill();
     cluster.nodes[2].start();
     cluster.client(2).write("d", "n v=2 2");
-    // A point in the wrong measurement becomes visible only after the node has applied the rename.
+    // Make the node apply the rename first. Only then would a point stored in the wrong measurement become visible.
     cluster.change_schema(2, "", "CREATE DATABASE later");
     assert_eq!(
         last_column(cluster.client(2), "d", "SELECT v FROM n WHERE time = 2"),

@@ -41,7 +41,7 @@ fn partitioned_or_paused_nodes_converge() {
     writers.run_for(fault_duration());
     network.heal();
 
-    // The current leader can only send, and then only receive.
+    // Cut one direction at a time: first the current leader can only send, then it can only receive.
     let leader = cluster.leader();
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     for other in &others {
@@ -91,7 +91,7 @@ fn schema_changes_have_one_order_under_partitions() {
             scope.spawn(move || {
                 let client = Client::new(&url);
                 for round in 0.. {
-                    // All changes affect the same few names, so that each order has a different result.
+                    // All changes affect the same few names, so that the result depends on their order.
                     let name = round % 5;
                     let statement = match (round + index) % 3 {
                         0 => format!("CREATE DATABASE x{name}"),

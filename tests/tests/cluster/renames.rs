@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 const RENAMES: &str = "ALTER MEASUREMENT m ON d RENAME TO n; ALTER DATABASE d RENAME TO e";
 
-/// A node with a point in a file and one in the WAL, both from before [`RENAMES`].
+/// Starts a node with one point in a data file and one in the WAL, and then runs [`RENAMES`].
 fn start_with_renames(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -178,7 +178,7 @@ fn rename_never_silently_truncates_response() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    // The data exceeds the socket buffers, so that the responses block before they reach m.
+    // The data exceeds the socket buffers, so that the responses block before they reach measurement `m`.
     let text = "x".repeat(200);
     for part in 0..10 {
         let times = part * 30_000..(part + 1) * 30_000;
@@ -288,7 +288,7 @@ fn writes_to_node_with_stale_schema_are_replicated() {
     };
     cluster.wait_converged("d", "SELECT v FROM m", has_values(json!([[1, 1]])));
     cluster.nodes[2].kill_replicator();
-    // Until a new leader is elected, a change can be applied even though it returns an error.
+    // Wait for a leader with an idempotent change. During an election, a change can be applied yet return an error.
     cluster.change_schema(0, "", "CREATE DATABASE d");
     cluster.client(0).run(RENAMES);
     let _report = cluster

@@ -23,7 +23,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     let cluster = Cluster::start(3);
     cluster.client(1).run("CREATE DATABASE d");
     for index in 0..3 {
-        // Immediately, regardless of the node that created the database.
+        // Each node must accept writes immediately, no matter which node created the database.
         cluster.client(index).write(
             "d",
             &format!("m,node={index} v={index},s=\"text\" {}", index + 1),
@@ -69,7 +69,8 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     });
 }
 
-/// docs/clustering.md documents these limits. This test shows what happens to users who assume stronger guarantees.
+/// Demonstrates the consistency limits described in docs/clustering.md, as seen by a user who assumes stronger
+/// guarantees.
 #[test]
 fn stale_reads_and_lost_updates_occur_as_documented() {
     const QUERY: &str = "SELECT v FROM m";
@@ -156,7 +157,7 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
     assert_eq!(rejection.status, 503, "{}", rejection.text());
     assert!(start.elapsed() < Duration::from_secs(13));
     assert!(!rejection.header("retry-after").is_empty());
-    // The database may exist elsewhere, and agents drop a batch on 404.
+    // The status must be 503, not 404: the database may exist on other nodes, and agents drop a batch on 404.
     let unknown_db_reply = cluster.client(0).try_write("unknown", "m v=1 1").unwrap();
     assert_eq!(unknown_db_reply.status, 503, "{}", unknown_db_reply.text());
     cluster.client(0).write("d", "m v=1 1");
@@ -250,7 +251,7 @@ fn peer_lag_survives_replicator_restart() {
     );
 }
 
-/// Entries that cannot be stored for a peer stay in the database's WAL.
+/// Entries that cannot be stored in a peer's hint log stay in the database's WAL.
 #[test]
 fn no_write_is_lost_when_the_disk_for_hints_is_full() {
     let mut cluster = Cluster::new(2);
@@ -332,7 +333,7 @@ fn batch_larger_than_the_message_limit_is_replicated() {
         .set("server", "max_body_size_bytes", "100000");
     let cluster = cluster.start_all();
     cluster.create_database("d");
-    // The WAL contains more than fits into one message between nodes.
+    // Write a batch that is too large for a single message between nodes.
     let rows = 4_000_000;
     let mut lines = GzEncoder::new(Vec::new(), Compression::fast());
     for row in 0..rows {

@@ -94,7 +94,7 @@ fn lost_raft_log_is_reported_with_remedy() {
         node.kill_replicator();
         fs::remove_dir_all(node.sandbox.path().join("replicator")).unwrap();
     };
-    // The remaining node is not a majority.
+    // Wipe one of the two replicators. The other one alone is not a majority.
     wipe_replicator(&mut cluster, 1);
     cluster.nodes[1].start_replicator();
     wait::until("the response names the remedy", RECOVERY_TIMEOUT, || {
@@ -126,7 +126,7 @@ fn wiped_replicator_rejoins_as_new_member() {
     cluster.nodes[wiped].start_replicator();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
     cluster.change_schema(wiped, "", "CREATE DATABASE e");
-    // The node must replace its old membership. Until it does, one more failure leaves two of three members missing.
+    // The wiped node must replace its old Raft membership. Until it has, one more failure would cost the majority.
     let third = &cluster.nodes[(wiped + 2) % 3].replicator_address;
     let third = Client::new(&format!("http://{third}"));
     wait::until("three members again", RECOVERY_TIMEOUT, || {
@@ -173,7 +173,7 @@ fn no_write_is_lost_during_a_rolling_restart_with_client_failover() {
             node.database.take().unwrap().stop();
             node.kill_replicator();
             node.start();
-            // The next node is restarted once this one leads or follows again.
+            // Restart the next node only after this one has rejoined as leader or follower.
             wait::until("it knows a leader", RECOVERY_TIMEOUT, || node.leader_id());
         }
         stopping.store(true, Ordering::SeqCst);

@@ -15,13 +15,13 @@ use serde_json::Value;
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for which a node is disconnected.
 const OUTAGE_DURATION: Duration = Duration::from_secs(20);
-/// In MB; Debian accounts for half of it.
+/// The size limit for the replicator image, in MB. Debian accounts for half of it.
 const MAX_REPLICATOR_IMAGE_MB: u64 = 120;
 
 /// Small machines cannot run two clusters at once.
 static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
-/// Databases and replicators. Grafana's image is only available from a registry.
+/// The database and replicator services. Grafana is left out, because its image is only available from a registry.
 const NODE_SERVICES: [&str; 6] = [
     "node1",
     "replicator1",
@@ -100,7 +100,7 @@ impl<S: ServiceRunner> Deployment<S> {
         self.curl(&["--data-binary", lines, &url]).is_some()
     }
 
-    /// Waits until Prometheus has failed to find the CA certificate of the nodes, to test that it tries again.
+    /// Waits until Prometheus has failed to find the nodes' CA certificate, so that the test covers its retry.
     fn wait_for_missing_ca_error(&self) {
         wait::until("Prometheus lacks the CA certificate", TIMEOUT, || {
             let metrics = self.curl(&["http://localhost:9090/metrics"])?;
@@ -175,7 +175,7 @@ impl<S: ServiceRunner> Deployment<S> {
 
     /// Checks the cluster with HTTPS on all connections.
     fn check_tls(&self) {
-        // Two nodes form a cluster. The third one may join later.
+        // Retry the write: two nodes are enough to form the cluster, so this one may not have joined yet.
         wait::until("the second node takes a point", TIMEOUT, || {
             self.write(8186, "m v=1 1").then_some(())
         });

@@ -127,8 +127,8 @@ fn bootstrap_debian(root: &Path) {
     std::fs::create_dir_all(root.join("var/cache/apt/archives/partial")).unwrap();
 }
 
-/// Copies the packages to root's home directory. The database package goes into `new/`, and is replaced by a copy with
-/// an older version number.
+/// Copies the packages to root's home directory. The real database package goes into `new/`. A repacked copy with an
+/// older version number takes its place in the home directory.
 fn copy_packages(package_files: &[PathBuf], root: &Path) {
     let to = root.join("root");
     std::fs::create_dir_all(to.join("new")).unwrap();
@@ -172,7 +172,7 @@ fn check_package_lifecycle(root: &Path) {
     assert_eq!(last_config_line, "# mine\n");
     machine.run_blocks([downgrade]);
     assert_version("old");
-    // Small machines can do without the library. When a program is removed, its service stops and its data stays.
+    // Small machines can run without libchdb. Removing a program's package stops its service but keeps its data.
     let _output = machine.run(
         1,
         "apt-get remove hyperbytedb-libchdb; hyperbytedb version; apt-get remove hyperbytedb; \
@@ -253,7 +253,7 @@ fn packages_and_services_match_manual() {
         }
     }
     let (dist_dir, _guard) = build_dist();
-    // Left over from an earlier version.
+    // Remove packages left over from an earlier version.
     for old in find_packages(&dist_dir) {
         std::fs::remove_file(old).unwrap();
     }

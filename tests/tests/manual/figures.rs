@@ -1,4 +1,4 @@
-//! Measured figures occur only in the tables of `docs/benchmarks.md`.
+//! Checks that quoted performance figures match the tables of `docs/benchmarks.md`, which are their only source.
 
 use std::process::Command;
 

@@ -1,5 +1,5 @@
-//! Executes the instructions in the manual exactly as written. `process_tests::manual` explains the words after the
-//! fence of a block. `deployment/packaging.rs` covers the pages about services and clusters.
+//! Executes the instructions in the manual exactly as written. `process_tests::manual` explains the tags on the code
+//! blocks. `deployment/packaging.rs` covers the pages about services and clusters.
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]

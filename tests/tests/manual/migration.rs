@@ -56,7 +56,8 @@ fn migration_guide_works() {
         })
         .collect();
     assert!(steps.len() >= 3, "{steps:#?}");
-    // Points written after the first step arrive as shadow copies, or are migrated by the last step.
+    // A point written after the first step must reach the node, either as a shadow copy (a write that InfluxDB
+    // forwards) or through the last migration step.
     let (first, rest) = steps.split_at(1);
     let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
     let script = [

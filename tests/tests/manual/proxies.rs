@@ -5,7 +5,7 @@ use std::fs;
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
-/// Creates a certificate for the page's host name, and a write that nginx refuses with its default settings.
+/// Creates a certificate for the page's host name, and a write body that exceeds nginx's default size limit.
 const SETUP_SCRIPT: &str = "
     openssl req -x509 -newkey rsa:2048 -nodes -days 2 -subj /CN=example -keyout key.pem -out cert.pem \
         -addext subjectAltName=DNS:influx.example.com 2>/dev/null

@@ -1,4 +1,4 @@
-//! The first screen of the README, starting from a fresh clone.
+//! Runs the quick start at the top of the README in a fresh clone.
 
 use std::process::Command;
 

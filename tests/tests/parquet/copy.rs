@@ -94,7 +94,7 @@ impl ExportedNode {
     }
 }
 
-/// ClickHouse prints the float 1.0 as `1`.
+/// Converts all numbers to floats for comparison, because ClickHouse prints the float 1.0 as `1`.
 fn with_floats(value: &Value) -> Value {
     match value {
         Value::Number(number) => json!(number.as_f64()),
@@ -247,15 +247,16 @@ fn expired_day_in_s3_is_converted_to_the_new_field_type_only_once() {
     assert_eq!(json!(rows), json!([{"v": 1.0}]));
 }
 
-/// `old_copy` was written by a version that recorded no columns. It exported `m,date=a,x=b v=1i,w=0.5` in January, and
-/// again after `m,date=c v=2.5` in February.
+/// The `old_copy` fixture was written by an earlier version that did not record an export's columns. It is the result
+/// of two exports: one after writing the January point `m,date=a,x=b v=1i,w=0.5`, and one after writing the February
+/// point `m,date=c v=2.5`.
 #[test]
 fn expired_days_of_earlier_version_are_repaired_without_loss() {
     let fixture = ExportedNode::start();
     let old_copy = process_tests::tests_path("tests/parquet/old_copy");
     let location = fixture.sandbox.path().join("copy");
     tools::run(Command::new("cp").arg("-r").arg(old_copy).arg(&location));
-    // Makes this node's database the one that was exported.
+    // Edit the export's state file so that it refers to this node's database.
     let listing = fixture
         .node
         .client()

@@ -180,7 +180,7 @@ fn points_that_may_have_expired_are_kept_when_their_policy_is_dropped() {
     fixture.write("m v=1", day - 8 * DAY_US);
     fixture.write("m v=2", day + DAY_US);
     fixture.export(&[]);
-    // A shorter duration stands in for the weeks that pass without an export.
+    // Simulate weeks without an export by shortening the retention duration recorded in the state file.
     let path = fixture.sandbox.path().join("copy/_export.json");
     let mut state: serde_json::Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     let duration = &mut state["policies"]["db"]["autogen"]["duration_ns"];

@@ -1,5 +1,5 @@
-//! Random writes, deletes, type changes, renames, expiry, lengthened policies and removed files between exports,
-//! compared with a model of the points.
+//! Makes random changes between exports, and compares the exported copy with a model of the points. The changes are
+//! writes, deletes, type changes, renames, expiry, longer retention durations and removed files.
 //!
 //! Every value encodes the tag or field that it was written to, so the test detects a value in the wrong column without
 //! duplicating the export's naming rules. `TEST_SEED` is the first seed, and `COPY_SEEDS` the number of seeds.
@@ -15,7 +15,7 @@ use super::engines::{QueryEngine, Row};
 
 const TAGS: [&str; 4] = ["host", "date", "v", "RP"];
 const FIELDS: [&str; 4] = ["v", "w", "Db", "tag_v"];
-/// The days with points, counted back from today. Each is in a shard group of its own, with its own field types.
+/// The ages, in days, of the days that have points. Each day is in its own shard group, so it has its own field types.
 const AGES: [i64; 6] = [20, 40, 60, 80, 100, 120];
 const EXPORT_ROUNDS: usize = 20;
 
@@ -28,15 +28,15 @@ enum FieldType {
 
 #[derive(Debug, Clone, PartialEq)]
 enum Cell {
-    /// The value divided by 1000 is the index of its field in [`FIELDS`].
+    /// The test writes numbers such that dividing one by 1000 gives the index of its field in [`FIELDS`].
     Number(f64),
     /// `tag:KEY` or `field:KEY`.
     Text(String),
 }
 
-/// The cells of a point by `tag:KEY` or `field:KEY`.
+/// A point's cells, keyed by `tag:KEY` or `field:KEY`.
 type Point = BTreeMap<String, Cell>;
-/// Points by their time in microseconds, which is unique.
+/// Points keyed by their time in microseconds. The test gives each point a unique time.
 type Points = BTreeMap<i64, Point>;
 
 #[derive(Default)]
@@ -54,7 +54,7 @@ struct CopyModel {
     ages: Vec<i64>,
     live: Points,
     types: BTreeMap<&'static str, FieldTypes>,
-    /// The expired points under each name that the measurement has had, `m0` to the current one.
+    /// The expired points for each name that the measurement has had. Index `n` is for the name `m{n}`.
     expired: Vec<Points>,
 }
 
@@ -138,7 +138,8 @@ impl CopyModel {
             .client()
             .try_write("db", &format!("{line} {time}000"));
         let reply = reply.expect("a response");
-        // A field whose values have all expired or been deleted keeps its type for a while, on every day.
+        // A conflict is possible: after all of a field's values expire or are deleted, the field keeps its type on all
+        // days for a while.
         if reply.text().contains("field type conflict") {
             return;
         }
@@ -234,7 +235,8 @@ impl CopyModel {
         }
     }
 
-    /// Removes points from the node that the copy must keep. The retention worker would do so at an unknown time.
+    /// Simulates expiry by deleting the points before `cutoff` from the node. The copy must keep them. The retention
+    /// worker would also remove them, but at an unpredictable time.
     fn expire_points_before(&mut self, cutoff: i64) {
         let mut points = self.visible_points();
         points.retain(|time, _| *time < cutoff);
@@ -287,7 +289,8 @@ impl CopyModel {
         }
     }
 
-    /// Also asserts that each column holds one tag or field, and that live points use one column per tag or field.
+    /// Converts rows to points. Asserts that each column holds only one tag or field, and that unexpired points always
+    /// use the same column for a given tag or field.
     fn parse_points(&self, rows: &[Row]) -> Points {
         let mut sources = BTreeMap::new();
         let mut live_columns = BTreeMap::new();
@@ -338,7 +341,7 @@ fn copy_matches_model_after_random_changes() {
                 }
             }
         }
-        // Otherwise a compaction could change days between the last two exports.
+        // Compact now. Otherwise a compaction between the last two exports could make days look changed.
         let compact = ["compact", "--wait", "--url", model.fixture.node.url()];
         tools::run(&mut model.fixture.sandbox.command(&compact));
         model.export_and_compare(&mut engines, 0);

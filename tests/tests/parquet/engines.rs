@@ -1,4 +1,4 @@
-//! The engines that read exported files, each in a Python process, with the statements of docs/outgrow.md.
+//! The engines that read exported files. Each runs in a Python process and uses the statements from docs/outgrow.md.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -11,11 +11,11 @@ const MANUAL: &str = include_str!("../../../docs/outgrow.md");
 /// The measurement that the manual's statements read.
 const DOCUMENTED_DIRECTORY: &str = "copy/db=demo/rp=autogen/measurement=weather";
 
-/// The cells of a row that are not null, by column. `time` is in microseconds.
+/// The non-null cells of a row, keyed by column name. `time` is in microseconds.
 pub type Row = Map<String, Value>;
 
 pub struct QueryEngine {
-    /// As in the manual's table.
+    /// The engine's name as it appears in the manual's table.
     pub name: &'static str,
     process: Child,
     output: BufReader<ChildStdout>,
@@ -76,7 +76,8 @@ impl QueryEngine {
         rows
     }
 
-    /// Reads the directory of a measurement as the manual says, without the columns that come from directory names.
+    /// Reads a measurement's directory with the statement from the manual. Drops the columns that the engine derives
+    /// from directory names.
     pub fn read_copy(&mut self, directory: &Path) -> Vec<Row> {
         let prefix = format!("| {} | `", self.name);
         let line = MANUAL.lines().find_map(|line| line.strip_prefix(&prefix));

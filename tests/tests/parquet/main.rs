@@ -45,7 +45,7 @@ fn pyarrow_and_duckdb_read_data_files() {
     let client = node.client();
     client.run("CREATE DATABASE db");
     client.write("db", &points());
-    // A request is flushed as a whole, with a file for each day.
+    // A request is flushed as a whole, into one file per day.
     wait::until("the flush", Duration::from_secs(30), || {
         let files = sandbox.data_files(".parquet");
         let days: Vec<_> = files.iter().filter_map(|file| file.parent()).collect();
@@ -63,7 +63,7 @@ fn pyarrow_and_duckdb_read_data_files() {
     }
 }
 
-/// Starts a node with [`points`], and deletes those of one host.
+/// Starts a node with [`points`], and then deletes one host's points.
 fn node_with_deleted_host() -> (Sandbox, Node) {
     let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
     let node = sandbox.start();
@@ -74,8 +74,9 @@ fn node_with_deleted_host() -> (Sandbox, Node) {
     (sandbox, node)
 }
 
-/// Runs the output of `hyperbytedb files` in the programs that it targets. Up to the time that the command reports,
-/// they must return the same counts as InfluxQL, even though some points are deleted and others are in memory.
+/// Runs the code that `hyperbytedb files` prints in each program that it is meant for. The command also reports a
+/// cutoff time. Before that time, the programs must return the same counts as InfluxQL, even though some points are
+/// deleted and others are only in memory.
 #[test]
 fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {
@@ -104,7 +105,7 @@ fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
         let listed = sandbox.command(&list).output().expect("it runs");
         let stderr = String::from_utf8_lossy(&listed.stderr);
         assert!(listed.status.success(), "{stderr}");
-        // Later points must be queried from the node.
+        // The command reports the cutoff time. Points from then on must be queried from the node.
         assert!(stderr.contains("2020-09-14T13:26:40"), "{stderr}");
         let text = String::from_utf8_lossy(&listed.stdout);
         let sum = "print(len(r), round(r['f'].sum()), r['i'].sum())";
@@ -124,15 +125,15 @@ fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
     }
 }
 
-/// The bounds are half a microsecond away from points, so an engine that rounds would select different ones. The
-/// directory has a quote in its name.
+/// Some points lie within half a microsecond of the range's bounds, so an engine that rounds timestamps would select
+/// the wrong ones. The directory name contains a quote, to test escaping.
 #[test]
 fn sql_from_files_command_selects_the_exact_time_range_in_all_engines() {
     let fixture = copy::ExportedNode::start();
     let start_us = 1_600_000_000_000_000_i64;
     let times: Vec<i64> = (0..200).map(|ms| start_us + ms * 1000).collect();
     let mut lines: Vec<_> = times.iter().map(|us| format!("m v=1 {us}000")).collect();
-    // The first is before `--start`, and the second just before the point that is only in memory.
+    // Add one point just before `--start`, and one just before the point that is only in memory.
     lines.push(format!("m v=2 {}600", start_us - 1));
     lines.push(format!("m v=3 {}600", start_us + 999_999));
     fixture.node.client().write("db", &lines.join("\n"));
@@ -187,7 +188,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
         files.args(["--end", "2020-02-01T12:00:00Z"]);
         files
     };
-    // DuckDB 1 cannot see nanoseconds.
+    // Skip DuckDB 1, which cannot read timestamps with nanosecond precision.
     for mut engine in QueryEngine::all().into_iter().skip(1) {
         let mut statement = tools::run(&mut files("m", &engine.name.to_lowercase()));
         if engine.name == "Spark" {
@@ -213,7 +214,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
     assert!(String::from_utf8_lossy(&rejected.stderr).contains("Temp and temp"));
 }
 
-/// Repeats `hyperbytedb export --parquet` to the same location, which DuckDB reads as one table.
+/// Repeatedly runs `hyperbytedb export --parquet` into the same directory. DuckDB reads the directory as one table.
 #[test]
 fn repeated_parquet_export_reflects_new_writes_and_deletes() {
     let python = match tools::python(tools::DUCKDB_ENVIRONMENTS[0]) {

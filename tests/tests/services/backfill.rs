@@ -1,5 +1,5 @@
-//! Backfills of continuous queries: compared with the runs of a real InfluxDB, across a kill -9, in a cluster, and when
-//! the schema or privileges change.
+//! Tests backfills of continuous queries. The results are compared with a real InfluxDB. The tests also cover kill -9,
+//! clusters, and changes to the schema or privileges.
 
 mod changes;
 
@@ -10,7 +10,7 @@ use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
 use serde_json::Value;
 
-/// The time limit for a backfill of a test.
+/// How long a test waits for a backfill.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 const SECOND: i64 = 1_000_000_000;
@@ -53,8 +53,8 @@ fn wait_for_state(client: &Client, query: &str, state: &str) -> Value {
     status.unwrap_or_else(|| panic!("{query} is not {state}: {last}"))
 }
 
-/// Points of three hosts every ten minutes for two days, a gap of 400 days, and one more day. Only host a has the field
-/// w, and host b lacks every fourth hour.
+/// Generates points for three hosts every ten minutes. They cover two days, then a gap of 400 days, then one more day.
+/// Only host `a` has the field `w`, and host `b` has no points in every fourth hour.
 fn points() -> String {
     let mut lines = Vec::new();
     for step in (0..288).chain(57_888..58_032) {
@@ -72,8 +72,8 @@ fn points() -> String {
     lines.join("\n")
 }
 
-/// A continuous query, and the runs that InfluxDB would have made: the interval between them, the length of their time
-/// range, and the offset of their boundaries from midnight UTC.
+/// A continuous query and the schedule on which InfluxDB would have run it. `runs` holds the interval between runs, the
+/// length of each run's time range, and the offset of the range boundaries from midnight UTC.
 struct BackfillCase {
     resample: &'static str,
     select: &'static str,
@@ -156,7 +156,7 @@ fn target_series(client: &Client) -> Value {
     series
 }
 
-/// Executes on InfluxDB the statement of every run that has points.
+/// Simulates the scheduled runs on InfluxDB, by executing the query once for each run that could cover any points.
 fn replay_runs(client: &Client, case: &BackfillCase) {
     let (every, length, offset) = case.runs;
     let (select, clauses) = case.select.rsplit_once(" GROUP BY ").expect("GROUP BY");
@@ -237,7 +237,7 @@ fn minutely_points(count: i64) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// The numeric fill makes the backfill compute each minute separately, which takes a while.
+/// A query whose backfill is slow, because its numeric `fill` forces each minute to be computed separately.
 const MINUTELY_CQ: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT max(v) AS v, sum(w) AS w INTO d.autogen.o FROM d.autogen.m GROUP BY time(1m) fill(7) END";
 
 /// Waits until the backfill has made some progress.
@@ -393,7 +393,7 @@ fn backfill_stops_when_it_is_cancelled_or_its_query_is_dropped() {
     wait_for_progress(client);
     client.run("DROP CONTINUOUS QUERY q ON d");
     assert_eq!(backfill_status(client, "q"), Value::Null);
-    // Both workers keep running.
+    // The continuous query and backfill workers must both still be running.
     client.run("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT count(v) INTO d.autogen.n FROM d.autogen.m GROUP BY time(1d) END");
     wait_for_state(client, "q", "finished");
     let days = client.rows("d", "SELECT sum(count) FROM n");

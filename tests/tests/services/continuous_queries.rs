@@ -1,4 +1,5 @@
-//! Continuous queries in real time: compared with a real InfluxDB, across a kill -9, and when they fail.
+//! Tests continuous queries in real time. The results are compared with a real InfluxDB. The tests also cover kill -9
+//! and queries that fail.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -10,9 +11,12 @@ use serde_json::Value;
 /// How long to wait for a scheduled run.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// `CREATE CONTINUOUS QUERY` statements without their names. `Ns` stands for N units of time. They cover basic queries,
-/// `EVERY` shorter than, equal to and longer than the interval, `FOR`, both together, offsets, time zones,
-/// `:MEASUREMENT`, other policies and databases, subqueries, and chains.
+/// `CREATE CONTINUOUS QUERY` statements, starting after the query's name and database. The test multiplies each
+/// duration in seconds by its time unit.
+///
+/// The statements cover basic queries, `EVERY` (shorter than, equal to and longer than the interval), `FOR`, and both
+/// together. They also cover offsets, time zones, `:MEASUREMENT`, other policies and databases, subqueries, and a query
+/// that reads the output of another.
 const DEFINITIONS: &[&str] = &[
     "BEGIN SELECT mean(v) INTO basic FROM cpu GROUP BY time(2s) END",
     "BEGIN SELECT count(v) INTO by_host FROM cpu GROUP BY time(1s), host END",
@@ -42,7 +46,7 @@ fn now() -> Duration {
         .expect("a time after 1970")
 }
 
-/// Multiplies each `Ns` duration in a definition by `unit`.
+/// Multiplies each duration in seconds (such as `4s`) in a definition by `unit`.
 fn scale_durations(definition: &str, unit: u64) -> String {
     let mut out = String::new();
     let mut digits = String::new();
@@ -110,7 +114,7 @@ fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     let node = sandbox.start();
     create_queries(influxdb.client(), unit);
     create_queries(node.client(), unit);
-    // Start at the second after next, so that no interval has begun on either server.
+    // Start two seconds ahead, so that neither server has begun an interval that contains points.
     let from = Duration::from_secs(now().as_secs() + 2);
     let until = from + Duration::from_secs(seconds);
     let points = points(from, seconds);

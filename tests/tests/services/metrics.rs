@@ -45,7 +45,7 @@ fn sample_value(text: &str, sample: &str) -> f64 {
     line.parse().expect("a number")
 }
 
-/// Generates a little of every kind of work, including errors.
+/// Generates a small amount of each kind of activity, including errors.
 fn generate_activity(node: &Node) {
     let client = node.client();
     client.run("CREATE DATABASE d");
@@ -84,7 +84,7 @@ fn exposed_metrics_match_documentation() {
                 )
             })
             .collect();
-    // The counter of requests by route only has a sample after the first scrape.
+    // Scrape twice, because the per-route request counter only has a sample after the first scrape.
     let _first = scrape(&node);
     let text = scrape(&node);
     assert_eq!(families(&text), documented);

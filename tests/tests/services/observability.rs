@@ -114,8 +114,8 @@ fn every_alert_has_test_and_runbook_section() {
     }
 }
 
-/// The title and query of each panel, with variables substituted. `language` is `expr` for PromQL or `query` for
-/// InfluxQL.
+/// The title and query of each panel, with variables substituted. `language` is the JSON key that holds the query:
+/// `expr` for PromQL, or `query` for InfluxQL.
 fn panel_queries(language: &str) -> Vec<(String, String)> {
     let mut queries = Vec::new();
     for (_, dashboard) in dashboards() {
@@ -159,7 +159,7 @@ fn promtool_accepts_config_alerts_and_panels() {
     fs::write(&panels, panels_as_rules()).unwrap();
     for arguments in [
         vec!["check", "config", "prometheus.yml"],
-        // Its certificates are in a volume.
+        // Check only the syntax, because the certificates that this file refers to exist only in a Docker volume.
         vec!["check", "config", "--syntax-only", "prometheus.tls.yml"],
         vec!["test", "rules", "alerts.test.yml"],
         vec!["check", "rules", panels.to_str().unwrap()],
@@ -204,7 +204,7 @@ fn start_prometheus(
     (running, Client::new(&format!("http://{address}")))
 }
 
-/// Generates a little of every kind of work, including a refused request and a failed statement.
+/// Generates a small amount of each kind of activity, including a refused request and a failed statement.
 fn generate_activity(node: &ClusterNode) {
     let client = node.client();
     client.write("demo", "m v=1");
@@ -236,7 +236,7 @@ fn every_panel_has_data_in_active_cluster() {
         let target = format!("/api/v1/query?query={}", url_encode(&expression));
         wait::until(&format!("{panel} ({expression})"), TIMEOUT, || {
             let reply = prometheus.send("GET", &target, &[], ()).ok()?;
-            // Prometheus is still starting.
+            // Any other status means that Prometheus is still starting.
             let response = (reply.status == 200).then(|| reply.json())?;
             let series = response["data"]["result"].as_array()?;
             (!series.is_empty()).then_some(())

@@ -154,8 +154,8 @@ fn mutual_subscriptions_deliver_each_point_once() {
             are_delivered.then_some(())
         });
     }
-    // In an endless loop, each point would have been delivered hundreds of times by now. The first ones may still have
-    // been in transit.
+    // If the nodes forwarded points back and forth, each would have been delivered hundreds of times by now. The limit
+    // allows for earlier points that may still have been in transit when `before` was read.
     for (after, before) in delivered_counts().iter().zip(before) {
         assert!(*after < before + 150, "{after} after {before}");
     }
@@ -168,7 +168,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
 fn dead_destinations_share_queue_memory() {
     const DESTINATIONS: u64 = 500;
     const WRITES: u64 = 2_000;
-    // The listener never accepts a connection, but reserves its port against other tests.
+    // The listener never accepts a connection. It only keeps other tests from taking the port.
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a listener");
     let dead_url = format!("http://{}", listener.local_addr().expect("its address"));
     let sandbox =
@@ -194,7 +194,7 @@ fn dead_destinations_share_queue_memory() {
     for time in 0..WRITES {
         client.write("d", &format!("m v=1 {time}"));
     }
-    // A queue for each destination would need 70 bytes for each write, or 70 MB.
+    // Separate queues would need 70 bytes per write and destination, or 70 MB in total.
     let growth = node.resident_bytes().saturating_sub(before);
     assert!(growth < 40 << 20, "{growth} bytes");
 }

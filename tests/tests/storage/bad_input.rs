@@ -1,5 +1,5 @@
-//! A broken environment: corrupt and missing files, a full disk, unusable directories, an invalid configuration. Each
-//! must cause a clear error that names the problem, and affect nothing else.
+//! Runs a node in a broken environment: corrupt or missing files, a full disk, unusable directories, or an invalid
+//! configuration. Each must cause a clear error that names the problem, and must affect nothing else.
 
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -35,7 +35,7 @@ fn query_error(client: &Client, statement: &str) -> String {
     error.to_string()
 }
 
-/// Overwrites the middle of the file with zeros. The header, footer and length stay the same.
+/// Overwrites everything between the file's header and footer with zeros. The file's length stays the same.
 fn zero_pages(path: &Path) {
     let mut file = OpenOptions::new()
         .read(true)
@@ -93,8 +93,8 @@ fn corrupt_file_is_named_and_others_stay_readable() {
     let client = node.client();
     for (name, path) in &corrupt {
         let file_name = path.file_name().unwrap().to_string_lossy();
-        // Every way to read the corrupt file: raw points, an aggregate over everything, a single series, and the
-        // corrupt file alone.
+        // Read the corrupt file in every way: as raw points, in an aggregate over everything, for a single series, and
+        // with a time range that covers only that file.
         for statement in [
             format!("SELECT v, w FROM {name}"),
             format!("SELECT mean(w) FROM {name}"),
@@ -238,7 +238,7 @@ fn no_accepted_write_is_lost_when_the_data_disk_is_full() {
         let reply = node.client().try_write("db", &batch(accepted)).ok()?;
         (reply.status == 204).then_some(())
     });
-    // Space becomes available before the flush that frees it has ended.
+    // Writes can resume before the flush that made room for them has finished, so health may recover a little later.
     wait::until("the node is healthy again", Duration::from_secs(10), || {
         (node.client().get("/health").status == 200).then_some(())
     });

@@ -12,7 +12,7 @@ use process_tests::{Node, S3Service, Sandbox, tools, wait};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The names of the files from which a node could be restored.
+/// The names of the files that the bucket's manifest lists, from which a node could be restored.
 fn manifest_files(service: &S3Service) -> BTreeSet<String> {
     let compressed = service.read("some/where/node-1/manifest.json.gz");
     let mut text = String::new();
@@ -96,7 +96,7 @@ fn check_recovery(service: &S3Service) {
     let expected = query_results(&node);
     assert!(!expected[1].to_string().contains("h3"));
 
-    // Another database refuses to use this bucket.
+    // A second, unrelated node must refuse to use this bucket.
     let rejection = s3_sandbox(service).run_until_exit();
     assert!(!rejection.status.success());
     assert!(
@@ -155,7 +155,8 @@ fn restore_replaces_only_its_own_bucket() {
     node.stop();
     let restore = ["restore", "--from", &backups, "--force"];
 
-    // In the second round, the bucket's owner is not the catalog that the backup was taken from.
+    // The restores in the first round replace the catalog. In the second round, the bucket is therefore owned by a
+    // different catalog than the one in the backup.
     for _round in 0..2 {
         let node = sandbox.start();
         node.client().write("d", "m,h=late v=2 1700000000000000000");
@@ -171,7 +172,8 @@ fn restore_replaces_only_its_own_bucket() {
         wait_for_upload(&sandbox, &node, &service);
     }
 
-    // Another machine has neither the owner's catalog nor a backup of it.
+    // Another machine may not take over the bucket: it has neither the catalog that owns it nor a backup of that
+    // catalog.
     let other_node = s3_sandbox(&service);
     for (arguments, cause) in [
         (&restore[..], "another database"),
@@ -197,7 +199,7 @@ fn restore_replaces_only_its_own_bucket() {
     assert_eq!(query_results(&sandbox.start()), backed_up);
 }
 
-/// With more data than the disk may hold, the oldest points are only in the bucket. Both executors must find them.
+/// When data exceeds the local cache limit, the oldest files exist only in the bucket. Both executors must read them.
 #[test]
 fn evicted_files_are_read_from_bucket() {
     let Some(service) = S3Service::moto() else {
@@ -272,7 +274,7 @@ fn s3_outage_blocks_neither_writes_nor_startup() {
     assert_eq!(node.client().rows("d", "SELECT count(v) FROM m"), rows);
 }
 
-/// Listing a million objects takes minutes.
+/// Startup must not wait for the listing, because listing a million objects takes minutes.
 #[test]
 fn startup_does_not_wait_for_bucket_listing() {
     let Some(service) = S3Service::moto() else {
@@ -291,7 +293,7 @@ fn startup_does_not_wait_for_bucket_listing() {
     wait_for_upload(&sandbox, &node, &service);
 }
 
-/// Once the bucket has accepted the files that filled the disk, the node must accept writes again.
+/// Once the files that filled the disk have been uploaded, the node must accept writes again.
 #[test]
 fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk() {
     let Some(service) = S3Service::s3s() else {
@@ -327,7 +329,7 @@ fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk() {
         }
         reply
     };
-    // A slow flush also causes 503, before the disk is full.
+    // A slow flush can cause a 503 before the disk is full, so wait for one that names the disk.
     wait::until("a rejection that names the full disk", TIMEOUT, || {
         Some(write()).filter(|reply| reply.status == 503 && reply.text().contains("small/data"))
     });

@@ -1,4 +1,4 @@
-//! The requirements for S3 services, tested with several of them.
+//! Checks that several S3 implementations behave as the server requires.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
@@ -47,7 +47,7 @@ fn objects_round_trip_and_are_listed_by_prefix() {
             assert!(bucket.list("other/").await.unwrap().is_empty());
 
             bucket.delete(key).await.unwrap();
-            // Deleting a missing object succeeds, because the response to an earlier attempt may have been lost.
+            // Deleting a missing object must succeed, because a delete is retried if its response was lost.
             bucket.delete(key).await.unwrap();
             assert_eq!(bucket.get(key).await.unwrap(), None);
         });
@@ -81,7 +81,7 @@ fn multipart_upload_and_paginated_listing_work() {
     }
 }
 
-/// On a bad connection, a large file may never get through in a single attempt.
+/// A retry must resume the upload, because on a bad connection a large file may never get through in one attempt.
 #[test]
 fn retried_upload_skips_uploaded_parts() {
     let Some(service) = S3Service::moto() else {
@@ -103,7 +103,7 @@ fn retried_upload_skips_uploaded_parts() {
         for key in ["kept", "given up"] {
             assert!(bucket.put_file(key, &path, bytes).await.is_err());
         }
-        // Only the missing parts are read.
+        // Zero the parts that were already uploaded, to detect whether a retry reads them again.
         let mut zeroed_prefix = vec![0; 16 << 20];
         zeroed_prefix.extend_from_slice(&content[16 << 20..]);
         std::fs::write(&path, &zeroed_prefix).unwrap();

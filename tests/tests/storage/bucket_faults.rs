@@ -1,4 +1,5 @@
-//! Kills nodes while their bucket shows the faults of a cloud service, and then reads their files from the bucket.
+//! Kills nodes while a proxy injects typical cloud service faults into their S3 requests, and then recovers their files
+//! from the bucket.
 //!
 //! `BUCKET_SEEDS=100` sets the number of runs (`make bucket`), `TEST_SEED=7` repeats a single one.
 

@@ -25,13 +25,13 @@ const FIRST_NS: u64 = 1_600_000_000_000_000_000;
 /// How long to wait for the condition that triggers the kill.
 const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The time of a point by its number. No two points have the same time.
+/// The timestamp of the point with this number. No two points have the same timestamp.
 fn point_time(number: u64) -> u64 {
     FIRST_NS + (number % DAYS) * DAY_NS + number
 }
 
 fn point_number(time: u64) -> u64 {
-    // Numbers are much smaller than the nanoseconds of a day.
+    // Point numbers are far smaller than the number of nanoseconds in a day.
     (time - FIRST_NS) % DAY_NS
 }
 
@@ -78,7 +78,8 @@ fn write_until_killed(
     }
 }
 
-/// Waits for the moment of the kill: after a number of points, or shortly after a flush was observed.
+/// Waits for a randomly chosen moment to kill the node: after a number of points, or during or shortly after a flush.
+/// Returns a description of that moment.
 fn wait_for_kill_moment(sandbox: &Sandbox, ledger: &Ledger, rng: &mut SeededRng) -> &'static str {
     let moment = match rng.between(0, 2) {
         0 => {
@@ -111,7 +112,7 @@ fn wait_for_kill_moment(sandbox: &Sandbox, ledger: &Ledger, rng: &mut SeededRng)
     moment
 }
 
-/// Checks that all acknowledged points exist exactly once with their values, and that all others were sent.
+/// Checks that each acknowledged point exists exactly once with the right values, and that each stored point was sent.
 fn check_points(node: &Node, ledger: &Ledger) -> usize {
     let client = node.client();
     let sent = ledger.next_number.load(Ordering::Relaxed);
@@ -204,7 +205,7 @@ fn acknowledged_points_survive_kill_9() {
     node.stop();
     node = sandbox.start();
     check_points(&node, &ledger);
-    // Files that are still temporary now belong to compactions, which will finish.
+    // Any temporary files that remain belong to running compactions, which will finish.
     let is_done = || sandbox.data_files(".tmp").is_empty().then_some(());
     wait::until("unfinished files", Duration::from_secs(30), is_done);
 }
@@ -246,8 +247,8 @@ fn tear_tail(path: &PathBuf, rng: &mut SeededRng) -> String {
     }
 }
 
-/// The number of stored points. These must have the numbers `0..n`, a prefix of the sequence that a single writer
-/// wrote.
+/// Returns the number of stored points, `n`. Asserts that they are numbered `0..n`, that is, that they are a prefix of
+/// what the single writer wrote.
 fn stored_prefix(node: &Node) -> u64 {
     let rows = node.client().rows("crash", "SELECT v FROM crash");
     let numbers: BTreeSet<u64> = rows.iter().filter_map(|row| row[1].as_u64()).collect();

@@ -1,7 +1,7 @@
 //! Checks the system calls of a node. A write must be acknowledged only after its WAL entry was synced, and a file must
 //! enter the catalog only after its contents and its name were synced.
 //!
-//! A missing sync has no effect on a kill -9, but it would on a power loss.
+//! The crash tests cannot detect a missing sync: it does no harm after kill -9, but it would after a power loss.
 
 use std::fs;
 use std::path::Path;
@@ -61,7 +61,7 @@ fn find_line(lines: &[String], from: usize, predicate: impl Fn(&str) -> bool) ->
     Some(from + offset)
 }
 
-/// Returns true if a line starts the sync of a path in a directory.
+/// Returns true if a trace line starts an fsync or fdatasync of a path that is under `directory` and ends in `suffix`.
 fn is_sync(line: &str, directory: &Path, suffix: &str) -> bool {
     let synced = line.contains(" fsync(") || line.contains(" fdatasync(");
     let path = line

@@ -86,7 +86,7 @@ fn apply_load(
 
 #[test]
 fn overloaded_node_rejects_some_writes_and_loses_no_accepted_ones() {
-    // Fewer slots than there are writers, on any machine.
+    // Allow fewer concurrent requests than there are writers, so that some are rejected on any machine.
     let sandbox = Sandbox::new()
         .with("server", "max_concurrent_requests", "8")
         .with("server", "request_queue_timeout_ms", "20");
@@ -169,7 +169,7 @@ fn idle_connections_and_slow_senders_do_not_stop_service() {
         sender.send(part.as_bytes()).unwrap();
         slow.push(sender);
     }
-    // The sandbox's client has been idle for longest, so its connection is closed to make room.
+    // Use a new client. The node's own client has been idle the longest, so its connection is closed to make room.
     let client = Client::new(node.url());
     let start = Instant::now();
     let mut longest = Duration::ZERO;

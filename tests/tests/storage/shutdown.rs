@@ -1,5 +1,5 @@
-//! SIGTERM: running requests finish within a limit, and memory is flushed if configured. Also covers the notifications
-//! to systemd.
+//! Tests shutdown on SIGTERM: running requests get a limited time to finish, and the memtables are flushed if so
+//! configured. Also covers the notifications to systemd.
 
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Checks that the WAL frees its disk space after many flushes of incompressible values, with kills in between, and
-//! that nothing is lost.
+//! Checks that the WAL frees its disk space and that no point is lost. The test flushes incompressible values many
+//! times, and kills the node between flushes.
 //!
-//! `LOG_CYCLES` sets the number of flushes, `TEST_SEED` repeats the values.
+//! `LOG_CYCLES` sets the number of flushes. `TEST_SEED` reproduces the values of an earlier run.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use serde_json::json;
 /// The number of points in a request, and the length of each text.
 const BATCH_POINTS: u64 = 2_000;
 const TEXT_BYTES: usize = 1_000;
-/// The disk space that the WAL may use in addition to the entries that are not truncated.
+/// The disk space that the WAL may use beyond the size of its remaining entries.
 const SLACK_BYTES: u64 = 128 << 20;
 const TIMEOUT: Duration = Duration::from_secs(60);
 

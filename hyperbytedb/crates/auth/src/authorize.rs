@@ -87,7 +87,7 @@ pub(super) fn authorize_statement(
     Ok(())
 }
 
-/// Returns true if a user may see the text of a request, which can contain values from the databases that it refers to.
+/// Returns true if a user may see the text of a query. The text can contain values from the databases it refers to.
 #[must_use]
 pub fn may_see_query(identity: &Identity, query: &Query, database: &str) -> bool {
     let requirements = query.statements.iter();

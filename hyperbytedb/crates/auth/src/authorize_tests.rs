@@ -37,7 +37,7 @@ fn required_privileges_match_influxdb() {
     let all = user_identity(false, &[("r", Privilege::All)]);
     let unprivileged = user_identity(false, &[("r", Privilege::None)]);
     let admin = user_identity(true, &[]);
-    // The expected results for a reader, a writer, a user with all privileges, and one with none.
+    // The letters show who may run each statement: (r)eader, (w)riter, a user with (a)ll privileges, or with (n)one.
     for (text, allowed) in [
         ("SELECT v FROM m", "r-a-"),
         ("SELECT v INTO n FROM m", "--a-"),

@@ -18,7 +18,7 @@ pub enum AuthError {
     Token(String),
     #[error("user not found")]
     UserNotFound,
-    /// Normally any client may create the first admin, but not while an admin may already exist elsewhere.
+    /// Any client may normally create the first admin. This is refused while an admin might already exist elsewhere.
     #[error("cannot determine yet whether an admin user exists: {0}; try again")]
     NoAdminYet(String),
     /// Too many password checks are pending.

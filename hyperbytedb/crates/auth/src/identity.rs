@@ -52,8 +52,8 @@ pub enum Identity {
 }
 
 impl Identity {
-    /// The same user with their current privileges. Privileges are stored by database name, so a copy taken when a
-    /// request arrived may refer to other databases by the time the request is executed.
+    /// Returns the same user with their current privileges. Privileges are stored by database name, so by the time a
+    /// request is executed, the privileges captured on its arrival may refer to different databases.
     #[must_use]
     pub fn refreshed(&self, schema: &Schema) -> Self {
         let Identity::User(previous) = self else {

@@ -4,9 +4,9 @@
 //! that a statement requires, and [`authorize`] compares the two. A [`Permit`] repeats the check when the statement
 //! runs. No other code makes access decisions.
 //!
-//! No request reaches a service before the authentication layer has recorded its sender. A request without that record
-//! has the identity `Anonymous`, which may do nothing. Queries and writes pass the authorization layer; any other code
-//! that reads or writes points must call `may_read` or `may_write`.
+//! The authentication layer records the sender's identity before a request reaches any service. A request without a
+//! recorded identity counts as `Anonymous`, which may do nothing. Queries and writes pass through the authorization
+//! layer; any other code that reads or writes points must call `may_read` or `may_write`.
 
 mod authorize;
 mod credentials;

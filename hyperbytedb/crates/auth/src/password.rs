@@ -43,9 +43,10 @@ pub fn is_bcrypt(hash: &str) -> bool {
 /// bcrypt reads this many bytes of a password.
 const BCRYPT_MAX_BYTES: usize = 72;
 
-/// Returns true if a password that matches a bcrypt hash must be the one that was hashed. bcrypt appends a NUL byte and
-/// then repeats or truncates the result to 72 bytes, so a longer password matches with any ending or none, and `a\0a`
-/// matches the hash of `a`.
+/// Returns true if a successful bcrypt check proves that `password` is exactly the password that was hashed.
+///
+/// bcrypt appends a NUL byte and then repeats or truncates the result to 72 bytes. As a result, it ignores everything
+/// after the first 72 bytes, and `a\0a` matches the hash of `a`.
 fn is_unambiguous_in_bcrypt(password: &str) -> bool {
     password.len() < BCRYPT_MAX_BYTES && !password.contains('\0')
 }
@@ -194,7 +195,7 @@ impl PasswordChecker {
         if cache.len() >= MAX_CACHED_USERS && !cache.contains_key(user) {
             cache.clear();
         }
-        // Several checks of the same user can run concurrently.
+        // A concurrent check for the same user may already have started a rehash, so keep its flag.
         let entry = cache.get(user).filter(|entry| entry.hash == hash);
         let rehash_started = entry.is_some_and(|entry| entry.rehash_started);
         let new_entry = CachedCheck {

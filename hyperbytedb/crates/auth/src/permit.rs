@@ -1,9 +1,11 @@
 //! Authorization at the moment of execution.
 //!
-//! A request is authorized when it arrives, but any time may pass before one of its statements runs: the client can hold
-//! back the body, or read an earlier result slowly. Meanwhile privileges can be revoked, and databases can swap names.
-//! Each statement is therefore authorized again, and the databases that it names are pinned under the same lock. A
-//! change is applied only if the pins are still valid, and rows are sent only if the pins were valid after the read.
+//! A request is authorized when it arrives, but its statements may run much later: the client can delay sending the
+//! body, or read an earlier result slowly. Meanwhile privileges can be revoked, and databases can swap names.
+//!
+//! Each statement is therefore authorized again when it runs. Under the same lock, each database name in the statement
+//! is pinned, which records the database that the name refers to. A change is applied only if the pins are still valid,
+//! and rows are sent only if the pins were valid after the read.
 
 use influxql::ast::Statement;
 use query::error::QueryError;

@@ -1,6 +1,6 @@
-//! Determines the privileges that a statement requires from its syntax tree. The rules are InfluxDB's, but stricter in
-//! one respect: InfluxDB checks only the outermost statement, while here every database mentioned anywhere counts,
-//! including the target of a continuous query in its own database.
+//! Determines from a statement's syntax tree which privileges it requires. The rules are InfluxDB's, with one
+//! exception: InfluxDB checks only the outermost statement, whereas here every database mentioned anywhere in it is
+//! checked. This includes the target of a continuous query, even if the query writes to its own database.
 
 use influxql::ast::{SelectStatement, ShowMeasurements};
 use influxql::ast::{Source, Statement};
@@ -133,7 +133,7 @@ fn add_read_privileges(sources: &[Source], database: &str, required: &mut Vec<Re
     }
 }
 
-/// The databases of measurements, including those in subqueries at any depth (the parser limits it).
+/// Collects the databases that the sources refer to, recursing into subqueries. The parser limits their depth.
 fn collect_databases(sources: &[Source], database: &str, databases: &mut Vec<String>) {
     for source in sources {
         match source {

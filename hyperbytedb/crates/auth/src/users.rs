@@ -60,7 +60,7 @@ impl Authenticator {
         self.settings.enabled
     }
 
-    /// While the server is about to create the first admin, clients may not create one.
+    /// Sets whether the server is about to create the first admin. While it is, clients may not create one.
     pub fn expect_admin(&self, is_expected: bool) {
         self.expects_admin.store(is_expected, Ordering::Relaxed);
     }

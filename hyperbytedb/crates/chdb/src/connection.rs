@@ -16,7 +16,7 @@ const SUCCESS: u32 = 0;
 /// Must stay on the thread that opened it.
 pub(crate) struct Connection {
     functions: &'static Functions,
-    /// The location of the connection's handle in the library.
+    /// Points to the connection's handle, which the library stores.
     handle_ptr: *mut Handle,
 }
 

@@ -74,7 +74,7 @@ fn missing_library_message(directory: &Path) -> String {
 /// Exits immediately with status 0 if the library is loaded. A normal exit runs the library's destructors,
 /// which free data that a running query still uses, and the process would die from a signal.
 pub fn exit_if_loaded() {
-    // SAFETY: this function of the C library has no preconditions and does not return.
+    // SAFETY: libc's `_exit` has no preconditions and does not return.
     unsafe extern "C" {
         safe fn _exit(status: c_int) -> !;
     }

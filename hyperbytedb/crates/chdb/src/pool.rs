@@ -29,8 +29,8 @@ pub struct Query {
     /// If true, batches are returned while the query runs. This limits memory, and stops the query when its reader is
     /// dropped. Otherwise the whole result is computed first, which is faster for small ones.
     pub streamed: bool,
-    /// Data that the engine may read during the query. It is released when the engine has ended the query, not when all
-    /// batches have been read.
+    /// Data that the engine may read during the query. It is released as soon as the engine finishes the query, even if
+    /// the caller has not read all batches yet.
     pub keep_alive: Option<Arc<dyn Any + Send + Sync>>,
 }
 
@@ -71,8 +71,8 @@ pub struct ResultBatches {
 }
 
 impl ResultBatches {
-    /// The next batch, or [`ChdbError::Timeout`] if it does not arrive in time. If this value is then dropped, the
-    /// engine stops the query at its next batch.
+    /// Returns the next batch, or [`ChdbError::Timeout`] if it does not arrive in time. If the caller then drops
+    /// `self`, the engine stops the query at its next batch.
     pub fn next_within(
         &mut self,
         timeout: Option<Duration>,

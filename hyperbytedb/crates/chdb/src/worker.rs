@@ -15,8 +15,8 @@ pub(crate) struct QueryJob {
     pub batches: SyncSender<Result<RecordBatch, ChdbError>>,
 }
 
-/// The engine's default limits for statements are 256 KiB and 50,000 elements, which are too low for thousands of files
-/// or conditions. The statements of clients are limited before they get here.
+/// Raises the engine's limits on statement size. The defaults, 256 KiB and 50,000 AST elements, are too low for a query
+/// with thousands of files or conditions. The size of client statements is limited before they get here.
 const STATEMENT_SIZE_SETTINGS: [&str; 3] = [
     "--max_query_size=1073741824",
     "--max_ast_elements=100000000",

@@ -119,7 +119,7 @@ fn check_reading_files_by_name(pool: &Pool, directory: &Path) {
             "INSERT INTO FUNCTION file('{root}/{name}.parquet', Parquet) \
              SELECT toDateTime64({seconds}, 9, 'UTC') AS time, {seconds} AS v, 1 AS only_{seconds}"
         );
-        // A write returns no result, which is an error for a caller that expects one.
+        // An `INSERT` returns no result, which `run` reports as an error, so ignore it.
         let _written = run(pool, &write, false);
     }
     let sum = |files: &str| {

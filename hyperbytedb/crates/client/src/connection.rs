@@ -71,7 +71,7 @@ value_parser = parse_database_url
     server: ServerKind,
 }
 
-/// The kind of server at the other end. Each has its own options for credentials, which errors must name.
+/// The kind of server at the other end. It determines which login options an error message names.
 #[derive(Debug, Clone, Copy, Default)]
 enum ServerKind {
     #[default]
@@ -295,7 +295,8 @@ impl Connection {
         })
     }
 
-    /// The same connection, with the files and the error texts of an [`InfluxLogin`](crate::influx_login::InfluxLogin).
+    /// Turns this into a connection to an InfluxDB, which uses the password file, CA file and error messages of an
+    /// [`InfluxLogin`](crate::influx_login::InfluxLogin).
     pub(crate) fn for_influxdb(self, password_file: Option<PathBuf>, ca: Option<PathBuf>) -> Self {
         Self {
             password_file,
@@ -312,7 +313,7 @@ impl Connection {
         self
     }
 
-    /// The same connection with other credentials, if there are any.
+    /// Overrides the user and the password. `None` keeps the current value.
     #[must_use]
     pub fn with_credentials(mut self, user: Option<String>, password: Option<String>) -> Self {
         self.user = user.or(self.user);
@@ -324,7 +325,7 @@ impl Connection {
     #[must_use]
     pub fn redacted_url(&self) -> String {
         let mut url = self.url.clone();
-        // Removing them fails for a URL without a host.
+        // Removing the credentials fails if the URL has no host.
         let _ignored = url.set_username("").and_then(|()| url.set_password(None));
         redact_url(url.as_str())
     }

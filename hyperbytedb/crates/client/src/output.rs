@@ -110,7 +110,7 @@ pub fn fail(error: &dyn Display) -> ExitCode {
 }
 
 fn print_stderr(text: &str) {
-    // Errors of other servers and libraries quote URLs, too.
+    // Error messages from other servers and libraries may also contain URLs with credentials.
     let text = &redact_urls_in(text);
     let text = if std::io::stderr().is_terminal() {
         escape_multiline(text)

@@ -1,4 +1,4 @@
-//! The progress of a long command: a bar on a terminal, otherwise a line from time to time.
+//! Shows the progress of a long command: as a bar on a terminal, and otherwise by printing a line periodically.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};

@@ -22,8 +22,8 @@ pub struct WriteResponse {
     pub rejected_lines: Option<u64>,
 }
 
-/// Repeats a write until there is a definitive response. Repeating points is harmless. `on_backoff` gets the node's
-/// reason for a delay.
+/// Retries a write until the node accepts or rejects it. Writing the same points twice is harmless. If the node asks
+/// for a delay, `on_backoff` is called with its reason.
 ///
 /// # Errors
 /// When the node does not respond for a minute, or denies access.

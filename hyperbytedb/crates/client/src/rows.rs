@@ -18,7 +18,7 @@ pub struct ResultRow {
 }
 
 impl ResultRow {
-    /// A string value; empty if the column is missing, as some are in older versions.
+    /// The string in a column. Empty if the column is missing, which happens with older server versions.
     pub fn text(&self, column: &str) -> &str {
         let cell = self.cells.get(column);
         cell.and_then(Value::as_str).unwrap_or_default()

@@ -36,7 +36,7 @@ pub fn parse_grafana_url(text: &str) -> Result<Url, ServerUrlError> {
 /// Returns true if an address without a scheme includes a port, as `host:8086` does.
 #[must_use]
 pub fn has_port(text: &str) -> bool {
-    // With `http`, the parser would drop port 80.
+    // Parse with the scheme `tcp`, because with `http` the parser would drop an explicit port 80.
     Url::parse(&format!("tcp://{text}")).is_ok_and(|url| url.port().is_some())
 }
 

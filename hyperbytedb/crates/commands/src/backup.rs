@@ -1,8 +1,8 @@
 //! `hyperbytedb backup`.
 //!
-//! A backup location contains `files/` and `manifests/`. `files/` has a directory for each node, which all backups of
-//! the node share, because a node never reuses a file name. `manifests/` has a manifest for each backup. It is written
-//! last, so a backup without a manifest does not exist.
+//! A backup location contains `files/` and `manifests/`. `files/` has a directory for each node. All backups of a node
+//! share that directory, which is safe because a node never reuses a file name. `manifests/` has a manifest for each
+//! backup. The manifest is written last, so a backup only exists once its manifest does.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
@@ -30,7 +30,7 @@ use super::rate_limit::RateLimit;
 use super::store::FileStore;
 use crate::synced_file::SyncingFile;
 
-/// The node may first have to flush all of its memtables.
+/// The timeout for starting a backup. It is long because the node may first have to flush all of its memtables.
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The timeout for the first byte of a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -140,7 +140,7 @@ fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), Comma
     Ok(())
 }
 
-/// The directory for the files of a manifest. Each node has its own, because it numbers its files independently.
+/// The directory that holds a backup's files. Each node has its own, because nodes number their files independently.
 pub fn files_dir(manifest: &Manifest) -> String {
     match manifest.db_id {
         0 => FILES_DIR.to_string(),
@@ -233,7 +233,7 @@ fn download_file(
         )
         .into());
     }
-    // Files of older versions have no checksums.
+    // Files written by older releases have no checksums.
     if !file.crc32c.is_empty() && checksums != file.crc32c {
         return Err(format!("{}: checksum mismatch", file.path).into());
     }
@@ -291,9 +291,10 @@ pub fn read_manifest(store: &FileStore, name: &str) -> Result<Manifest, CommandE
     Ok(manifest)
 }
 
-/// Removes all but the newest backups of the same node and the same databases, and the files that only these used.
+/// Keeps the `keep` newest backups that cover the same node and databases as `newest`, and removes the older ones.
+/// Also removes the files that no remaining backup refers to.
 fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<(), CommandError> {
-    // Manifests of older versions do not identify the node.
+    // Manifests written by older releases have node ID 0 and match any node.
     let has_same_scope = |other: &Manifest| {
         [newest.db_id, 0].contains(&other.db_id) && other.database == newest.database
     };

@@ -12,7 +12,7 @@ pub struct ChartLine {
     pub points: Vec<(f64, f64)>,
 }
 
-/// The smallest and the largest value. A single value gets a margin on both sides.
+/// Returns the smallest and the largest value. If they are equal, the range is widened on both sides.
 fn bounds(values: impl Iterator<Item = f64>) -> [f64; 2] {
     let values = values.filter(|value| value.is_finite());
     let (low, high) = values.fold((f64::MAX, f64::MIN), |(low, high), value| {
@@ -117,7 +117,7 @@ fn format_time(milliseconds: f64) -> String {
         .to_string()
 }
 
-/// The dots of a character as bits, and the colour of the last line that crosses it; 0 for none.
+/// One character of the chart: a bit mask of its dots, and the colour of the last line drawn through it (0 for none).
 #[derive(Debug, Clone, Copy, Default)]
 struct BrailleCell {
     dots: u8,

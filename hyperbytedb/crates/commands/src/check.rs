@@ -68,7 +68,7 @@ pub fn check_write_access(config: &Config) -> Result<(), String> {
         ("storage.meta_dir", &storage.meta_dir),
     ] {
         let absolute = std::path::absolute(directory).map_err(|error| error.to_string())?;
-        // Missing directories will be created below this one.
+        // Find the nearest existing ancestor, since any missing directories will be created in it.
         let nearest_existing = absolute.ancestors().find_map(|ancestor| {
             let metadata = ancestor.metadata().ok()?;
             Some((ancestor, metadata))

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 /// Longer than the timeouts of requests between nodes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
-/// The nodes may have to read all their files.
+/// The timeout for a comparison. It is long because the nodes may have to read all their files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The delay between two comparisons.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
@@ -72,7 +72,7 @@ pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
     else {
         return execute(command).map(|text| print(&text));
     };
-    // Errors are printed, too, since a user may be watching for a node that stops responding.
+    // Print errors and keep going, since the user may be watching for a node to stop responding.
     while redraw(&execute(command).unwrap_or_else(|error| format!("{error}\n"))) {
         std::thread::sleep(Duration::from_secs(seconds.max(1)));
     }
@@ -100,7 +100,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             } else {
                 None
             };
-            // Requested last, because a comparison can take minutes.
+            // Request the status after the comparison, which can take minutes.
             let mut response = json!({
                 "leader": get("/cluster/leader").unwrap_or(Value::Null),
                 "metrics": get("/cluster/metrics")?,

@@ -181,7 +181,7 @@ fn scratch_database_name() -> String {
     format!("{SCRATCH_PREFIX}{random:016x}")
 }
 
-/// Adds the URL of the server that an error is about, and the options for its credentials if it denied access.
+/// Adds the server's URL to an error. If the server denied access, also names the options that set its credentials.
 fn add_server_context(
     error: ExamineError,
     influxdb: &Connection,

@@ -18,7 +18,7 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
 
-/// The node first flushes its memtables.
+/// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Export the points of a database as line protocol or Parquet.

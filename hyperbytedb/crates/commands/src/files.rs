@@ -132,7 +132,8 @@ fn optional_columns(listing: &Value) -> impl Iterator<Item = &Value> {
     columns.filter(|column| column["optional"] == true)
 }
 
-/// Two columns that DuckDB would confuse: it tells such names apart only by their order within a file.
+/// Finds two columns whose names differ only in case, where one is missing from some files. DuckDB would confuse them,
+/// because it tells such names apart only by their order within a file.
 fn find_case_conflict(listing: &Value) -> Option<(&str, &str)> {
     let mut by_lowercase: HashMap<String, Vec<&str>> = HashMap::new();
     let columns = listing["columns"].as_array().into_iter().flatten();
@@ -193,7 +194,7 @@ fn covered_bounds(listing: &Value, command: &FilesCommand) -> Result<TimeBounds,
         let Some(ns) = text.and_then(|text| parse_nanoseconds(text)) else {
             return Ok(None);
         };
-        // Many programs do not support finer times and would return other points.
+        // Many programs do not support sub-microsecond times and would select the wrong points.
         match ns % 1000 {
             0 => Ok(Some(ns / 1000)),
             _ => Err(format!("--{name}: must be in whole microseconds")),

@@ -33,7 +33,7 @@ pub fn run(command: &HealthCommand, config: &Config) -> ExitCode {
     report_outcome(check_health(command, config).map(|text| print(&format!("{text}\n"))))
 }
 
-/// The address of the configured node, and its certificate, which a client on this machine can trust.
+/// Returns the URL of the configured node and the path of its certificate, which a client on this machine can trust.
 #[must_use]
 pub fn local_endpoint(config: &Config) -> (String, Option<String>) {
     let server = &config.server;

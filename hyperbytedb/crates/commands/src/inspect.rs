@@ -1,4 +1,4 @@
-//! `hyperbytedb inspect`: examines the files on disk, of a running node or of a copy, without changing them.
+//! `hyperbytedb inspect`: examines a node's files on disk without changing them. Works on a running node or on a copy.
 
 mod s3_mirror;
 
@@ -160,7 +160,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, Stora
     Ok(is_intact)
 }
 
-/// Writing to a string cannot fail.
+/// Appends a line to a string. Ignores the result, because writing to a string cannot fail.
 macro_rules! line {
     ($text:expr, $($argument:tt)*) => {{ let _written = writeln!($text, $($argument)*); }};
 }

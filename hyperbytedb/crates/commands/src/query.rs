@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
 
-/// A query may run for a long time, and its response starts with the first result.
+/// The timeout is long because the node sends nothing until the query has produced its first result.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The characters that make a spreadsheet treat a text as a formula.
@@ -136,7 +136,8 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     Ok(error.map(str::to_string))
 }
 
-/// Rejects statements for which the node ignores `rp`, as InfluxDB does: a `DELETE` would affect every policy.
+/// Rejects `--rp` for statements that would ignore it. Like InfluxDB, the node applies `rp` only to `SELECT` and
+/// `EXPLAIN`, so a `DELETE` would affect every policy.
 fn check_policy_applies(text: &str) -> Result<(), String> {
     let parsed = parse_query(text).map_err(|error| format!("error parsing query: {error}"))?;
     let uses_policy = |statement: &Statement| {

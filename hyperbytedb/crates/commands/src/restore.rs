@@ -199,8 +199,8 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     Ok(())
 }
 
-/// Checks that the restored node will be able to use its bucket. With `force`, returns the nodes whose bucket it may
-/// take over: the one that it replaces, and the one that the backup was taken from.
+/// Checks that the restored node will be able to use its bucket. With `force`, returns the predecessors whose bucket
+/// contents the restored node may take over: the node that it replaces, and the node that the backup was taken from.
 fn check_bucket(
     bucket: &MirrorSettings,
     config: &EngineConfig,
@@ -255,8 +255,8 @@ fn fetch_files(
     Ok(())
 }
 
-/// Writes a database from a backup to a running node like any other client, so that it also reaches the other nodes of
-/// a cluster.
+/// Restores one database to a running node. The points are sent as ordinary client writes, so that they also reach the
+/// other nodes of a cluster.
 fn restore_database(
     command: &RestoreCommand,
     database: &str,
@@ -500,7 +500,7 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
         format_count(recovered.databases as u64, "database"),
     ));
     if has_bucket {
-        // Taking the bucket over would delete whatever this disk has lost along with its catalog.
+        // Do not take over the bucket: that would delete the copies of any files this disk lost along with its catalog.
         warn(
             "the bucket belongs to the lost catalog: set a new storage.s3.prefix before you start the node",
         );

@@ -13,10 +13,10 @@ use tokio::runtime::Runtime;
 
 /// The number of bytes to read from a bucket at a time.
 const PART_BYTES: u64 = 8 << 20;
-/// The extension of incomplete files, which are next to their final location.
+/// The extension of partially written files, which are created in the same directory as the final file.
 const PARTIAL_EXTENSION: &str = "part";
 
-/// Files by key, with `/` as separator. A file is either complete or absent.
+/// A store of files, addressed by `/`-separated keys. A file is either complete or absent.
 pub enum FileStore {
     Directory(PathBuf),
     Bucket(RemoteBucket),
@@ -92,7 +92,8 @@ impl FileStore {
         }
     }
 
-    /// Removes partial files with this name that killed processes left below `prefix` (see [`FileStore::list`]).
+    /// Removes the partially written files called `name` below `prefix` (see [`FileStore::list`]). They are left behind
+    /// when a process is killed.
     ///
     /// # Errors
     /// When the files cannot be listed or removed.
@@ -140,7 +141,7 @@ impl FileStore {
                 let name = path.file_name().unwrap_or_default().to_string_lossy();
                 // Spark and Trino read every file of a directory, unless its name begins with a dot.
                 let partial = directory.join(format!(".{name}.{PARTIAL_EXTENSION}"));
-                // Earlier versions left partial files without the dot.
+                // Older releases named their partial files without the leading dot.
                 remove_if_present(&directory.join(format!("{name}.{PARTIAL_EXTENSION}")))?;
                 let result = write_file(&partial);
                 if !matches!(result, Ok(true)) {

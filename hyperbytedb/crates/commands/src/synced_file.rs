@@ -28,7 +28,7 @@ impl SyncingFile {
         let sync_handle = file.try_clone()?;
         let (sync_trigger, sync_requests) = sync_channel(1);
         let builder = thread::Builder::new().name("sync".to_string());
-        // The system reports a write error only to the first sync, so the thread keeps it for `finish`.
+        // The OS reports a write error only to the first sync after it, so the thread returns the error to `finish`.
         let sync_thread = builder.spawn(move || {
             sync_requests
                 .iter()

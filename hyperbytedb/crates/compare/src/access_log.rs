@@ -1,4 +1,4 @@
-//! The queries in an access log of InfluxDB. Only those whose statements are in the URL can be replayed.
+//! Reads the queries in an InfluxDB access log. A query can be replayed only if its statements are in the URL.
 
 use std::collections::HashMap;
 use std::io::{self, BufRead, Read};
@@ -16,7 +16,8 @@ const MAX_LINE_BYTES: u64 = 1 << 20;
 /// The maximum number of distinct queries that are retained.
 const MAX_QUERIES: usize = 10_000;
 
-/// The method, the parameters and the end of a request to `/query` or to Flux's `/api/v2/query`.
+/// Matches a request to `/query` or to Flux's `/api/v2/query`. Captures the method, the path, the parameters and the
+/// trailing ` HTTP/`, which is missing if the line was truncated.
 static REQUEST_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?-u)(GET|POST) (\S*/query)(?:\?(\S*))?( HTTP/)?").expect("the pattern is valid")
 });
@@ -28,13 +29,13 @@ static DOCTOR_PATTERN: LazyLock<Regex> = LazyLock::new(|| {
 pub struct AccessLog {
     /// Sorted by frequency, highest first.
     pub queries: Vec<LoggedQuery>,
-    /// Possible read requests that cannot be replayed; one entry for each reason.
+    /// Requests that may be reads but cannot be replayed, with one entry for each reason.
     pub skipped: Vec<SkippedInput>,
     /// The number of requests with statements that change something.
     pub write_count: u64,
 }
 
-/// A group of logged queries that differ only in their literals, represented by the newest one without credentials.
+/// A group of logged queries that differ only in their literals. `request` is the newest, with its credentials removed.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LoggedQuery {
     pub request: Request,
@@ -63,7 +64,7 @@ enum SkipReason {
 pub fn read_access_log(mut input: impl BufRead) -> io::Result<AccessLog> {
     let mut log = AccessLog::default();
     let mut queries: HashMap<String, LoggedQuery> = HashMap::new();
-    // The first line and the number of lines for each reason.
+    // Maps each skip reason to the first line that it applied to and the number of such lines.
     let mut skipped: HashMap<SkipReason, (u64, u64)> = HashMap::new();
     let mut line = Vec::new();
     for line_number in 1.. {

@@ -1,8 +1,8 @@
 //! Grafana dashboards, and the InfluxQL that they send.
 //!
-//! Every file format (an export, a response of Grafana's API, a resource with `spec`) is reduced to the classic JSON
-//! model first, so there is only one reader of panels and variables. A query that may go to InfluxDB but cannot be
-//! rebuilt is never dropped: it becomes a [`SkippedInput`] with the reason.
+//! Every input format (an export, a response from Grafana's API, or a resource with a `spec`) is first converted to the
+//! classic JSON model, so panels and variables need only one reader. If a query may target InfluxDB but cannot be
+//! reconstructed, it is never dropped silently: it is reported as a [`SkippedInput`] with the reason.
 //!
 //! | file | contents |
 //! |---|---|
@@ -47,7 +47,7 @@ pub struct Dashboard {
     pub variables: Vec<Variable>,
     /// Panels and annotations.
     pub panels: Vec<Panel>,
-    /// As saved: the name of a zone, `utc`, `browser` or empty.
+    /// The dashboard's saved time zone: a zone name, `utc`, `browser` or an empty string.
     timezone: String,
     /// The conditions of saved ad hoc filters, which Grafana appends to `$timeFilter`.
     filters: Vec<String>,
@@ -83,7 +83,7 @@ impl Dashboards {
         };
         substitute_inputs(&mut model);
         let sources = DataSources::from_model(&model);
-        // Depending on Grafana's version, an export has them as a list or by UID.
+        // Depending on Grafana's version, an export stores its library panels in a list or in a map keyed by UID.
         let by_uid = model["__elements"].as_object().into_iter().flatten();
         let elements = by_uid.map(|(_, element)| element);
         for element in elements.chain(array_member(&model, "__elements")) {
@@ -175,10 +175,11 @@ impl Dashboard {
     }
 }
 
-/// `repeats` has the variables by which the enclosing rows repeat. The JSON parser limits the depth.
+/// Collects the panels below `parent` recursively. `repeats` lists the variables over which the enclosing rows repeat.
+/// The JSON parser limits the recursion depth.
 fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out: &mut Vec<Panel>) {
-    // Old versions have rows with panels. In newer ones a row is a panel, which contains its panels if it is
-    // collapsed, and is followed by them otherwise.
+    // In old Grafana versions, rows contain their panels. In newer ones, a row is itself a panel: a collapsed row
+    // contains its panels, and an expanded row is followed by them.
     let mut row_repeats = repeats.to_vec();
     for child in array_member(parent, "rows")
         .iter()

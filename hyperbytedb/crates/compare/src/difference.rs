@@ -75,7 +75,7 @@ pub struct Difference {
     /// The index of the statement.
     #[serde(skip)]
     pub statement_index: usize,
-    /// The first cell of the row, which is its time in most results.
+    /// The first cell of the row, which in most results is its timestamp.
     #[serde(skip)]
     pub row_key: Value,
     /// True if the new server only adds a tag or a column without any value.

@@ -20,7 +20,7 @@ pub enum ResponseBody {
     Error(String),
     /// Any other JSON.
     Json(Value),
-    /// Everything else. Compressed bytes are decompressed, since equal data can compress differently.
+    /// Anything else. Compressed bodies are stored decompressed, since equal data can compress to different bytes.
     Bytes(Vec<u8>),
 }
 
@@ -48,7 +48,7 @@ pub struct Series {
     pub columns: Vec<String>,
     #[serde(default)]
     pub values: Vec<Vec<Value>>,
-    /// True if more rows were to follow.
+    /// True if the server marked the series as incomplete.
     #[serde(default)]
     pub partial: bool,
 }

@@ -40,7 +40,7 @@ pub use server_pair::Side;
 #[cfg(test)]
 mod tests;
 
-/// How long before now the queries end, so that points in flight are not compared.
+/// Queries end this long before the current time, so that points that are still being written are not compared.
 const GRACE_PERIOD: Duration = Duration::from_secs(60);
 /// Larger responses are not compared; a [`Server`] rejects them.
 pub const MAX_RESPONSE_BYTES: usize = 32 << 20;
@@ -76,7 +76,7 @@ pub trait Environment {
     /// In nanoseconds since 1970.
     fn now(&self) -> i64;
     fn sleep(&mut self, duration: Duration);
-    /// Once this is true, the examination drops its databases and reports the results so far.
+    /// Once this returns true, the examination drops its temporary databases and reports the results so far.
     fn is_cancelled(&self) -> bool {
         false
     }
@@ -93,7 +93,7 @@ pub enum ExamineError {
     Rejected {
         side: Side,
         statement: String,
-        /// The HTTP status; 200 for the error of a statement, 0 without a response.
+        /// The HTTP status. It is 200 if the error was in a statement's result, and 0 if there was no response.
         status: u16,
         reason: String,
     },
@@ -115,7 +115,7 @@ pub enum Stage {
     Data,
     Clients,
     Dashboards,
-    /// Continuous queries, and those of an access log.
+    /// Continuous queries, and the queries in an access log.
     Queries,
 }
 
@@ -145,7 +145,7 @@ impl Stage {
 /// The scope of an examination.
 #[derive(Debug, Clone)]
 pub struct ExamineOptions {
-    /// All but `_internal` if empty.
+    /// The databases to compare. If empty, all databases except `_internal` are compared.
     pub databases: Vec<String>,
     /// How far back points are counted.
     pub lookback: Duration,
@@ -215,7 +215,7 @@ pub fn examine<'a>(
 
 struct Examination<'a> {
     servers: ServerPair<'a>,
-    /// The time at which all queries for points end.
+    /// The upper time bound of every query that reads points.
     cutoff: i64,
     /// The schema of the old server, or of the new one if there is no old server.
     schema: Schema,
@@ -235,13 +235,13 @@ impl Examination<'_> {
         self.findings.push(finding);
     }
 
-    /// Returns true if any finding from index `start_index` on is a real comparison.
+    /// Returns true if at least one finding from `start_index` onward actually compared results.
     fn has_compared_since(&self, start_index: usize) -> bool {
         let mut findings = self.findings[start_index..].iter();
         findings.any(|finding| finding.verdict.is_compared())
     }
 
-    /// Records `gap` unless a finding from index `start_index` on is a real comparison.
+    /// Records `gap` as a coverage gap if no finding from `start_index` onward actually compared results.
     fn require_comparison(&mut self, start_index: usize, gap: &str) {
         if !self.has_compared_since(start_index) {
             self.coverage_gaps.push(gap.to_string());

@@ -12,7 +12,7 @@ pub fn with_cutoff(text: &str, cutoff: i64) -> Option<String> {
     for statement in &mut query.statements {
         is_changed |= match statement {
             Statement::Select(select) => {
-                // Add the bound first, because InfluxDB implicitly ends an unbounded `SELECT` at now().
+                // Add the bound before replacing `now()`. InfluxDB implicitly ends an unbounded `SELECT` at `now()`.
                 add_upper_bound(select, cutoff) | replace_now_in_select(select, cutoff)
             }
             Statement::ShowSeries(show) | Statement::ShowFieldKeys(show) => {

@@ -4,12 +4,12 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `verdict.rs` | compares two responses: `document` parses them, `table.rs` matches rows, `number.rs` cells |
-//! | `difference.rs`, `rules` | one difference; which ones are harmless, and why |
-//! | `probe.rs` | the requests of clients, from the tables in `probes/` |
-//! | `dashboard`, `access_log.rs` | the queries of dashboards and of an access log |
+//! | `verdict.rs` | compares two responses; `document` parses them, `table.rs` compares rows and `number.rs` cells |
+//! | `difference.rs`, `rules` | describes a difference, and decides which differences are harmless and why |
+//! | `probe.rs` | loads the requests that known clients send from the TOML files in `probes/` |
+//! | `dashboard`, `access_log.rs` | extracts the queries from dashboards and from an access log |
 //! | `fixed_time.rs` | makes statements end at a fixed time |
-//! | `examine`, `report` | sends the queries to both servers; the counts and the conclusion |
+//! | `examine`, `report` | sends the queries to both servers, then reports the counts and the conclusion |
 //!
 //! Input that cannot be replayed is named in the report, never skipped silently.
 

@@ -33,7 +33,7 @@ pub fn is_close(old: &Number, new: &Number) -> bool {
     is_near || float_rank(old).abs_diff(float_rank(new)) <= MAX_ULPS
 }
 
-/// The rank of a float among all floats.
+/// Maps a float to an integer so that order is preserved and adjacent floats differ by 1.
 fn float_rank(value: f64) -> i64 {
     let bits = value.to_bits() as i64;
     if bits < 0 {

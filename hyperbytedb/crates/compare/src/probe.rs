@@ -1,8 +1,12 @@
-//! The requests of clients, from the tables in `probes/`.
+//! Probes: the requests that known clients send, loaded from the TOML files in `probes/`.
 //!
-//! A probe is a request with names in braces, which are filled from the schema of the server that is examined:
-//! `{db}`, `{policy}`, `{measurement}`, `{field}`, `{tag}`, `{value}` (of the tag), `{pattern}` and `{name_pattern}`
-//! (the value and the measurement in a regular expression), `{range}` (an hour with points), `{each}` (one of a list).
+//! A probe is a request template. Its placeholders are filled in from the schema of the server that is examined:
+//!
+//! - `{db}`, `{policy}`, `{measurement}`, `{field}` and `{tag}` are names.
+//! - `{value}` is a value of the tag.
+//! - `{pattern}` and `{name_pattern}` are the tag value and the measurement name, escaped for a regular expression.
+//! - `{range}` is a time condition for an hour that contains points.
+//! - `{each}` takes each value in the probe's `each` list in turn.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -23,7 +27,7 @@ macro_rules! tables {
     };
 }
 
-/// One table for each client, named after its test.
+/// The TOML probe table of each client, named after that client's integration test.
 const PROBE_TABLES: [(&str, &str); 21] = tables![
     "telegraf",
     "grafana",
@@ -60,7 +64,7 @@ pub struct ClientProfile {
     pub version: String,
     /// Where the requests were taken from.
     pub source: String,
-    /// The default for probes that do not set it.
+    /// The default `impact` for probes that do not set their own.
     #[serde(default)]
     #[serde(rename = "meaning")]
     impact: String,
@@ -83,7 +87,7 @@ pub struct Probe {
     path: String,
     #[serde(default)]
     headers: BTreeMap<String, String>,
-    /// The values of `{each}`, one after another.
+    /// The values of `{each}`. The probe is sent once for each of them.
     #[serde(default)]
     #[serde(rename = "each")]
     pub variants: Vec<String>,
@@ -126,7 +130,7 @@ pub enum ProbeRequirement {
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Expectation {
-    /// 0 for any.
+    /// The expected HTTP status, or 0 to accept any.
     status: u16,
     /// Texts that must be in the body.
     body: Vec<String>,

@@ -22,7 +22,7 @@ pub struct Request {
     pub retained_since: Option<i64>,
     /// The values in the response change over time, so only its shape can be compared.
     pub is_volatile: bool,
-    /// Databases that only one server needs to list in `SHOW DATABASES`.
+    /// Databases that are left out when the results of `SHOW DATABASES` are compared.
     pub ignored_databases: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ impl Request {
         Self::get(&parameters.append_pair("q", statements).finish())
     }
 
-    /// The target without its query.
+    /// The target without its query string.
     #[must_use]
     pub fn path(&self) -> &str {
         self.target.split('?').next().unwrap_or_default()
@@ -146,8 +146,8 @@ fn header<'a>(headers: &'a [(String, String)], name: &str) -> &'a str {
     entry.map_or("", |(_, value)| value)
 }
 
-/// Returns true if statements change nothing, whatever method they are sent with: InfluxDB 1.x executes a
-/// `DROP DATABASE` in a GET, too.
+/// Returns true if the statements change nothing. The HTTP method is no guide, because InfluxDB 1.x executes
+/// `DROP DATABASE` even in a GET request.
 #[must_use]
 pub fn is_read_only(text: &str) -> bool {
     match parse_query(text) {
@@ -157,7 +157,7 @@ pub fn is_read_only(text: &str) -> bool {
             }
             statement => statement.to_string().starts_with("SHOW "),
         }),
-        // The old server may know more statements than this parser.
+        // The old server may support statements that this parser does not, so fall back to checking keywords.
         Err(_) => {
             let mut words =
                 text.split(|character: char| !character.is_alphanumeric() && character != '_');

@@ -1,8 +1,8 @@
 //! Rules for harmless differences, where HyperbyteDB deviates from InfluxDB on purpose.
 //!
-//! Each rule belongs to a row of `docs/compatibility.md`, which has its id as an anchor; a test keeps them in sync.
-//! Some rows have no rule, because no single response reveals them: the later effects of continuous queries and
-//! subscriptions, and the state after a `DELETE`, which looks like missing points.
+//! Each rule has a row in `docs/compatibility.md`, with the rule's ID as its anchor; a test keeps the two in sync.
+//! Some rows have no rule, because they cannot be recognized from a single response. These cover the later effects of
+//! continuous queries and subscriptions, and the state after a `DELETE`, which just looks like missing points.
 
 mod http;
 mod select;
@@ -40,7 +40,8 @@ impl HarmlessRule {
 }
 
 impl HarmlessRule {
-    /// Returns true if the rule assumes that several series have equal timestamps, which a per-series query verifies.
+    /// Returns true if the rule holds only when several series have points with equal timestamps. The caller verifies
+    /// this with a query that is grouped by series.
     #[must_use]
     pub fn assumes_ties(&self) -> bool {
         ["points-of-one-time", "first-last-of-one-time"].contains(&self.id)

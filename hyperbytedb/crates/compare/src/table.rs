@@ -213,7 +213,7 @@ struct RowComparer<'a> {
     has_time: bool,
 }
 
-/// Rows with the same first cell, as row indexes.
+/// Groups of rows that share their first cell. Each entry holds that cell and the row indexes.
 type RowGroups<'a> = Vec<(&'a Value, Vec<usize>)>;
 
 impl RowComparer<'_> {
@@ -332,7 +332,8 @@ impl RowComparer<'_> {
             .for_each(|row| self.add_extra_row(collector, *row, &new[*row]));
     }
 
-    /// Returns true if the order of these rows is defined: their leading strings differ, or they are not points.
+    /// Returns true if these rows have a defined order. Rows that are not points always do. Points with the same time
+    /// do only if the string cells that follow the time tell all of them apart.
     fn is_ordered(&self, table: &[Vec<Value>], rows: &[usize]) -> bool {
         let mut string_prefixes: Vec<Vec<&str>> = rows
             .iter()

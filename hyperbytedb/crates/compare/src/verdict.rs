@@ -27,7 +27,7 @@ pub enum Verdict {
     Same,
     /// The responses differ only in ways that these rules explain.
     Harmless(Vec<&'static HarmlessRule>),
-    /// The first differences that no rule explains.
+    /// The differences that no rule explains, up to `MAX_DIFFERENCES`.
     Differs(Vec<Difference>),
     /// The old server returns a different response each time.
     Unstable,
@@ -112,7 +112,7 @@ pub fn compare(request: &Request, old: &Response, new: &Response) -> Verdict {
         compare_headers(&mut collector, old, new);
         compare_bodies(&mut collector, old_body, new_body);
     } else {
-        // All other differences follow from the status.
+        // If the statuses differ, any other difference is a consequence, so report only the status.
         collector.add(Difference::new(
             DifferenceKind::Status,
             "status",
@@ -200,7 +200,7 @@ fn is_server_specific_path(path: &str) -> bool {
         .any(|suffix| path.ends_with(suffix))
 }
 
-/// Clients read the keys they know, so extra keys are not a difference.
+/// Compares two JSON documents. Keys that only `new` has are ignored, because clients read only the keys they know.
 fn compare_json(collector: &mut DifferenceCollector, path: &str, old: &Value, new: &Value) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {

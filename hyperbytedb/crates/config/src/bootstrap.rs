@@ -1,6 +1,6 @@
-//! The environment variables of InfluxDB's container image that initialize a new server instead of configuring it.
+//! The environment variables with which InfluxDB's container image creates a database and users on its first start.
 
-/// The users other than the first administrator, each with its privilege on the database.
+/// The non-admin users to create: each entry is a variable name and the user's privilege on the database.
 pub const USERS: [(&str, &str); 3] = [
     ("USER", "ALL"),
     ("WRITE_USER", "WRITE"),

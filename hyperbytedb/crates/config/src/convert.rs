@@ -58,7 +58,7 @@ pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
     Ok(converted)
 }
 
-/// InfluxDB listens on all addresses unless its file names one.
+/// Binds to all addresses if the file sets no bind address, because that is InfluxDB's default.
 fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
     let listener_state = |section: &str| {
         let keys = converted.settings.get(section).and_then(Value::as_table);
@@ -400,8 +400,8 @@ fn raise_body_memory_limit(settings: &mut Table) {
     }
 }
 
-/// Drops the certificate paths if TLS is off, since InfluxDB's file may then name a missing file. If TLS is on, the key
-/// path defaults to the certificate file, which may contain both.
+/// Drops the certificate paths if TLS is off, since InfluxDB's configuration may then name a file that does not exist.
+/// If TLS is on, the key path defaults to the certificate file, which may contain the key as well.
 fn normalize_tls_paths(settings: &mut Table) {
     let Some(server) = settings.get_mut("server").and_then(Value::as_table_mut) else {
         return;
@@ -588,7 +588,7 @@ mod tests {
         );
     }
 
-    /// Covers the keys that later versions added to the `influxd config` output of 1.6.
+    /// Covers the keys that `influxd config` prints in versions after 1.6.
     #[test]
     fn defaults_of_newer_influxdb_are_supported() {
         let newer_defaults = r#"

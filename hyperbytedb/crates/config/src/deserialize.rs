@@ -1,5 +1,5 @@
 //! Deserializes the merged settings into the typed configuration. This goes through JSON values, because deserializing
-//! all sections with figment itself took a sixth of this crate's machine code.
+//! every section directly with figment accounted for a sixth of this crate's machine code.
 
 use figment::value::Dict;
 use serde_json::{Map, Value};

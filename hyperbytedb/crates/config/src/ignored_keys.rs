@@ -1,6 +1,6 @@
-//! Keys that existing configuration files may contain but that have no effect in this version. They are accepted, so
-//! that such a file works unchanged, and reported, so that nobody relies on them. Settings that promise protection or
-//! redundancy are rejected if they are enabled.
+//! Keys that existing configuration files may contain but that have no effect in this version. They are accepted so
+//! that such files still load, and reported so that nobody relies on them. A setting that promises protection or
+//! redundancy is rejected instead if it is enabled.
 
 /// The keys that have no effect. An entry that ends with a dot covers a whole section.
 pub const IGNORED_KEYS: &[&str] = &[

@@ -14,8 +14,8 @@ use super::Config;
 use super::convert::{ConvertedConfig, convert_layers, flatten_layers, parse_bool, set_key};
 use super::variables::InfluxDbVariables;
 
-/// The variable that names the configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. Outside a container, a file at
-/// that path belongs to an InfluxDB on the same machine, so it is never read unless this variable names it.
+/// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. That path is
+/// never read by default, because outside a container it belongs to an InfluxDB on the same machine.
 pub const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 /// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
 const IMAGE_CONFIG_PATH: &str = "/etc/influxdb/influxdb.conf";
@@ -25,7 +25,7 @@ const AUTH_ADVICE: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLE
 const TLS_ADVICE: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
-/// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with its replacement.
+/// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with advice on what to set instead.
 const V2_V3_VARIABLES: [(&str, &str); 6] = [
     ("DOCKER_INFLUXDB_INIT_", AUTH_ADVICE),
     ("INFLUXDB3_ADMIN_TOKEN", AUTH_ADVICE),
@@ -93,8 +93,8 @@ impl InfluxDbSettings {
         warnings
     }
 
-    /// An error for each access restriction that these settings request but the effective configuration does not
-    /// enforce.
+    /// Returns an error for each access restriction that InfluxDB's settings ask for but the effective configuration
+    /// does not enforce.
     pub fn unmet_restrictions(&self, config: &Config) -> Vec<String> {
         let server = &config.server;
         let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
@@ -145,7 +145,7 @@ impl InfluxDbSettings {
     }
 
     /// Returns true if InfluxDB's settings restrict the bind address but the node would listen on all addresses. This
-    /// happens in our image, whose own variable takes precedence.
+    /// happens in our image, which sets `HYPERBYTEDB__SERVER__BIND_ADDRESS` and thereby overrides InfluxDB's setting.
     fn overrides_bind_restriction(&self, config: &Config) -> bool {
         let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
         let server = self.converted.settings.get("server");

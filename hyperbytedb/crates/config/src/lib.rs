@@ -45,18 +45,18 @@ pub struct ConfigError(pub Vec<String>);
 pub struct MirrorSettings {
     /// The bucket, with a prefix that only this node uses.
     pub bucket: BucketSettings,
-    /// How long to keep a file after the last manifest that refers to it, for readers that still need it.
+    /// How long a file stays in the bucket once no manifest refers to it, for the sake of readers that still need it.
     pub delete_after: Duration,
     /// A file is uploaded once its newest point is this old.
     pub upload_after: Duration,
     /// The size limit for local copies of uploaded files.
     pub cache_bytes_max: u64,
-    /// The node's meta directory, where a restore records the node's predecessors.
+    /// The node's catalog directory. A restore records there the earlier nodes whose bucket this node may take over.
     pub meta_dir: PathBuf,
 }
 
-/// How long a delete waits for its emptied series to leave the index before it responds. The remaining series are
-/// removed in the background.
+/// How long a delete waits for the series that it emptied to be removed from the index. After that, the delete responds
+/// and the remaining series are removed in the background.
 const DELETE_TIMEOUT: Duration = Duration::from_millis(30);
 
 /// The timeout for one attempt of an S3 request: enough for 16 MiB over a slow link.
@@ -143,7 +143,7 @@ impl Config {
                 "1h" => 3_600_000_000_000,
                 _ => 86_400_000_000_000,
             },
-            // Other nodes may send older points at any time.
+            // A cluster node must keep versions, because its peers may send older writes at any time.
             keep_versions: self.cluster.enabled,
         };
         engine.replication = self.cluster.enabled.then(|| ReplicationConfig {
@@ -178,7 +178,7 @@ impl Config {
     #[must_use]
     pub fn mirror(&self) -> Option<MirrorSettings> {
         let section = &self.storage.s3;
-        // Each node of a cluster holds all data and numbers its files independently.
+        // Each node needs its own prefix, because every node holds all data and numbers its files independently.
         let node_prefix = format!("node-{}", self.cluster.node_id);
         let prefix = match section.prefix.trim_end_matches('/') {
             "" => node_prefix,

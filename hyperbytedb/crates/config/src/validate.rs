@@ -116,7 +116,7 @@ fn type_name(value: &Value) -> &'static str {
     }
 }
 
-/// The known key with the longest common prefix and suffix with a mistyped key.
+/// Suggests a correction for a mistyped key: the known key that shares the longest prefix and suffix with it.
 fn closest_key<'a>(defaults: &'a Dict, key: &str) -> Option<&'a str> {
     let similarity = |name: &str| {
         let prefix_len = name

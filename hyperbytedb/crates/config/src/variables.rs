@@ -10,7 +10,8 @@ use super::convert::{key_for_variable, set_key};
 use super::influxdb::CONFIG_PATH_VARIABLE;
 
 const PREFIX: &str = "INFLUXDB_";
-/// Directory variables are honoured, so that the data stays on the volumes mounted there.
+/// InfluxDB's directory variables and the keys that they set. They are honoured so that data stays on the volumes that
+/// are mounted at those paths.
 const DIRECTORIES: [(&str, &str); 3] = [
     ("DATA_DIR", "storage.data_dir"),
     ("DATA_WAL_DIR", "storage.wal_dir"),

@@ -1,6 +1,8 @@
-//! Runs continuous queries over past time ranges. `step` divides a backfill into time ranges, `prepare` builds the
-//! statements of a step using `join` and `target`, and `worker` executes one step at a time, so that a
-//! backfill never uses all of the node's resources.
+//! Runs continuous queries over past time ranges.
+//!
+//! - `step` divides a backfill into steps, each of which covers one time range.
+//! - `prepare` builds the statements of a step, using `join` and `target`.
+//! - `worker` executes one step at a time, so that a backfill never uses all of the node's resources.
 
 mod join;
 mod prepare;

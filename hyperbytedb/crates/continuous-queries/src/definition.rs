@@ -26,13 +26,14 @@ const LOOKBACK_FUNCTIONS: &[&str] = &[
 pub struct QueryDefinition {
     pub schedule: Schedule,
     select: SelectStatement,
-    /// The regular expressions among the sources.
+    /// The regular expressions in the query's `FROM` clauses.
     patterns: Vec<MeasurementPattern>,
 }
 
 impl QueryDefinition {
     /// Parses the text of a stored query. Returns `None` for a query without aggregates or intervals, which InfluxDB
-    /// never runs. An offset of `now()` means `created_ns`, so that all runs have the same intervals.
+    /// never runs. `now()` in a `GROUP BY time` offset is evaluated as `created_ns`, so that all runs use the same
+    /// intervals.
     ///
     /// # Errors
     /// When the text is not a continuous query.
@@ -133,7 +134,7 @@ impl QueryDefinition {
         measurements(&self.select)
     }
 
-    /// The regular expressions among the sources.
+    /// The regular expressions in the query's `FROM` clauses.
     #[must_use]
     pub fn patterns(&self) -> &[MeasurementPattern] {
         &self.patterns

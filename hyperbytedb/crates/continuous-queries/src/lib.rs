@@ -1,6 +1,12 @@
-//! Continuous queries. [`schedule`] decides when a query runs and over which time range, `order` which queries wait for
-//! others, and `plan` which runs are due now. `queries` tracks the state of each query, `worker` starts their runs, and
-//! `runner` executes one. `sources` inspects the tables that they read. `backfill` computes past time ranges.
+//! Continuous queries.
+//!
+//! - [`schedule`] decides when a query runs and over which time range.
+//! - `order` decides which queries wait for others.
+//! - `plan` decides which runs are due now.
+//! - `queries` tracks the state of each query.
+//! - `worker` starts the runs, and `runner` executes each one.
+//! - `sources` inspects the tables that queries read.
+//! - `backfill` computes past time ranges.
 
 mod backfill;
 mod definition;

@@ -21,9 +21,9 @@ pub struct ContinuousQueryList {
 }
 
 impl ContinuousQueryList {
-    /// All queries, oldest first, each with its last run, the time range and number of points of that run, its error if
-    /// it failed, and its next run. In a cluster, the time range and the points cover only runs on this node. Blocks the
-    /// calling thread.
+    /// Lists all queries, oldest first. Each entry has the query's last and next run, the time range and point count of
+    /// the last run, and its error if it failed. In a cluster, the time range and point count are known only for runs
+    /// on this node. Blocks the calling thread.
     #[must_use]
     pub fn to_json(&self) -> Value {
         let mut queries = self.queries.lock();
@@ -59,7 +59,7 @@ impl ContinuousQueryList {
         json!({ "continuous_queries": entries.chain(idle).collect::<Vec<_>>() })
     }
 
-    /// The number of consecutive failures and the error of the last run, on whichever node it ran.
+    /// Returns the number of consecutive failures and the last run's error, regardless of which node ran the query.
     fn last_failure(&self, tracked: &TrackedQuery) -> (u32, Option<String>) {
         match &self.cluster {
             Some(cluster) => cluster

@@ -1,10 +1,12 @@
 //! Dependencies between continuous queries. A query that reads the output of another runs after it, regardless of the
 //! order in which they were created.
 //!
-//! Many queries can write what many others read, so dependencies are not stored as pairs. A [`DependencyLink`] connects
-//! all writers of a source with all its readers. The queries are sorted so that writers come before their readers, and
-//! by age within a cycle; a query waits for the writers that precede it. A single pass in that order can then aggregate
-//! over the writers of every query.
+//! Storing every writer-reader pair would take quadratic space, because many queries can write to a source that many
+//! others read. Instead, one [`DependencyLink`] connects all writers of a source with all of its readers.
+//!
+//! The queries are sorted so that writers come before their readers, and queries that form a cycle are sorted by age.
+//! A query waits only for the writers that precede it in this order. A single pass in this order can therefore compute
+//! an aggregate over the writers of every query.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -83,7 +85,7 @@ impl DependencyOrder {
         order
     }
 
-    /// For each query, the minimum value among the queries that it waits for. `values` has one item per query.
+    /// Takes one value per query. Returns, for each query, the minimum of the values of the writers that it waits for.
     #[must_use]
     pub fn min_over_writers<T: Ord + Copy>(&self, values: &[Option<T>]) -> Vec<Option<T>> {
         let mut link_minimums: Vec<Option<T>> = vec![None; self.links.len()];
@@ -100,7 +102,8 @@ impl DependencyOrder {
         minimums
     }
 
-    /// Sorts the strongly connected components topologically with Kosaraju's algorithm, and each one's queries by age.
+    /// Sorts the strongly connected components topologically, using Kosaraju's algorithm. Within a component, the
+    /// oldest query comes first.
     fn topological_order(&self) -> Vec<usize> {
         let count = self.read_links.len();
         // The nodes of the graph are the queries, followed by the links.
@@ -185,7 +188,8 @@ impl<'a> PolicyUsage<'a> {
         queries.copied().collect()
     }
 
-    /// For each pattern, its queries and the queries of `other` whose measurement name matches it.
+    /// Returns a pair for each pattern: the queries that use the pattern, and the queries in `other` that use a
+    /// measurement name that it matches.
     fn match_patterns(&self, other: &PolicyUsage<'_>) -> Vec<(Vec<usize>, Vec<usize>)> {
         let patterns: Vec<&MeasurementPattern> = self
             .by_pattern
@@ -207,7 +211,7 @@ fn policy_links(
     read_usage: &PolicyUsage<'_>,
     write_usage: &PolicyUsage<'_>,
 ) -> Vec<DependencyLink> {
-    // Any two patterns may match the same name.
+    // Assume that every write pattern overlaps with every read pattern, since any two may match the same name.
     let mut pairs = vec![(write_usage.pattern_queries(), read_usage.pattern_queries())];
     pairs.extend(read_usage.by_name.iter().filter_map(|(name, readers)| {
         Some((write_usage.by_name.get(name)?.clone(), readers.clone()))

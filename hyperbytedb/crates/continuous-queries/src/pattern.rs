@@ -1,7 +1,8 @@
 //! Matches many regular expressions against many names without trying every pair.
 //!
-//! Nearly every pattern for measurements contains text that each match must begin or end with, such as `cpu_` in
-//! `/^cpu_.*/`. Only names that contain this text are tried, and a pattern without candidates is not even compiled.
+//! Nearly every measurement pattern has a literal that each match must begin or end with, such as `cpu_` in
+//! `/^cpu_.*/`. A pattern is tried only against the names that contain its literal. If there are none, the pattern is
+//! not even compiled.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -26,9 +27,10 @@ impl MeasurementPattern {
     }
 }
 
-/// The prefixes or the suffixes of all matches, whichever are longer; `None` if they are unknown.
+/// Extracts the literals that every match must start with, or those that it must end with, whichever are longer.
+/// Returns `None` if they cannot be determined.
 fn required_literals(text: &str) -> Option<Vec<Vec<u8>>> {
-    // The compiled regex holds the pattern in the syntax of the `regex` crate, which differs from Go's.
+    // Compile the pattern first, to translate it from Go's syntax to that of the `regex` crate.
     let hir = regex_syntax::parse(compile_regex(text).ok()?.as_str()).ok()?;
     let affixes = [ExtractKind::Prefix, ExtractKind::Suffix];
     let affixes = affixes.map(|kind| Extractor::new().kind(kind).extract(&hir));

@@ -15,9 +15,9 @@ pub struct RunCandidate {
     pub state: RunState,
     /// The number of failures since the last successful run.
     pub failures: u32,
-    /// The time from which all sources still retain their points.
+    /// The retention cutoff of the sources. Every source still retains its points from this time on.
     pub retained_since: i64,
-    /// Points before this time may have expired before a source's policy was lengthened.
+    /// Points before this time may have expired already, under a shorter retention policy that was later lengthened.
     pub expired_before: i64,
 }
 
@@ -49,13 +49,14 @@ pub struct PlannedRun {
 pub struct RunPlan {
     /// The runs with the indexes of their queries, the earliest due first.
     pub runs: Vec<(usize, PlannedRun)>,
-    /// How long the oldest finished but uncomputed interval has been due.
+    /// How overdue the oldest interval is that has ended but has not been computed yet.
     pub lag: i64,
 }
 
-/// Plans the runs that may start at `now`. Runs that were due more than `catch_up_max` ago are skipped. A query that
-/// reads the output of others waits for them, so that it does not miss late results, but falls behind by at most half
-/// of `catch_up_max`.
+/// Plans the runs that may start at `now`. Runs that were due more than `catch_up_max` ago are skipped.
+///
+/// A query that reads the output of other queries waits for them, so that it does not miss their late results. It
+/// stops waiting once it is half of `catch_up_max` behind.
 #[must_use]
 pub fn plan(
     queries: &[RunCandidate],
@@ -105,10 +106,10 @@ impl RunCandidate {
             None => self
                 .schedule
                 .next_due(self.schedule.checkpoint_for(catch_up_from)),
-            // The record is in the future, because the clock was wrong. A run now replaces it.
+            // The last run is in the future, because the clock was wrong. Run now, which overwrites that record.
             Some(last_run) if last_run > now => now,
-            // A record older than the query belongs to an earlier query of the same name. A creation time in the future
-            // comes from a wrong clock and is ignored.
+            // A last run that predates the query's creation belongs to an earlier query with the same name, so it is
+            // ignored. A creation time in the future comes from a wrong clock, and is ignored too.
             Some(last_run) => {
                 let created = Some(self.created).filter(|created| *created <= now);
                 let min_checkpoint = self
@@ -119,7 +120,7 @@ impl RunCandidate {
         }
     }
 
-    /// The run that was due at `due`, over the intervals that have ended by `until`.
+    /// Plans the run that was due at `due`. It covers the intervals that have ended by `until`.
     fn plan_run(&self, due: i64, until: i64, now: i64) -> PlannedRun {
         // After each failure, compute half as much, in case the run was too large.
         let until = due + ((until - due) >> self.failures.min(62));
@@ -141,8 +142,8 @@ impl RunCandidate {
         }
     }
 
-    /// The part of a time range whose points still exist. A result computed from fewer points must not replace the
-    /// complete one.
+    /// Trims a time range to the part whose source points still exist. This keeps a result that is computed from partly
+    /// expired data from replacing a complete one.
     fn readable_range(&self, times: Range<i64>, now: i64) -> Option<Range<i64>> {
         let retention_ns = now.saturating_sub(self.retained_since);
         let schedule = &self.schedule;
@@ -152,10 +153,11 @@ impl RunCandidate {
         } else if schedule.interval.mean_nanos() <= retention_ns {
             schedule.first_start_from(self.retained_since)
         } else {
-            // Such an interval never has all its points. Like InfluxDB, compute it from the existing ones.
+            // The interval is longer than the retention period, so it never has all of its points. Like InfluxDB,
+            // compute it from the points that exist.
             schedule.interval_start(self.retained_since)
         };
-        // Intervals that had not ended at the last run have no complete result to lose.
+        // Intervals that had not ended by the last run have no complete result yet, so computing them loses nothing.
         let unfinished = schedule.interval_start(self.last_run.unwrap_or(self.created));
         let intact_from = schedule
             .first_complete_from(self.expired_before)
@@ -245,7 +247,7 @@ mod tests {
         };
         let run = single_run(query.clone(), 7 * MINUTE + 9 * SECOND).unwrap();
         assert_eq!((run.times, run.checkpoint), (None, 7 * MINUTE));
-        // The first planning happened late.
+        // If the first planning round is late, the run still starts at the creation time.
         let run = single_run(query, 9 * MINUTE).unwrap();
         assert_eq!(run.times, Some(7 * MINUTE..9 * MINUTE));
     }
@@ -311,7 +313,7 @@ mod tests {
         let run = single_run(with_retention(0, 17 * HOUR), now).unwrap();
         assert_eq!(run.times, Some(17 * HOUR..now));
         assert_eq!(run.skipped, Some(0..17 * HOUR));
-        // With `FOR`, all omitted intervals were computed before, so none is reported as skipped.
+        // With `FOR`, the expired intervals were already computed by earlier runs, so none is reported as skipped.
         let mut resampling = with_retention(now - MINUTE, 17 * HOUR);
         resampling.schedule.resample_for = Some(Period::Fixed(5 * HOUR));
         let run = single_run(resampling, now).unwrap();
@@ -406,8 +408,8 @@ mod tests {
         now: i64,
         queries: [RunCandidate; 2],
         running: [Option<PlannedRun>; 2],
-        /// For each query, the number of source points that each interval had when it was last computed, keyed by start
-        /// time. The first query writes one point per interval.
+        /// For each query, maps the start of each interval to the number of source points that its last computation
+        /// saw. The first query writes one point per interval.
         points: [BTreeMap<i64, usize>; 2],
     }
 

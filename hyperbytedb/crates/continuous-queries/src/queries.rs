@@ -99,7 +99,7 @@ impl RunFailure {
 /// All queries, in the order of their creation.
 #[derive(Debug, Default)]
 pub struct QueryRegistry {
-    /// Includes the queries that never run.
+    /// The IDs of all queries, including those that never run.
     ids: Vec<ContinuousQueryId>,
     pub runnable: Vec<TrackedQuery>,
     /// The dependencies between the queries in `runnable`.

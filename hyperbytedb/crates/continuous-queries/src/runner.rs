@@ -88,7 +88,7 @@ impl QueryRunner {
         select: &SelectStatement,
         id: &ContinuousQueryId,
     ) -> Result<(), RunFailure> {
-        // The privileges may be granted again.
+        // A missing privilege only blocks the query, because it may be granted again.
         let blocked = |message| RunFailure {
             message,
             cause: FailureCause::Blocked,

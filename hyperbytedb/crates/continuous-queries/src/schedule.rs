@@ -3,10 +3,12 @@
 //! A query runs at the end of each `GROUP BY time` interval, or as often as `RESAMPLE EVERY` says. A run covers the
 //! intervals within `FOR`, as in InfluxDB 1.8 (`services/continuous_querier/service.go`).
 //!
-//! Two rules are added, because InfluxDB loses intervals without them. First, all boundaries come from [`TimeBuckets`],
-//! so a run never begins or ends inside an interval of its own `SELECT`, whatever the offset and time zone. Second, a
-//! run reaches back at least to the interval in which the previous run was due. Every interval is therefore computed
-//! once after it has ended, even if `EVERY` is not a multiple or divisor of the interval.
+//! Two rules go beyond InfluxDB, which loses intervals because it lacks them:
+//!
+//! 1. All boundaries come from [`TimeBuckets`], so a run never begins or ends inside an interval of its own `SELECT`,
+//!    whatever the offset and time zone.
+//! 2. A run reaches back at least to the interval in which the previous run was due. Every interval is therefore
+//!    computed once after it has ended, even if `EVERY` is not a multiple or divisor of the interval.
 
 use std::ops::Range;
 
@@ -50,7 +52,7 @@ impl Schedule {
         self.covered_period().mean_nanos() > self.interval.mean_nanos()
     }
 
-    /// The earliest time that a run covers if its latest interval begins at `start`.
+    /// Returns the earliest time covered by the run whose last interval begins at `start`.
     #[must_use]
     pub fn covered_start(&self, start: i64) -> i64 {
         if !self.covers_earlier_intervals() {
@@ -72,8 +74,8 @@ impl Schedule {
         self.window(now, self.run_period()).0
     }
 
-    /// The time range of a run at `now` that was due at `due`, or `None` if no interval has ended yet. The range
-    /// includes the intervals missed between the two.
+    /// Returns the time range for a run that was due at `due` and starts at `now`, or `None` if no interval has ended
+    /// yet. The range includes any intervals that were missed between `due` and `now`.
     #[must_use]
     pub fn run_range(&self, due: i64, now: i64) -> Option<Range<i64>> {
         let unfinished_start = self.interval_start(self.checkpoint_for(due.saturating_sub(1)));
@@ -83,8 +85,8 @@ impl Schedule {
         (!range.is_empty()).then_some(range)
     }
 
-    /// The end of the latest interval that a run at `now` computes. If the query runs more than once per interval, this
-    /// is the current interval.
+    /// The end of the latest interval that a run at `now` computes. If the query runs more than once per interval, the
+    /// run includes the current, unfinished interval.
     fn run_end(&self, now: i64) -> i64 {
         let current_start = self.interval_start(now);
         if self.run_period().mean_nanos() >= self.interval.mean_nanos() {
@@ -113,7 +115,7 @@ impl Schedule {
         if start >= time { start } else { end }
     }
 
-    /// The start of the first interval whose result depends on no point before a time.
+    /// The start of the first interval that can be computed without reading any point before `time`.
     #[must_use]
     pub fn first_complete_from(&self, time: i64) -> i64 {
         (0..self.previous_intervals).fold(self.first_start_from(time), |start, _| {
@@ -151,7 +153,7 @@ impl Schedule {
         buckets.window(time)
     }
 
-    /// The start and the end of the calendar months that contain a time.
+    /// The start and end of the bucket of `months` calendar months that contains `time`.
     fn month_window(&self, months: u32, time: i64) -> (i64, i64) {
         let (start, end) = self
             .month_buckets(months)

@@ -1,5 +1,5 @@
-//! Inspects the source tables of a continuous query: where they have points, from which time no points have expired,
-//! and where a field changes its type.
+//! Inspects the source tables of a continuous query: which time ranges have points, how far back their retention
+//! reaches, and when a field changes its type.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -15,9 +15,9 @@ use super::schedule::Schedule;
 
 /// The retention cutoffs of a query's sources. Times are nanoseconds since 1970.
 pub struct SourceRetention {
-    /// The time from which all sources still retain their points.
+    /// The latest cutoff among the sources. From this time on, all of them still retain their points.
     pub retained_since: i64,
-    /// Points before this time may have expired before a policy was lengthened.
+    /// Points before this time may be missing, because they expired before a policy's duration was extended.
     pub expired_before: i64,
 }
 
@@ -54,8 +54,8 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
 /// The tables that a query reads, each with the duration of its shard groups.
 pub struct SourceTables(Vec<(Arc<Table>, i64)>);
 
-/// The type that a statement reads for each field, keyed by table index and field name. The index `None` holds the
-/// common type across all tables.
+/// The type with which a statement reads each field, keyed by table index and field name. Entries with the index `None`
+/// hold the field's common type across all tables.
 type FieldTypes = HashMap<(Option<usize>, String), FieldType>;
 
 impl SourceTables {
@@ -93,8 +93,8 @@ impl SourceTables {
         fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
     }
 
-    /// Splits a range of intervals wherever a field changes its type. A statement reads a field as a single type, so
-    /// across such a change it would skip or convert values that a single-interval statement reads unchanged.
+    /// Splits a range of intervals wherever a field changes its type. A statement reads each field as a single type. If
+    /// it spanned such a change, it would skip or convert values that separate runs per interval would read unchanged.
     #[must_use]
     pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
         if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
@@ -145,7 +145,7 @@ impl SourceTables {
     }
 }
 
-/// The tables of a source. Patterns are matched after the schema is unlocked.
+/// Returns the tables that a source refers to. Regexes are matched after the schema lock is released.
 fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
     let database = source.database.as_deref()?;
     let (policy, mut tables) = engine.with_schema(|schema| {

@@ -28,7 +28,7 @@ pub struct ContinuousQuerySettings {
     pub max_concurrent: usize,
     /// The longest duration of a run; `None` for no limit.
     pub timeout: Option<Duration>,
-    /// The maximum age of missed runs that are still executed.
+    /// How far back missed runs are caught up. Older ones are skipped.
     pub catch_up_max: Duration,
 }
 
@@ -106,7 +106,7 @@ impl ContinuousQueryWorker {
         }
     }
 
-    /// The state of a query, unless it was dropped or changed by a rename.
+    /// Returns the state of a query, or `None` if the query was dropped or a rename has changed it.
     fn find_current<'a>(
         &self,
         queries: &'a mut QueryRegistry,
@@ -190,9 +190,9 @@ impl ContinuousQueryWorker {
                 tracing::warn!(database, query, error, "continuous query failed");
             }
         }
-        // A run that overlapped a rename may have missed its points, so its result is discarded and it is repeated.
+        // A run that overlapped a rename may have missed points, so its result is discarded and the run is repeated.
         let Some(tracked) = self.find_current(queries, &id) else {
-            // A second rename may restore the query before the next update notices the first.
+            // A second rename may undo the first before the registry is updated. The query must then be able to run.
             if let Some(tracked) = queries.get_mut(&id) {
                 tracked.is_running = false;
             }
@@ -211,7 +211,7 @@ impl ContinuousQueryWorker {
         }
     }
 
-    /// Completes a run that is not retried, and reports the time range that it skipped.
+    /// Completes a run that will not be retried, and reports any time range that it skipped.
     fn complete_run(&self, tracked: &mut TrackedQuery, run: &PlannedRun) -> LastRun {
         let (database, name) = (&tracked.id.database, &tracked.id.query.name);
         if let Some(skipped) = run.skipped.clone() {
@@ -244,7 +244,7 @@ impl Worker for ContinuousQueryWorker {
     const NAME: &'static str = "continuous_queries";
 
     async fn run_once(&mut self) {
-        // Recording runs blocks on concurrent writes.
+        // Saving the last runs can block while concurrent writes are in progress.
         tokio::task::block_in_place(|| self.poll());
     }
 

@@ -1,8 +1,9 @@
 //! The columns of exported Parquet files: their names, and the tag or field that each one contains.
 //!
-//! A column is usually named after its tag or field. That fails where a tag and a field share a name, and in a
-//! partitioned copy, where query engines replace a column with the directory key of the same name. Such a column gets a
-//! prefix. The name alone then no longer identifies the content, so each file describes its columns in its metadata.
+//! A column is usually named after its tag or field. That does not work if a tag and a field share a name. It also
+//! fails in a partitioned copy if the name is a directory key such as `date`, because query engines then replace the
+//! column with the directory's value. Such a column gets a prefix. Its name then no longer identifies its content, so
+//! each file describes its columns in its metadata.
 
 use std::collections::{HashMap, HashSet};
 
@@ -10,9 +11,9 @@ use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use serde::{Deserialize, Serialize};
 
-/// The keys of the directories of a partitioned copy, from the outermost to the innermost.
+/// The keys in the `key=value` directory names of a partitioned copy, from the outermost to the innermost.
 pub const PARTITION_KEYS: [&str; 4] = ["db", "rp", "measurement", "date"];
-/// The key in a file's Arrow schema whose value is its [`ExportColumn`]s as JSON.
+/// The Arrow schema metadata key under which a file stores its [`ExportColumn`]s as JSON.
 pub const COLUMNS_METADATA_KEY: &str = "hyperbytedb.export.columns";
 const TIME: &str = "time";
 
@@ -52,7 +53,7 @@ pub struct ExportColumn {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileContext {
     Standalone,
-    /// Below directories named after [`PARTITION_KEYS`].
+    /// The file is stored in a directory tree that is partitioned by [`PARTITION_KEYS`].
     Partitioned,
 }
 
@@ -219,7 +220,7 @@ pub fn name_columns(
     columns.collect()
 }
 
-/// The Arrow schema of a file with these columns, which describes them in its metadata.
+/// Returns the Arrow schema for these columns. The schema's metadata describes what each column contains.
 #[must_use]
 pub fn arrow_schema(columns: &[ExportColumn]) -> Schema {
     let fields = columns.iter().map(|column| {

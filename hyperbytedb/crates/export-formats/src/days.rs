@@ -20,7 +20,7 @@ pub struct ExportDay {
     state: String,
 }
 
-/// The columns after `time` that the files of a measurement have in a partitioned copy.
+/// The columns of a measurement's files in a partitioned copy, excluding `time`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct MeasurementColumns {
     pub policy: String,
@@ -28,7 +28,8 @@ pub struct MeasurementColumns {
     pub columns: Vec<ExportColumn>,
 }
 
-/// What a copy records about a policy, to determine which points may already have expired if the policy is dropped.
+/// The facts that an exported copy records about a policy. If the policy is dropped later, they show which of its
+/// points may already have expired.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub struct PolicyLifetime {
     /// The creation version, which distinguishes the policy from a later one of the same name.
@@ -54,8 +55,8 @@ pub struct ExportDays {
     unknown_measurement: bool,
 }
 
-/// For each policy of a database, the time in nanoseconds before which points may have expired. Policies that never
-/// expired any are omitted. The time never decreases, even if the policy is lengthened.
+/// Returns, for each policy of a database, the time in nanoseconds before which points may have expired. Policies whose
+/// points have never expired are omitted. The time never decreases, even if the policy's duration is extended.
 ///
 /// # Errors
 /// When the database does not exist.

@@ -67,7 +67,8 @@ fn selected_tables(
         Ok::<_, StorageError>((database, tables))
     })?;
     tables.retain(|(name, _)| request.includes(name));
-    // An empty response would make a scheduled export delete its copy.
+    // The measurement was renamed. Return an error, since an empty response would make a scheduled export delete the
+    // files that it has already exported.
     if let Some(name) = request.measurement.as_ref().filter(|_| tables.is_empty())
         && database.measurement_names.is_old_name(name)
     {

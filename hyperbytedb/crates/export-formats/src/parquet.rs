@@ -33,9 +33,9 @@ struct FileColumns {
     unit: TimeUnit,
 }
 
-/// Writes the stored points of a time range (in nanoseconds, both ends inclusive) until `send` returns false, or
-/// [`NO_POINTS`] if there are none. A field that was written with several types has the type that queries return;
-/// numbers are converted to it.
+/// Writes the stored points of a time range (in nanoseconds, both ends inclusive) until `send` returns false. Sends
+/// [`NO_POINTS`] if there are none. If a field was written with several types, its column has the type that queries
+/// return, and numbers are converted to that type.
 ///
 /// # Errors
 /// When a data file is missing or corrupt.

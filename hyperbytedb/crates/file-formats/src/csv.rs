@@ -3,9 +3,11 @@
 //! A value alone often does not show how to read it: `01/02/2026`, `1.234`, or `02:30` on the night when clocks are set
 //! back. So the whole file is read before anything is written:
 //!
-//! 1. The survey ([`CsvPlan::new`]) determines the time format, the decimal separator and the type of each field. If
-//!    one of them is ambiguous, it fails with an error that names the column and the option that resolves it.
-//! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and counts the [`OverwriteStats`].
+//! 1. The first pass, called the survey ([`CsvPlan::new`]), determines the time format, the decimal separator and the
+//!    type of each field. If one of them is ambiguous, it fails with an error that names the column and the option that
+//!    resolves the ambiguity.
+//! 2. The conversion ([`CsvPlan::points`]) turns each row into a line of line protocol, and collects the
+//!    [`OverwriteStats`].
 //!
 //! Memory does not grow with the number of rows.
 
@@ -53,11 +55,11 @@ pub type CsvSource<'a> = Box<dyn BufRead + 'a>;
 pub struct CsvOptions {
     /// The measurement of all rows, which overrides the one in the file.
     pub measurement: Option<String>,
-    /// The measurement if neither the options nor the file name one.
+    /// The measurement to use if neither the options nor the file name one.
     pub default_measurement: Option<String>,
     /// The columns that are tags; `None` if not specified.
     pub tags: Option<Vec<String>>,
-    /// The columns that form the time.
+    /// The columns that together hold the timestamp, such as a date and a time of day.
     pub time: Vec<String>,
     /// `s`, `ms`, `us`, `ns`, `days`, `dmy`, `mdy`, `ymd`, or a pattern such as `%d.%m.%Y %H:%M` or
     /// `dd.MM.yyyy HH:mm`.
@@ -66,7 +68,7 @@ pub struct CsvOptions {
     pub precision: Option<String>,
     /// The time zone of times that do not specify one, such as `Europe/Berlin` or `+01:00`. Defaults to UTC.
     pub zone: Option<String>,
-    /// Resolves local times that occur twice, if the row order does not resolve them.
+    /// Which occurrence to use for a local time that occurs twice, if the row order does not decide it.
     pub ambiguous_time: Option<TimeOccurrence>,
     /// True if times are periods such as `06:00-06:15`. Each point gets the start of its period.
     pub period_start: bool,
@@ -78,7 +80,7 @@ pub struct CsvOptions {
     pub decimal: Option<DecimalMark>,
     /// Reads `(3.5)` and `3.5-` as negative numbers.
     pub accounting: bool,
-    /// Texts that mark a missing value.
+    /// Strings that mark a missing value.
     pub missing: Vec<String>,
     /// The types of fields.
     pub types: Vec<(String, FieldType)>,

@@ -14,8 +14,9 @@ pub fn find_encoding(name: &str) -> Option<&'static Encoding> {
 
 /// Reads text as UTF-8 and removes its byte order mark.
 ///
-/// A byte order mark determines the encoding, even if the caller specifies another. Text without a mark in which every
-/// other byte is zero is UTF-16. Any other text has the specified encoding, or is passed through unchanged.
+/// A byte order mark determines the encoding, even if the caller specifies another. Without a mark, the text is read as
+/// UTF-16 if it starts with alternating zero and non-zero bytes. Any other text is decoded with the specified encoding,
+/// or passed through unchanged if none was specified.
 pub struct Utf8Reader<R> {
     source: R,
     /// `None` passes the bytes through.
@@ -31,7 +32,7 @@ impl<R: Read> Utf8Reader<R> {
     /// Reads the first bytes to determine the encoding.
     ///
     /// # Errors
-    /// When they cannot be read.
+    /// When the first bytes cannot be read.
     pub fn new(mut source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
         let mut head = Vec::new();
         source.by_ref().take(4).read_to_end(&mut head)?;

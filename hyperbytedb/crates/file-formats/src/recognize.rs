@@ -70,7 +70,7 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     if let Some(format) = detect_markup_format(text) {
         return FileFormat::Unsupported(format);
     }
-    // In an export, points follow comments and statements, which do not identify the format.
+    // An export starts with comments and statements, so its first lines may not contain any points.
     if text.starts_with('#') || has_points(head) {
         return FileFormat::LineProtocol;
     }
@@ -130,7 +130,7 @@ fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
     })
 }
 
-/// Recognizes JSON, HTML and XML. No measurement name begins like them.
+/// Recognizes JSON, HTML and XML by prefixes that a measurement name would not start with.
 fn detect_markup_format(text: &str) -> Option<UnsupportedFormat> {
     let prefix = text
         .get(..text.floor_char_boundary(200))

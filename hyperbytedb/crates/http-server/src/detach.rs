@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-/// A future that continues on its own task if it is dropped before completion. No task is spawned otherwise.
+/// A future that is spawned as a separate task if it is dropped before completion. Otherwise, no task is spawned.
 pub struct DetachOnDrop<T: Send + 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
 
 impl<T: Send + 'static> DetachOnDrop<T> {

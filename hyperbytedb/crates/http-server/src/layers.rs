@@ -64,8 +64,8 @@ pub enum RequestClass {
     Probe,
     /// Writes. They have separate limits, so that queries cannot block them.
     Write,
-    /// Replication from other nodes. Limits for clients do not apply: each node has only one such request in flight,
-    /// and retries it until it is accepted.
+    /// Replication from other nodes. The limits for clients do not apply, because each node has only one such request
+    /// in flight and retries it until it is accepted.
     Peer,
     /// Everything else.
     Other,

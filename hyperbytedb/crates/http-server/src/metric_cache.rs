@@ -5,8 +5,8 @@ use std::hash::Hash;
 use foldhash::HashMap;
 use parking_lot::RwLock;
 
-/// Caches the metrics `M` of each combination of labels `L` seen so far, because a lookup by name costs more than the
-/// increment. Metrics that are looked up before a recorder is installed count nothing.
+/// Caches the metric handles `M` for each combination of labels `L`, because looking up a metric by name costs more
+/// than updating it. A handle that was looked up before a recorder was installed records nothing.
 #[derive(Debug)]
 pub struct LabelledMetrics<L, M>(RwLock<HashMap<L, M>>);
 

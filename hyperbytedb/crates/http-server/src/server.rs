@@ -5,8 +5,8 @@
 //! bounds the number of connections, and `tls` holds the current certificates. None of these modules depends on the
 //! service that handles the requests.
 //!
-//! The timeouts for an incomplete head, an idle connection and an unread response are enforced here and not in a layer,
-//! because only the connection sees bytes that are not yet a request.
+//! The timeouts for an incomplete head, an idle connection and an unread response are enforced here rather than in a
+//! layer, because layers only see parsed requests and not the raw bytes of the connection.
 
 mod accept;
 mod activity;

@@ -192,7 +192,7 @@ impl RecordSource for CsvRecords<'_> {
         }))
     }
 
-    /// The line number is enough to find a row again.
+    /// Returns only the line number, which is enough to find a row again. The offset is unused.
     fn position(&self) -> FilePosition {
         FilePosition {
             offset: 0,

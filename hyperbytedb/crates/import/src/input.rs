@@ -20,7 +20,7 @@ pub struct InputFile {
     copy: Option<File>,
 }
 
-/// The text of a file from its start.
+/// The text of a file, with the reader positioned at its start.
 pub struct InputText {
     pub format: FileFormat,
     /// True if one of the first lines is valid line protocol.

@@ -167,7 +167,7 @@ pub fn run(command: &ImportCommand) -> ExitCode {
 }
 
 impl ImportCommand {
-    /// The settings for lines that do not come from a file.
+    /// Creates a command with default settings, for importing lines that do not come from a file.
     fn with_connection(connection: Connection) -> Self {
         Self {
             file: None,
@@ -339,7 +339,7 @@ impl ImportCommand {
             return Err(error.into());
         }
         let read_failures = read_failures?;
-        // A truncated file may be complete the next time.
+        // Keep the progress file after a read error, since a truncated input may be complete on the next attempt.
         if let Some(progress) = shared
             .completion
             .into_progress()
@@ -378,7 +378,7 @@ impl ImportCommand {
 struct ImportOutcome {
     rejected_lines: u64,
     read_failures: ReadFailures,
-    /// True if the interrupted import that this one resumed had failures.
+    /// True if this import resumed an interrupted one that already had failures.
     was_incomplete: bool,
     conflicts: Option<RowConflicts>,
 }

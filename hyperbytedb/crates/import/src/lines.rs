@@ -10,12 +10,12 @@ use super::progress::FilePosition;
 /// The next element of a file.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A point, whose line was appended.
+    /// A point. Its line has been appended to the output buffer.
     Point,
     Statement(String),
     /// The text after `#`.
     Comment(String),
-    /// An invalid line, with the reason. Its text may have been appended.
+    /// An invalid line, with the reason. Its text may have been appended to the output buffer.
     Invalid(String),
 }
 
@@ -46,7 +46,7 @@ pub trait RecordSource {
     }
 }
 
-/// The maximum length of a point with line breaks in a string.
+/// The maximum length of a point that spans several lines because one of its strings contains line breaks.
 const MAX_POINT_BYTES: usize = 1 << 20;
 
 /// Reads records from line protocol.
@@ -55,7 +55,7 @@ pub struct LineRecords<'a> {
     /// Lines that were read ahead while looking for the end of a string, and must be read again.
     pushed_back: Cursor<Vec<u8>>,
     position: FilePosition,
-    /// True if lines are statements.
+    /// True within a `# DDL` section, where each line is a statement.
     is_ddl: bool,
 }
 

@@ -15,7 +15,7 @@ use parking_lot::{Condvar, Mutex};
 
 use super::progress::{Checkpoint, ProgressFile};
 
-/// The hashes of a series and of one of its fields.
+/// The hash of a series, and the hash of one of its fields.
 type SeriesField = (u64, u64);
 /// The field hash for a line with several fields.
 const MULTIPLE_FIELDS: u64 = 0;
@@ -40,7 +40,8 @@ impl TimeExtent {
     }
 }
 
-/// The time ranges written by pending batches, each with its latest batch.
+/// For each series and field, the number of the latest pending batch that writes it, and the time range that the
+/// pending batches cover.
 type PendingRanges = HashMap<SeriesField, (u64, TimeExtent), RandomState>;
 
 /// Remembers the time ranges of the latest batches.
@@ -54,7 +55,7 @@ pub struct BatchDependencies {
     previous: PendingRanges,
     /// The time ranges of the current batch.
     batch_ranges: HashMap<SeriesField, TimeExtent, RandomState>,
-    /// The time range of the last lines, which is not yet in `batch_ranges`.
+    /// The time range of the latest run of lines with the same series and field. It is not in `batch_ranges` yet.
     latest: Option<(SeriesField, TimeExtent)>,
     /// The last line's series key and its hash, cached because the next line often repeats it. `last_field` does the
     /// same for the field name.
@@ -169,14 +170,15 @@ impl BatchDependencies {
             .hash_one(unescaped.collect::<Vec<u8>>().as_slice())
     }
 
-    /// Hashes the field of a line, given the text that starts at its field set.
+    /// Hashes the field name of a line, or returns `MULTIPLE_FIELDS` if the line may have several fields. `fields` is
+    /// the text from the start of the field set.
     fn hash_field(&mut self, fields: &[u8]) -> u64 {
         let equals =
             memchr_iter(b'=', fields).find(|&index| index == 0 || fields[index - 1] != b'\\');
         // A line without a field is invalid and will be rejected.
         let (name, value) = fields.split_at(equals.unwrap_or(0));
         let is_only_field = memchr2(b',', b' ', value).is_none_or(|end| value[end] == b' ');
-        // A comma may belong to a string instead of separating fields, but treating it as a separator is harmless.
+        // A string value may contain commas and spaces. Rather than parse it, assume several fields, which is safe.
         if !is_only_field || value.starts_with(b"=\"") {
             return MULTIPLE_FIELDS;
         }
@@ -190,8 +192,8 @@ impl BatchDependencies {
     }
 }
 
-/// The time at the end of a line. Lines without a time get the time of their arrival. They share a single value here,
-/// so that their batches are written in order.
+/// Returns the timestamp at the end of a line. The node assigns the arrival time to lines without a timestamp. Here
+/// they all get `i64::MAX`, so that their batches overlap and are written in order.
 fn line_timestamp(line: &[u8]) -> i64 {
     let last_token = memrchr(b' ', line).map_or(&b""[..], |index| &line[index + 1..]);
     let digits = last_token.strip_prefix(b"-").unwrap_or(last_token);
@@ -331,7 +333,7 @@ mod tests {
         );
     }
 
-    /// Covers files sorted by time, as agents write them, and by series and field, as influx_inspect exports them.
+    /// Covers files sorted by time (as agents write them) and by series and field (as `influx_inspect` exports them).
     #[test]
     fn time_ordered_batches_do_not_wait() {
         let by_time = (0..5000).map(|n| format!("m,h={} v=1,w=2 {}\n", n % 7, n / 7));

@@ -19,7 +19,7 @@ pub struct FilePosition {
     pub line: u64,
 }
 
-/// A position in a file, and the target of the lines after it.
+/// A position in a file, with the database and retention policy that the following lines are written to.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
     #[serde(flatten)]
@@ -71,7 +71,7 @@ impl FileFingerprint {
 struct SavedProgress {
     #[serde(rename = "file")]
     fingerprint: FileFingerprint,
-    /// The option `--db`, on which the checkpoint's target depends.
+    /// The value of `--db`, which affects the database that the checkpoint records.
     #[serde(default)]
     database_option: Option<String>,
     /// The CRC-32 of the other options that affect the points.
@@ -88,7 +88,8 @@ pub struct ProgressFile {
     fingerprint: FileFingerprint,
     database_option: Option<String>,
     options_crc: u32,
-    /// Batches finish in any order, so the checkpoint of a later one may not reflect a rejection in an earlier one.
+    /// True once any batch has had a failure. This is tracked here because batches finish in any order, so a later
+    /// batch's checkpoint may not reflect a rejection in an earlier batch.
     pub is_incomplete: bool,
 }
 
@@ -238,7 +239,7 @@ mod tests {
             ProgressFile::open(&file, None, "").unwrap().1,
             checkpoint(20)
         );
-        // Otherwise, the beginning of another file with the same name would be skipped.
+        // The changed file must be rejected, or else the import would skip its beginning.
         fs::write(&file, "m v=2 1\n").unwrap();
         let error = ProgressFile::open(&file, None, "")
             .err()

@@ -44,7 +44,7 @@ struct BatchReader<'a> {
     failures: ReadFailures,
     /// True if the user has been warned that the file's `# CONTEXT-` directives are ignored.
     has_warned: bool,
-    /// The start of the period in which `queued_lines` lines were queued.
+    /// When reading started. Together with `queued_lines`, it is used to enforce `--pps`.
     started_at: Instant,
     queued_lines: u64,
 }
@@ -67,7 +67,7 @@ pub fn read_all(
         shared,
         session: import.connection.session()?,
         batches,
-        // The window covers the queued batches, as many in flight, and the one being filled.
+        // The window must cover a full queue, one batch in flight per worker, and the batch that is being filled.
         dependencies: BatchDependencies::new(2 * import.workers.max(1) as u64 + 2),
         checkpoint: Checkpoint {
             database: checkpoint.database.or(import.database.clone()),
@@ -181,7 +181,7 @@ impl BatchReader<'_> {
         Ok(())
     }
 
-    /// Follows the policy that the file names, unless `--rp` overrides it.
+    /// Switches to the policy that the file names, unless `--rp` overrides it.
     fn set_policy(&mut self, name: &str) -> Result<(), RedirectError> {
         if self.import.retention_policy.is_none() {
             self.checkpoint.policy = Some(name.to_string());
@@ -235,7 +235,8 @@ impl BatchReader<'_> {
             encode_parameter(database),
             encode_parameter(self.import.precision())
         );
-        // `write` is an ordinary client. An import writes old points, which must not overwrite renamed ones.
+        // An import writes old points. If the target was renamed, forwarding them could overwrite the renamed data.
+        // The `write` command acts as an ordinary client, so it leaves forwarding on.
         if self.import.directives == DirectiveMode::Apply {
             path.push_str("&forward=false");
         }

@@ -42,7 +42,7 @@ impl DatabaseRedirect<'_> {
 
     /// Rewrites a line of statements to use the target database.
     pub fn rewrite_statements(&mut self, text: &str) -> Result<String, RedirectError> {
-        // The node uses the same parser and will report the error.
+        // Pass an unparsable statement on unchanged. The node uses the same parser and will report the error.
         let Ok(original) = parse_query(text) else {
             return Ok(text.to_string());
         };

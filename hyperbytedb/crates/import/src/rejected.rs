@@ -38,8 +38,8 @@ impl RejectedLines {
         }
     }
 
-    /// Returns true if a rejected line should be located within its request. This is only worthwhile while its reason
-    /// would still be shown.
+    /// Returns true if a request should be split to find its rejected lines. That is only worthwhile as long as another
+    /// rejection would still be printed or saved.
     pub fn should_bisect(&mut self) -> bool {
         let is_reported = self.file.is_some() || self.reasons.len() < MAX_PRINTED_REASONS;
         self.bisections += u32::from(is_reported);
@@ -78,7 +78,7 @@ impl RejectedLines {
         file.write_all(text)
     }
 
-    /// The earliest reasons, as first line, line count and message.
+    /// Returns the reasons that occur earliest in the file, each as `(first line, line count, message)`.
     pub fn first_reasons(&self) -> Vec<(u64, u64, String)> {
         let reasons = self.reasons.iter();
         let mut reasons: Vec<_> = reasons

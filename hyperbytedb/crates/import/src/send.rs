@@ -14,7 +14,7 @@ use super::progress::Checkpoint;
 use super::rejected::RejectedLines;
 use super::summary::NodeRejections;
 
-/// Points with the same target.
+/// A batch of points that all go to the same database and retention policy.
 pub struct ImportBatch {
     /// The path of the request.
     pub path: String,
@@ -127,7 +127,7 @@ impl BatchSender<'_> {
             .depends_on
             .is_some_and(|dependency| !self.shared.completion.wait_for(dependency))
         {
-            // Another worker has reported the reason.
+            // The import was aborted, and the worker that failed has already recorded the error.
             return Ok(());
         }
         self.write_lines(&batch.path, &batch.text.into(), &batch.lines, 0)?;
@@ -158,7 +158,7 @@ impl BatchSender<'_> {
         let rejected_count = match response.status {
             204 => 0,
             413 => count,
-            // The other lines of the request are stored.
+            // In a partial write, the node stores the valid lines of the request.
             400 if is_partial_write(&response.message) => {
                 let reported_count = response
                     .rejected_lines
@@ -176,7 +176,7 @@ impl BatchSender<'_> {
                 return Err(ConnectionError::Rejected(format!("{status}: {message}")));
             }
         };
-        // Each line that cannot be parsed has its own reason.
+        // Split even if all lines were rejected with parse errors, since each line has its own reason.
         let is_mixed = rejected_count < count || response.message.contains("unable to parse");
         let should_split = rejected_count > 0
             && count > 1
@@ -213,7 +213,7 @@ fn is_partial_write(message: &str) -> bool {
     message.contains("partial write") || message.contains("unable to parse")
 }
 
-/// The number of rejected lines according to the message, for nodes that do not return the count of lines.
+/// Extracts the number of rejected lines from an error message. This is for nodes that do not report it separately.
 fn parse_rejected_count(message: &str) -> u64 {
     let dropped = message.rsplit_once("dropped=").map(|(_, rest)| rest);
     let dropped = dropped.and_then(|rest| {

@@ -37,7 +37,7 @@ pub const UPLOAD_OPTIONS: [&str; 17] = [
 ];
 /// The options that are `true` or `false`.
 const FLAGS: [&str; 3] = ["csv", "period-start", "accounting"];
-/// The number of points in a dry run.
+/// The maximum number of points that a dry run returns.
 const PREVIEW_POINTS: usize = 100;
 /// The target size of each write request.
 const BATCH_BYTES: usize = 1 << 20;

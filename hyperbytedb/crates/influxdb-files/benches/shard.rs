@@ -1,4 +1,5 @@
-//! Reads a shard of dense series, as `hyperbytedb migrate` does on one core: `cargo bench -p influxdb-files`.
+//! Benchmarks reading a shard of dense series on one core, as `hyperbytedb migrate` does. Run it with
+//! `cargo bench -p influxdb-files`.
 
 use std::fs;
 

@@ -1,7 +1,7 @@
-//! The output of `influxd backup`: an archive for each shard, and all of `meta.db`.
+//! Reads the output of `influxd backup`, which consists of one archive per shard and a full copy of `meta.db`.
 //!
-//! A directory may hold several backups. None of them records its options, so what `-database`, `-retention`, `-shard`,
-//! `-since`, `-start`, `-end` and `-skip-errors` have left out must be inferred:
+//! A directory may hold several backups. A backup does not record its options, so we must infer what was left out by
+//! `-database`, `-retention`, `-shard`, `-since`, `-start`, `-end` or `-skip-errors`:
 //!
 //! - A backup has an archive for each shard that the server has open, even an empty one. A retention policy that no
 //!   backup covers ([`BackupScope`]) is skipped with a warning.
@@ -33,7 +33,7 @@ const MULTIPLE_BACKUPS_WARNING: &str = "the directory contains several backups, 
 /// The contents of a backup directory, in either format.
 #[derive(Debug)]
 struct BackupContents {
-    /// From the newest backup.
+    /// The `meta.db` of the newest backup.
     meta: MetaDb,
     meta_taken_at: i64,
     /// Keyed by shard ID, which is unique across databases. The archives of a shard are sorted oldest first.
@@ -76,13 +76,13 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
 }
 
 impl BackupContents {
-    /// Moves the archives of shards that are not live to `unread`.
+    /// Moves an archive to `unread` if its shard is deleted or is not listed in `meta.db`.
     fn discard_dropped_shards(&mut self) {
         let shards = self.meta.shards.iter();
         let deleted: HashMap<u64, bool> =
             shards.map(|shard| (shard.id, shard.is_deleted)).collect();
         self.archives.retain(|id, archives| {
-            // A backup copies `meta.db` first, and then the shards that exist at that time.
+            // A backup copies `meta.db` before the shards, so it may include shards that were created in between.
             let is_newer = *id > self.meta.max_shard_id
                 || archives.iter().any(|archive| archive.is_from_newest_backup);
             let reason = match deleted.get(id) {
@@ -169,8 +169,9 @@ fn locate_archives(
     }
 }
 
-/// The databases and policies that the backups cover, inferred from their archives. A backup that spans several
-/// databases was unrestricted; one that spans several retention policies covers at least their whole database.
+/// The databases and policies that the backups cover, inferred from their archives. If a backup has archives from
+/// several databases, it covers everything. If it has archives from several retention policies of one database, it
+/// covers at least that whole database.
 #[derive(Debug, Default)]
 struct BackupScope<'a> {
     is_unrestricted: bool,
@@ -206,7 +207,7 @@ impl<'a> BackupScope<'a> {
     }
 }
 
-/// Rejects a directory with backups of two servers, whose shards would be mixed up by their IDs.
+/// Rejects a directory with backups from two servers. Shards are matched by ID, so their shards would be mixed up.
 fn check_same_server(
     newest: &MetaDb,
     older: Result<MetaDb, Error>,

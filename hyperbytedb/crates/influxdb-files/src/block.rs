@@ -62,7 +62,7 @@ impl FieldPoints {
         self.values.append(&other.values, range);
     }
 
-    /// Whether the points of another block might not fit.
+    /// Returns true if appending the points of another block might exceed the size limits.
     pub fn is_full(&self) -> bool {
         self.times.len() > MAX_BLOCK_VALUES
             || self.values.string_bytes() > string::MAX_BLOCK_BYTES / 2

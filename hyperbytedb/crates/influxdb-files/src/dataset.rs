@@ -14,13 +14,13 @@ use crate::{Error, InfluxSource, Schema, Shard, backup, directory};
 pub struct Dataset {
     pub schema: Schema,
     /// All live shards, including empty and unreadable ones, in the order of `meta.db`: by database, policy and time.
-    /// Retention policies that a backup does not cover have none.
+    /// If a backup does not cover a retention policy, none of its shards are listed.
     pub shards: Vec<Shard>,
-    /// Everything found that is not in `shards`.
+    /// The files and directories that were found but are not part of `shards`.
     pub unread: Vec<UnreadPath>,
-    /// When the backup was taken, in nanoseconds since 1970; `None` for directories. With several backups, this is the
-    /// earliest time among the shards' newest archives. Without `-portable` it is a modification time, which copying
-    /// may have changed.
+    /// When the backup was taken, in nanoseconds since 1970; `None` for data directories. With several backups, we take
+    /// the newest archive of each shard and use the earliest of their times. For a backup made without `-portable`,
+    /// this is a file modification time, so copying the files may have changed it.
     pub taken_at: Option<i64>,
     /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,

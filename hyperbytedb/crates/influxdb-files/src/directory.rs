@@ -19,7 +19,7 @@ use crate::tsm::{TsmFile, TsmId};
 use crate::wal::{ShardWal, WalReader};
 use crate::{Corruption, CorruptionKind, Dataset, Error, Shard, UnreadPath, UnreadReason};
 
-/// Reads the schema and finds the shards, and any other directories next to them.
+/// Reads the schema and finds the shards. Directories of shards that are not live in `meta.db` are reported as unread.
 pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let meta_path = meta.join("meta.db");
     let meta_db = schema::read(&read(&meta_path)?).map_err(metadata_corrupt(&meta_path))?;
@@ -148,8 +148,8 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
     Ok(unread)
 }
 
-/// Opens the files of a shard. Open files stay readable after InfluxDB removes them, so it is enough to check that the
-/// directory listing is the same before and after.
+/// Opens the files of a shard. An open file stays readable even if InfluxDB removes it. To get a consistent set, it is
+/// therefore enough to check that the directory listing is the same before and after opening them.
 pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     let listings = (list_directory(data)?, list_directory(wal)?);
     let mut corruptions = find_gaps((data, &listings.0), (wal, &listings.1))?;
@@ -157,7 +157,7 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     for entry in listings.0.iter().filter(|entry| entry.has_extension("tsm")) {
         let file = File::open(&entry.path).map_err(listed_file_error(&entry.path))?;
         let modified = modified_at(&file.metadata().map_err(Error::read(&entry.path))?);
-        // Rounded as in a backup.
+        // Round to seconds, so that the time matches the one that a backup would record.
         let modified =
             u64::try_from(modified).map_or(0, |time| (time + 500_000_000) / 1_000_000_000);
         let tombstones = read_tombstones(&listings.0, &entry.path, &mut corruptions)?;
@@ -168,7 +168,7 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     }
     files.sort_by_cached_key(|file| TsmId::parse(&file.path));
     let shard_wal = read_wal(&listings.1, &mut corruptions)?;
-    // The WAL may grow meanwhile.
+    // Ignore the size of WAL segments, since they may grow while we read.
     let identity = |entry: &FileInfo| {
         (
             entry.path.clone(),
@@ -193,8 +193,9 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     ))
 }
 
-/// Reports the missing parts of a shard, given its two directories and their entries. InfluxDB creates both whenever it
-/// opens a shard, so a missing directory does not mean an empty one. Fails if the other has nothing to read either.
+/// Reports the missing parts of a shard, given its data and WAL directories and their entries. InfluxDB creates both
+/// directories whenever it opens a shard, so a missing one cannot be treated as empty. Fails if one directory is
+/// missing and the other has no points.
 fn find_gaps(
     data: (&Path, &[FileInfo]),
     wal: (&Path, &[FileInfo]),

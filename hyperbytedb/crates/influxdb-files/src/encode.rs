@@ -203,7 +203,7 @@ pub fn block(timestamps: &[i64], values: &Values) -> Vec<u8> {
     .concat()
 }
 
-/// A block of a TSM file with its key, which is a series, `#!~#` and a field.
+/// A block of a TSM file: its key, times and values. The key is the series and the field name, joined by `#!~#`.
 pub type Block<'a> = (&'a str, &'a [i64], Values);
 
 /// Encodes a TSM file. The blocks must be sorted by key and time.

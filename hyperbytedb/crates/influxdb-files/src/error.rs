@@ -170,12 +170,12 @@ pub enum CorruptionKind {
         "a later backup may have replaced this file, so points deleted in between may reappear: use one full backup"
     )]
     MaybeCompacted,
-    /// Each key is reported once. Names that differ only in invalid bytes become equal.
+    /// Reported once per key. Names that differ only in their invalid bytes become equal after the replacement.
     #[error(
         "the name is not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]
     InvalidUtf8Name,
-    /// The number of strings, including those that were overwritten or deleted later.
+    /// Holds the number of invalid strings, including those that were later overwritten or deleted.
     #[error(
         "{0} strings are not valid UTF-8: each invalid byte is replaced with U+FFFD, as in InfluxDB's JSON"
     )]

@@ -7,7 +7,8 @@ use crate::FieldType;
 use crate::block::FieldPoints;
 use crate::files::{ShardFiles, ValueOrigin};
 
-/// Values are buffered up to these sizes, so that values that alternate between files are not returned one by one.
+/// The buffer is filled up to these limits. Without it, values that alternate between files would be returned one at a
+/// time.
 const BUFFER_VALUES: usize = 500;
 const BUFFER_STRING_BYTES: usize = 1 << 20;
 
@@ -79,7 +80,8 @@ impl FieldCursor {
             };
             if !self.sources[earliest].has_buffered_points() {
                 if self.points.times.is_empty() {
-                    // Reuse the buffer: one is enough if nothing is merged, which matters with thousands of fields.
+                    // Hand our empty buffer to the source. If nothing needs merging, the field then uses only one
+                    // buffer, which matters when there are thousands of fields.
                     std::mem::swap(&mut self.points, &mut self.sources[earliest].points);
                     self.points.clear();
                 }
@@ -122,7 +124,7 @@ impl SourceCursor {
         buffered_time.or_else(|| files.next_time(&self.origin))
     }
 
-    /// Skips the points up to `last_time`, which a later source has overwritten.
+    /// Skips the points up to and including `last_time`, which a later source has overwritten.
     fn skip_through(&mut self, last_time: Option<i64>) {
         let times = &self.points.times[self.position..];
         if times.first().copied() <= last_time {
@@ -130,7 +132,7 @@ impl SourceCursor {
         }
     }
 
-    /// Moves the points before `limit` to `points`, and always at least one.
+    /// Moves the points before `limit` to `points`. At least one point is always moved.
     fn take(&mut self, limit: Option<i64>, points: &mut FieldPoints) {
         let times = &self.points.times[self.position..];
         let count = limit.map_or(times.len(), |limit| {

@@ -78,8 +78,8 @@ impl ShardFiles {
         keys.min()
     }
 
-    /// Takes the current key from all files that have it, in the order in which they were written. Reports `reason` for
-    /// the key once.
+    /// Consumes `key` in all files that have it, and returns the origins of its values, oldest first. If `reason` is
+    /// set, it is reported once as corruption of this key.
     pub fn take(
         &mut self,
         key: &[u8],

@@ -30,7 +30,8 @@ impl Fingerprint {
     }
 }
 
-/// Nodes store fingerprints during a migration, so a kind keeps its code.
+/// Returns a stable code for a kind of corruption. The codes must never change, because nodes store fingerprints during
+/// a migration.
 fn kind_code(kind: CorruptionKind) -> u8 {
     match kind {
         CorruptionKind::ChecksumMismatch => 1,

@@ -38,7 +38,7 @@ pub fn meta(databases: &[(&str, &[u64])]) -> Data {
     }
 }
 
-/// A TSM file for a shard of [`meta`]. The last digit of a value is its time within the shard.
+/// Builds a TSM file for a shard of [`meta`]. Each value is stored `value % 10` nanoseconds after the shard's start.
 pub fn tsm(shard: u64, values: &[i64]) -> Vec<u8> {
     let times: Vec<i64> = values
         .iter()

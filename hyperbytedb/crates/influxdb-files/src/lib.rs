@@ -24,8 +24,8 @@
 //! The memory needed to read a shard does not depend on its size, except for its WAL and its tombstones (see
 //! [`Shard::read`]). Nothing is written except the files that are unpacked from backups.
 //!
-//! Corruption in a file does not end the read of a shard. It is reported among the rows, with the file, the key, the
-//! offset and the time range. No file content may cause a panic, or a larger allocation than the format can need.
+//! Corruption in a file does not end the read of a shard. It is yielded between the batches of rows, with the file,
+//! key, offset and time range. No file content may cause a panic, or a larger allocation than a valid file could need.
 
 mod backup;
 mod block;

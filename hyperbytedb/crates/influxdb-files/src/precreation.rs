@@ -1,12 +1,14 @@
 //! Distinguishes shards that were never written to from shards whose files are lost.
 //!
-//! InfluxDB creates the directories of a shard with its first point. But half an hour before the latest shard group of a
-//! retention policy ends, it adds the next one to `meta.db`, even if nobody writes any more. Nothing records that a group
-//! was made this way, so a shard without files counts as never written only if it fits precreation in every respect.
+//! InfluxDB creates the directories of a shard when its first point is written. However, it precreates the next shard
+//! group in `meta.db` half an hour before the latest group of a retention policy ends, even if there are no more
+//! writes. Nothing records that a group was precreated. So a shard without files counts as never written only if all
+//! the evidence is consistent with precreation.
 
 use crate::schema::ShardMeta;
 
-/// The default of `[shard-precreation] advance-period`, in nanoseconds. With a longer one, fewer shards are recognized.
+/// The default of InfluxDB's `[shard-precreation] advance-period`, in nanoseconds. If a server used a longer period,
+/// some of its precreated shards are not recognized as such.
 const ADVANCE_PERIOD: i64 = 30 * 60 * 1_000_000_000;
 
 /// The activity of a retention policy, as its files show it. Times are in nanoseconds since 1970.

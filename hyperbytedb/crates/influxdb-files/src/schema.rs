@@ -122,8 +122,8 @@ pub(crate) struct MetaDb {
 }
 
 impl MetaDb {
-    /// Reports unknown fields, because a flipped bit can turn a user or a shard into one. They are not an error, since
-    /// a later InfluxDB may add fields.
+    /// Reports unknown protobuf fields, because a flipped bit can turn a user or a shard into an unknown field. They
+    /// are not treated as an error, since a later version of InfluxDB may add fields.
     pub fn report_unknown_fields(&self, path: &Path) -> Option<UnreadPath> {
         self.has_unknown_fields.then(|| UnreadPath {
             path: path.to_path_buf(),

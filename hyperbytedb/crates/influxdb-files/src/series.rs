@@ -130,7 +130,8 @@ impl SeriesReader {
         true
     }
 
-    /// Appends rows up to the last timestamp that is buffered for all fields. Returns false at the end.
+    /// Appends rows up to the time that the buffers of all remaining fields have reached. Returns false at the end of
+    /// the series.
     fn append_unaligned(
         &mut self,
         capacity: usize,
@@ -144,7 +145,7 @@ impl SeriesReader {
         let row_times = &mut self.times;
         row_times.clear();
         for field in &self.fields {
-            // No more than `capacity` can fit, whatever the timestamps of the other fields.
+            // At most `capacity` rows are appended, so no field can contribute more timestamps than that.
             let buffered = field.times().iter().take(capacity);
             row_times.extend(buffered.take_while(|time| **time <= last_time));
         }

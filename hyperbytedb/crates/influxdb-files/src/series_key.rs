@@ -21,8 +21,9 @@ impl SeriesKey {
     /// Splits a key as InfluxDB does: at delimiters that are not preceded by a backslash. A backslash that escapes
     /// nothing is kept.
     ///
-    /// The measurement is unescaped as on a write, which includes `\=` and `\"`. If two backslashes precede such a
-    /// character, the `inmem` index lists the name with both removed, but finds no points under that name.
+    /// The measurement is unescaped as InfluxDB does it on a write, so `\=` and `\"` are unescaped too. If two
+    /// backslashes precede such a character, we remove only one. InfluxDB's `inmem` index lists the name with both
+    /// removed, but then finds no points under that name.
     pub fn parse(key: &str) -> Self {
         let (measurement, mut rest) = split_unescaped(key, b',');
         let mut tags = Vec::new();

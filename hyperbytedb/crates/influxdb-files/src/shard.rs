@@ -21,9 +21,9 @@ pub struct Shard {
     pub end: i64,
     /// The size of the files, as they are in a data directory or in a backup.
     pub bytes: u64,
-    /// False if the shard has neither a data nor a WAL directory, or, in a backup, if it has no archive or only empty
-    /// ones that a backup option may have caused. Reading such a shard fails with [`Error::ShardMissing`], unless it
-    /// was never written to.
+    /// False if the shard has neither a data nor a WAL directory. For a backup, false if the shard has no archive, or
+    /// if all its archives are empty and a backup option may be the reason. Reading such a shard fails with
+    /// [`Error::ShardMissing`], unless it was never written to.
     pub has_files: bool,
     pub(crate) location: ShardLocation,
 }
@@ -62,9 +62,9 @@ impl Shard {
     /// value once. For duplicate timestamps the last write wins. InfluxDB itself sometimes returns an older value while
     /// overlapping files are waiting for a compaction.
     ///
-    /// Memory use: one block per field of a series and per file that has it; the WAL, at 24 bytes per value plus its
-    /// strings and keys; and the tombstones. A shard of a backup is unpacked into anonymous files, which are removed
-    /// when the iterator is dropped or the process exits.
+    /// The reader holds in memory one block per field of the current series from each file that has the field. It also
+    /// holds the tombstones and the whole WAL, which takes 24 bytes per value plus its strings and keys. A shard of a
+    /// backup is unpacked into anonymous files, which are removed when the iterator is dropped or the process exits.
     ///
     /// # Errors
     /// When files are missing or cannot be opened or unpacked, when a compressed archive is corrupt, or when a running
@@ -93,8 +93,8 @@ impl Shard {
     }
 }
 
-/// The points of a shard in batches of bounded size. A long series comes in several batches, sorted by time. Keys
-/// that differ only in needless escapes or in invalid UTF-8 have the same name, so a series may appear twice.
+/// The points of a shard in batches of bounded size. A long series comes in several batches, sorted by time. A series
+/// may appear twice, because keys that differ only in redundant escapes or invalid UTF-8 decode to the same name.
 #[derive(Debug)]
 pub struct ShardBatches {
     files: ShardFiles,
@@ -116,7 +116,8 @@ impl ShardBatches {
         }
     }
 
-    /// Reports points outside the shard's range: `meta.db` has no checksum, and replacing a shard relies on that range.
+    /// Reports points outside the shard's time range. The range could be corrupt, since `meta.db` has no checksum, and
+    /// replacing a shard at the destination relies on it.
     fn check_times(&mut self, rows: &SeriesRows) {
         let (Some(first), Some(last)) = (rows.times.first(), rows.times.last()) else {
             return;

@@ -42,8 +42,9 @@ impl InfluxSource {
     /// Detects the source at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
     /// one of these three.
     ///
-    /// Unless the user names an influxdb.conf, the one in or next to the directory or in `/etc/influxdb` is used, but
-    /// only if it describes this directory: the configuration in a copied directory still points to the original.
+    /// Unless the user names an influxdb.conf, we look for one in the directory, next to it, and in `/etc/influxdb`.
+    /// Such a file is used only if it describes this directory, because the configuration in a copied directory still
+    /// points to the original.
     ///
     /// # Errors
     /// When the path holds no InfluxDB 1.x files, cannot be read, or an option does not apply to it.
@@ -119,8 +120,8 @@ fn find_root(path: &Path) -> Result<Option<PathBuf>, Error> {
     Ok(None)
 }
 
-/// An influxdb.conf at a usual location that describes one of `directories`. One that cannot be read is ignored:
-/// if the WAL is elsewhere, each shard reports that its WAL directory is missing.
+/// Searches the usual locations for an influxdb.conf that describes one of `directories`. An unreadable file is
+/// ignored. That is safe: if it would have named another WAL directory, each shard reports its WAL as missing.
 fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<InfluxConfig> {
     let nearby = path
         .ancestors()

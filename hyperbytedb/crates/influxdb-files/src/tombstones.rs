@@ -15,7 +15,7 @@ const VERSION_4: [u8; 4] = 0x1504_u32.to_be_bytes();
 /// The maximum total size of the keys in one file.
 const MAX_KEY_BYTES: usize = 1 << 30;
 
-/// Deleted time ranges by key. They are held in memory, at 24 bytes plus the key for each.
+/// Deleted time ranges by key. They are held in memory, and each takes 24 bytes plus the length of its key.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Tombstones {
     keys: Vec<u8>,
@@ -73,9 +73,9 @@ impl Tombstones {
             Ok(VERSION_3 | VERSION_4) if file.fill_buf()?.is_empty() => Ok(()),
             // Version 4 is version 3 with several gzip members.
             Ok(VERSION_3 | VERSION_4) => self.read_records(MultiGzDecoder::new(file)),
-            // Version 1 is text, so this is a later version with a corrupt header.
+            // Version 1 is text and has no zero bytes, so this must be a later version with a corrupt header.
             _ if version.contains(&0) => Err(CorruptionKind::InvalidEncoding),
-            // Also an empty file, which an old InfluxDB bug left behind.
+            // Version 1. This also accepts an empty file, which a bug in old InfluxDB versions left behind.
             _ => self.read_lines(version.chain(file)),
         }
     }
@@ -103,7 +103,7 @@ impl Tombstones {
             }
             file.read_exact(&mut length[1..])
                 .map_err(classify_gzip_error)?;
-            // No TSM file has longer keys.
+            // The length of a key in a TSM file fits into 16 bits.
             let length =
                 u16::try_from(u32::from_be_bytes(length)).map_err(|_| CorruptionKind::TooLarge)?;
             key.resize(usize::from(length), 0);

@@ -15,7 +15,7 @@ use index::{IndexCursor, IndexEntry};
 
 const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 
-/// Blocks above this size are allocated only after their checksum has been verified.
+/// For a block above this size, the checksum is verified before memory is allocated for the whole block.
 const LARGE_BLOCK_BYTES: u32 = 16 << 20;
 
 /// A fingerprint covers at most this many bytes of blocks. Larger files are sampled at `SAMPLE_COUNT` offsets.
@@ -58,8 +58,9 @@ impl TsmFile {
         })
     }
 
-    /// Adds the name, the index and the tombstones, plus all blocks of a small file. For a large file, even reading the
-    /// checksums would touch every page, so samples and the modification time are used instead; TSM files never change.
+    /// Adds the file's name, index and tombstones to a fingerprint, and for a small file all its blocks. For a large
+    /// file, even reading the block checksums would touch every page. Since TSM files never change, samples of the
+    /// blocks and the modification time are used instead.
     pub fn add_to_fingerprint(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
         fingerprint.add(self.path.file_name().unwrap_or_default().as_encoded_bytes());
         self.tombstones.add_to_fingerprint(fingerprint);
@@ -141,8 +142,8 @@ impl TsmFile {
     }
 }
 
-/// The ID in the name of a TSM file and its tombstone file, which orders files by age. Each WAL flush starts a new
-/// generation with sequence 1. A compaction's output has the generation of its last input and the next sequence.
+/// The ID in the name of a TSM file and of its tombstone file. IDs order files by age. Each WAL flush starts a new
+/// generation with sequence 1. A compaction's output has the generation of its last input and the next sequence number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TsmId {
     pub generation: u64,

@@ -137,7 +137,7 @@ impl Default for StringValues {
 }
 
 impl StringValues {
-    /// The maximum total size of all strings: the range of an offset.
+    /// The maximum total size of all strings, which is the largest value that an offset can hold.
     pub(crate) const MAX_BYTES: usize = i32::MAX as usize;
 
     /// The number of strings.

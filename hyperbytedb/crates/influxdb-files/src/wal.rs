@@ -14,8 +14,8 @@ use crate::{Corruption, FieldType, Values};
 const MAX_BATCH_VALUES: usize = 1000;
 const MAX_BATCH_STRING_BYTES: usize = 1 << 20;
 
-/// The live values of a WAL: for each timestamp, the last write that was not deleted later. A value takes 24 bytes, a
-/// string additionally its length plus 8 bytes, and a key its length plus 24 bytes.
+/// The live values of a WAL: for each timestamp, the last write that was not deleted later. Each value takes 24 bytes,
+/// and a string takes its length plus 8 bytes on top of that. Each key takes its length plus 24 bytes.
 #[derive(Debug, Default)]
 pub(crate) struct ShardWal {
     /// Sorted by key.
@@ -181,7 +181,8 @@ impl WalReader {
         }
     }
 
-    /// Whether a valid write entry starts here, after corruption. Its values are discarded.
+    /// Returns true if a valid write entry starts at `bytes`, so that reading can resume there after corruption. The
+    /// entry's values are not kept.
     fn can_resume_at(&mut self, bytes: &[u8]) -> bool {
         let original_len = self.values.len();
         let is_valid = entry::is_write(bytes) && self.read_entry(bytes).is_ok();

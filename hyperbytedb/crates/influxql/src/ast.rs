@@ -223,7 +223,7 @@ pub enum Expr {
     Boolean(bool),
     /// In nanoseconds.
     Duration(i64),
-    /// Calendar months, of which `1y` has 12. Only `GROUP BY time(…)` takes them.
+    /// A number of calendar months (`1y` is 12). Only `GROUP BY time(…)` accepts this.
     Months(u32),
     Regex(String),
     /// `$name`, replaced by its value before the statement is planned.

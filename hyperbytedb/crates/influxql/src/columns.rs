@@ -8,10 +8,10 @@ use crate::reduce::reduce_field;
 
 /// The names of the columns of a `SELECT`, starting with `time` or its alias.
 ///
-/// Aliases are kept. Other columns are named after their function or column, and expressions after all of these joined
-/// by `_` (`max(a) - min(b)` is `max_min`). The second column of the same name gets the suffix `_1`. `top` and `bottom`
-/// add a column for each tag that they name, unless there is an `INTO` clause. Wildcards must have been expanded,
-/// because they have no name themselves.
+/// Aliases are kept. Other columns are named after their function or column. An expression joins the names of its
+/// operands with `_`, so `max(a) - min(b)` becomes `max_min`. The second column of the same name gets the suffix `_1`.
+/// `top` and `bottom` add a column for each tag that they name, unless there is an `INTO` clause. Wildcards must have
+/// been expanded, because they have no name themselves.
 pub fn column_names(select: &SelectStatement) -> Vec<String> {
     let mut time_column = "time";
     let mut columns: Vec<(Option<&str>, String)> = Vec::new();

@@ -3,7 +3,8 @@
 
 use crate::ast::Expr;
 
-/// The minimum number of bytes left on the stack. The code between two calls of [`ensure_stack`] needs less.
+/// A new stack segment is allocated when fewer bytes than this are left. The code that runs between two calls of
+/// [`ensure_stack`] must need less.
 const STACK_RED_ZONE: usize = 128 << 10;
 /// The size of an additional stack segment, in bytes.
 const STACK_SEGMENT_SIZE: usize = 2 << 20;

@@ -29,7 +29,7 @@ pub struct Interval {
     pub every: i64,
     /// In nanoseconds, of any sign, smaller than `every`.
     pub offset: i64,
-    /// Calendar months that begin on the first day; 0 for buckets of the same length.
+    /// The length of a bucket in calendar months, each starting on the 1st. 0 if the buckets have a fixed length.
     pub months: u32,
 }
 
@@ -44,8 +44,8 @@ impl Interval {
 }
 
 impl SelectStatement {
-    /// The buckets with their offset evaluated; `None` without a valid `time(…)`. The offset may be a duration, `now()`
-    /// or a point in time, which is in the statement's time zone.
+    /// Returns the interval of `GROUP BY time(…)` with its offset evaluated, or `None` without a valid `time(…)`. The
+    /// offset may be a duration, `now()` or a point in time, which is interpreted in the statement's time zone.
     pub fn interval_at(&self, now: i64) -> Option<Interval> {
         let mut dimensions = self.dimensions.iter().map(reduce_dimension);
         let call = dimensions.find(Expr::is_time_call)?;
@@ -70,7 +70,8 @@ impl SelectStatement {
         })
     }
 
-    /// Replaces `now()` as the offset of the buckets, also in subqueries, so that every execution has the same buckets.
+    /// Replaces a bucket offset of `now()` with a fixed duration, so that every execution has the same buckets. Applies
+    /// to subqueries too.
     pub fn pin_offsets(&mut self, now: i64) {
         let interval = self.interval_at(now);
         for dimension in &mut self.dimensions {
@@ -117,7 +118,7 @@ fn time_arguments(dimension: &Expr) -> Option<&[Expr]> {
 }
 
 impl CreateContinuousQuery {
-    /// Returns true if the query aggregates over intervals. InfluxDB never runs any other.
+    /// Returns true if the query aggregates over intervals. InfluxDB never runs other continuous queries.
     #[must_use]
     pub fn aggregates_by_time(&self) -> bool {
         self.select.has_call() && self.select.interval_at(0).is_some()

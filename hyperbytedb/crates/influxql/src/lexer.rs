@@ -128,8 +128,8 @@ impl Lexer {
         }
     }
 
-    /// Returns the next character without consuming it. The end of the text, however, counts as consumed once it was
-    /// seen, which moves its reported position by one.
+    /// Returns the next character without consuming it. At the end of the text, however, the cursor does advance, so
+    /// the end is reported one character further to the right from then on.
     pub(crate) fn peek(&mut self) -> Option<char> {
         let c = self.read();
         if c.is_some() {

@@ -29,8 +29,8 @@ pub enum ParamValue {
 }
 
 impl ParamValue {
-    /// Converts `{"kind": value}`, which requests use when the JSON type does not determine the kind: `identifier`,
-    /// `regex`, `string`, `float`, `integer` or `duration` (text such as `5m`, or nanoseconds).
+    /// Converts a parameter written as `{"kind": value}`. Requests use this form when the JSON type is ambiguous. The
+    /// kinds are `identifier`, `regex`, `string`, `float`, `integer` and `duration` (nanoseconds, or text like `5m`).
     pub fn from_kind(kind: &str, value: ParamValue) -> ParamValue {
         let message = match (kind, value) {
             ("ident" | "identifier", ParamValue::String(name)) => {

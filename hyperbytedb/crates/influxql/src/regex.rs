@@ -62,7 +62,7 @@ struct RegexChecker<'a> {
     open_groups: usize,
     /// True if a repetition has an operand to apply to.
     has_operand: bool,
-    /// The text from the start of the last repetition, if it directly precedes the cursor.
+    /// If a repetition operator directly precedes the cursor, the rest of the pattern starting at that operator.
     last_repeat: Option<&'a str>,
 }
 
@@ -336,7 +336,7 @@ const POSIX_CLASSES: &[&str] = &[
     "space", "upper", "word", "xdigit",
 ];
 
-/// The text between `before` and its suffix `after`.
+/// Returns `before` without its suffix `after`.
 fn consumed_text(before: &str, after: &str) -> String {
     let length = before.len().saturating_sub(after.len());
     before.get(..length).unwrap_or(before).to_string()
@@ -349,8 +349,8 @@ fn count_leading_digits(text: &str, limit: usize, radix: u32) -> usize {
         .count()
 }
 
-/// Parses `n}`, `n,}` or `n,m}`. Returns the remaining text and whether the counts are in bounds; `None` if the text is
-/// not a repetition but literal.
+/// Parses `n}`, `n,}` or `n,m}`. Returns the remaining text and whether the counts are in bounds. Returns `None` if the
+/// text has none of these forms, in which case the brace is a literal.
 fn parse_repeat_range(text: &str) -> Option<(&str, bool)> {
     let (bounds, after) = text.split_once('}')?;
     let (low, high) = bounds

@@ -5,8 +5,8 @@ use chrono_tz::Tz;
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
-/// The earliest time of a point in InfluxDB. The two lowest and the highest 64-bit numbers are reserved for internal
-/// use.
+/// The earliest timestamp that a point can have in InfluxDB, which reserves the two lowest `i64` values and the highest
+/// one for internal use.
 pub const TIME_MIN: i64 = i64::MIN + 2;
 /// The latest time of a point, see [`TIME_MIN`].
 pub const TIME_MAX: i64 = i64::MAX - 1;
@@ -32,7 +32,7 @@ fn is_date(text: &str) -> bool {
 }
 
 /// Parses `YYYY-MM-DD`, `YYYY-MM-DD HH:MM:SS[.fraction]` (both in `zone`) or RFC 3339, and returns nanoseconds since
-/// the Unix epoch. The year may exceed the range of 64 bits.
+/// the Unix epoch. The result may not fit in an `i64`.
 pub(crate) fn parse_time(text: &str, zone: Option<Tz>) -> Option<i128> {
     if !looks_like_time(text) {
         return None;
@@ -120,7 +120,7 @@ fn local_offset(zone: Tz, seconds: i64) -> i64 {
     }
 }
 
-/// The UTC offset of a time zone in seconds; 0 beyond the range of the calendar.
+/// Returns the UTC offset of a time zone in seconds, or 0 if `unix_seconds` is out of range for a `DateTime`.
 pub fn utc_offset(zone: Tz, unix_seconds: i64) -> i64 {
     DateTime::from_timestamp(unix_seconds, 0).map_or(0, |datetime| {
         let offset = zone.offset_from_utc_datetime(&datetime.naive_utc());

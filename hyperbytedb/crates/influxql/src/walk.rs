@@ -87,7 +87,7 @@ impl Expr {
 }
 
 impl SelectStatement {
-    /// Returns true if a function computes any field. Otherwise, the statement selects raw points.
+    /// Returns true if any item of the select list calls a function. Otherwise, the statement selects raw points.
     pub fn has_call(&self) -> bool {
         self.fields.iter().any(|field| field.expr.has_call())
     }

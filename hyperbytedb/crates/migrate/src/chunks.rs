@@ -230,7 +230,7 @@ fn push_cell(column: &mut FieldColumn, row: usize, cell: &CellValue) {
         (Values::Unsigned(values), CellValue::Unsigned(value)) => values.push(*value),
         (Values::Boolean(values), CellValue::Boolean(value)) => values.push(*value),
         (Values::String(values), CellValue::String(value)) => values.push(value.as_bytes()),
-        // The column was chosen by the type of the value.
+        // Unreachable: the caller picks the column that matches the value's type.
         _ => column.values.pad(row + 1),
     }
 }

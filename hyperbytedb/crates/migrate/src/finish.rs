@@ -15,7 +15,8 @@ use super::run::now_ns;
 use super::state::{MigrationReport, ReportEntry, StateWriter};
 use super::{StateFileArgs, TargetOptions, report};
 
-/// A data directory's snapshot time is a few minutes after InfluxDB's last write.
+/// How much earlier backfills start. The snapshot time of a data directory is set a few minutes after InfluxDB's last
+/// write, and the margin covers that difference.
 const BACKFILL_MARGIN_NS: i64 = 600_000_000_000;
 /// How long to wait for backfills that make no progress.
 const BACKFILL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
@@ -88,7 +89,7 @@ impl FinishCommand {
         let mut failures = Vec::new();
         match &state {
             _ if status.is_open() => failures = self.finish_on_node(&mut api, &status)?,
-            // An earlier version performed the runs, so the node has no record of them.
+            // The runs were made by an older release, so the node has no record of them.
             Some(state) if status.opened_ns.is_none() => {
                 let results = state
                     .report
@@ -178,7 +179,8 @@ fn start_continuous_queries(
     let databases: Vec<_> = databases
         .filter(|database| database.run.is_some())
         .collect();
-    // A query may read any database, and clients may have written to it ever since it was created.
+    // Start from the earliest time of all databases: a query may read any of them, and clients may have been writing to
+    // each one since it was created.
     let times = databases
         .iter()
         .flat_map(|database| [database.created_ns, database.run.map(|run| run.as_of_ns)]);
@@ -237,7 +239,7 @@ fn start_continuous_queries(
     Ok(failures)
 }
 
-/// Returns true if one query writes into a policy that another reads. Stored queries name both in full.
+/// Returns true if `reader` may read what `writer` writes. Stored queries always name the database and the policy.
 fn writes_input_for(writer: &CreateContinuousQuery, reader: &CreateContinuousQuery) -> bool {
     let Some(target) = &writer.select.target else {
         return false;

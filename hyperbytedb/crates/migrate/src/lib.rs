@@ -1,10 +1,12 @@
 //! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x server to a node, and verify the result.
 //!
-//! Both are clients of a running node, so limits, back-pressure and replication apply as usual. The node keeps
-//! the state of the migration and gives the copied data a lower version than all client writes
-//! (`storage::migration`), so runs can be repeated and killed at any point. A run describes the source's schema
-//! (`schema`), divides each policy's time into ranges (`ranges`), and replaces and verifies those that have changed
-//! (`worker`, `verification`). The state file is used only by `migrate status`.
+//! Both are clients of a running node, so limits, back-pressure and replication apply as usual. The node keeps the
+//! state of the migration and gives the copied data a lower version than all client writes (`storage::migration`), so a
+//! run can be repeated, or killed at any point.
+//!
+//! A run sends the source's schema to the node (`schema`) and divides each retention policy into time ranges
+//! (`ranges`). It then replaces and verifies the ranges that have changed (`worker`, `verification`). The state file is
+//! used only by `migrate status`.
 
 mod chunks;
 mod continuous_queries;

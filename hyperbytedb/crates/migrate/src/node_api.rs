@@ -10,9 +10,10 @@ use migration_protocol::{MigrationStatus, StatusRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The node may read a whole shard before it responds.
+/// The request timeout. It is long because the node may read a whole shard before it responds.
 const TIMEOUT: Duration = Duration::from_secs(3600);
-/// All operations are safe to retry. A cluster is unavailable for a few seconds when its leader fails.
+/// The maximum number of attempts per request. Retries cover the few seconds in which a cluster is unavailable after
+/// its leader fails. All operations are safe to retry.
 const MAX_ATTEMPTS: u32 = 30;
 
 pub struct NodeApi {

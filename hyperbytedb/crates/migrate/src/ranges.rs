@@ -1,7 +1,8 @@
-//! Divides the time of a retention policy into the ranges that are replaced and verified together.
+//! Divides a retention policy into time ranges, each of which is replaced and verified as a unit.
 //!
-//! If all shards of a policy are known, its ranges cover all time, including the gaps between shards. Points copied
-//! from a shard that InfluxDB has since dropped are then removed when the adjacent range is replaced.
+//! If all shards of a policy are known, its ranges cover all time, including the gaps between shards. If InfluxDB drops
+//! a shard that an earlier run copied, an adjacent range then covers its time, and replacing that range removes the
+//! copied points.
 
 use storage::TimeSpan;
 
@@ -11,7 +12,7 @@ use super::source::SourceShard;
 pub struct ShardRange {
     /// Nanoseconds since 1970, both ends included.
     pub time: TimeSpan,
-    /// Usually one. Shards overlap after a change of the shard duration.
+    /// The shards in this range. There is usually one, but shards can overlap after a change of the shard duration.
     pub shards: Vec<SourceShard>,
 }
 

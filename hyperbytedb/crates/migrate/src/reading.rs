@@ -21,11 +21,11 @@ pub struct CopyWindow {
     pub source_retained_since: i64,
     /// The loss reason for points between the two cutoffs.
     pub expiry_reason: &'static str,
-    /// Earlier points are copied but not compared, because they may expire before they are verified.
+    /// Points before this time are copied but not compared, because they may expire before they are verified.
     pub compared_since: i64,
 }
 
-/// Reads shards and passes on the points to store. Returns the losses.
+/// Reads shards and passes the points that the node should store to `on_table`. Returns the losses.
 ///
 /// # Errors
 /// When a server stops responding, or `on_table` fails.
@@ -89,8 +89,8 @@ fn filter_to_window(table: Table, window: CopyWindow, losses: &mut LossSummary) 
     }
 }
 
-/// Splits a table that a single write cannot express: one with several types for a field, or with non-finite
-/// numbers, which are dropped.
+/// Splits a table into parts that can each be sent as one write. This is needed if a field has several types, or if
+/// non-finite numbers have to be dropped.
 fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table> {
     let mut has_gaps = false;
     for field in &mut table.fields {

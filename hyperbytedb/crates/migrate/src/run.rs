@@ -161,8 +161,8 @@ impl VerifyCommand {
     }
 }
 
-/// Removes the jobs of policies that the node did not create, and returns a note for each. This happens when a
-/// `shadow subscribe` that ran after the source snapshot found that InfluxDB had dropped them.
+/// Removes the jobs of policies that the node did not create, and returns a note for each. The node skips a policy if
+/// `shadow subscribe` ran after the source snapshot was taken and found that InfluxDB had dropped the policy.
 fn skip_dropped_policies(jobs: &mut Vec<MigrationJob>) -> BTreeSet<String> {
     let skipped = jobs.extract_if(.., |job| {
         matches!(job.target, JobTarget::Absent(ValueOutcome::Missing))
@@ -197,8 +197,8 @@ fn check_time_range(
     Ok(())
 }
 
-/// Plans one job per range of the selected policies, newest first. A policy that InfluxDB has dropped gets an empty
-/// range.
+/// Plans one job for each time range of the selected policies, newest first. A policy that InfluxDB has dropped gets
+/// one range without shards.
 fn plan_jobs(
     source: &MigrationSource,
     selection: &MigrationSelection,

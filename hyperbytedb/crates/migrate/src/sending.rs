@@ -21,7 +21,7 @@ const BODY_BYTES: usize = 4 << 20;
 /// A callback that receives the rows of one series.
 pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), CommandError>;
 
-/// Passes the tables of `produce` to `post` in bodies of columnar MessagePack.
+/// Encodes the tables from `produce` as columnar MessagePack and passes each request body to `post`.
 ///
 /// # Errors
 /// When `produce` or `post` fails.

@@ -18,7 +18,7 @@ use super::chunks::read_chunks;
 use super::losses::DataLoss;
 use super::source::SourceShard;
 
-/// The server may read a whole shard before it responds.
+/// The query timeout. It is long because the server may read a whole shard before it responds.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 /// The number of rows in each chunk of a response.
 const CHUNK_ROWS: usize = 10_000;

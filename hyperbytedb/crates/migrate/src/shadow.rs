@@ -69,7 +69,7 @@ impl ShadowCommand {
             ShadowSubcommand::Unsubscribe(args) => unsubscribe(args),
             ShadowSubcommand::Status(args) => show_status(args),
         };
-        // Errors quote statements, and those contain the password of the subscriptions.
+        // Error messages quote the failed statement, which may contain the password of the subscriptions.
         outcome.map_err(|error| match error.downcast_ref() {
             Some(ConnectionError::Rejected(message)) => redact_urls_in(message).into(),
             _ => error,
@@ -176,7 +176,8 @@ fn existing_password(schema: &Schema) -> Option<String> {
     urls.find_map(|url| url.password().map(str::to_string))
 }
 
-/// Sends a point through a subscription of a scratch database, which is dropped on both servers afterwards.
+/// Tests forwarding by sending a point through a subscription on a scratch database. Afterwards, drops that database
+/// on both servers.
 fn probe_subscription(
     influxdb: &mut HttpSession,
     api: &mut NodeApi,

@@ -152,8 +152,8 @@ impl SourceOptions {
     }
 }
 
-/// Estimates when the directories were last written. They may be an old disk snapshot, which must not overwrite
-/// points that InfluxDB has forwarded since.
+/// Estimates when the directories were last written. They may come from an old disk snapshot, whose data must not
+/// overwrite points that InfluxDB forwarded after it was taken.
 fn snapshot_time(directories: &[&PathBuf]) -> Option<i64> {
     let newest = directories
         .iter()
@@ -294,7 +294,7 @@ impl MigrationSource {
 }
 
 impl OpenShard<'_> {
-    /// Identifies the contents without reading them; `None` if that is not possible.
+    /// Returns a fingerprint of the shard's contents without reading them, or `None` if that is not possible.
     pub fn fingerprint(&self) -> Option<String> {
         match self {
             Self::Files { reader, .. } => Some(reader.fingerprint()),

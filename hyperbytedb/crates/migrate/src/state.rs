@@ -43,7 +43,7 @@ pub struct Endpoints {
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CopiedShard {
-    /// The name in InfluxDB.
+    /// The name of the database in InfluxDB.
     pub database: String,
     pub policy: String,
     pub shard: u64,
@@ -65,7 +65,7 @@ pub struct CopiedShard {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct PolicyReport {
-    /// The name in InfluxDB.
+    /// The name of the database in InfluxDB.
     pub database: String,
     pub policy: String,
     pub shards: usize,
@@ -75,7 +75,7 @@ pub struct PolicyReport {
     pub bytes: u64,
     /// Whether a part of the source could not be read or stored.
     pub is_incomplete: bool,
-    /// The number of values that differ.
+    /// The number of differing values for each outcome.
     pub totals: BTreeMap<ValueOutcome, u64>,
     /// A sample of the differences.
     pub differences: Vec<ValueDifference>,

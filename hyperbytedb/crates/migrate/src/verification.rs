@@ -20,7 +20,8 @@ use super::sending::{TableSink, encode_and_send};
 
 /// The number of findings that are kept for each outcome. All are counted.
 const MAX_EXAMPLES: usize = 20;
-/// The maximum number of fields per range whose match counts are tracked, to report the fields with surplus values.
+/// The maximum number of fields per range for which matching values are counted. The counts are used to report which
+/// fields have surplus values.
 const MAX_MATCHED_FIELDS: usize = 200_000;
 
 /// The digests of the source's values, by measurement.
@@ -88,7 +89,7 @@ impl Findings {
     }
 }
 
-/// Returns true unless a client or a later write explains the outcome.
+/// Returns true if the outcome is the migration's fault, rather than the result of a client's change or a later write.
 pub fn is_fault(outcome: ValueOutcome) -> bool {
     matches!(
         outcome,
@@ -101,11 +102,12 @@ pub fn is_fault(outcome: ValueOutcome) -> bool {
 struct MatchCounts {
     migrated: u64,
     client: u64,
-    /// Migrated values by field id; incomplete if there are too many.
+    /// The number of matching migrated values for each field id. Incomplete once `MAX_MATCHED_FIELDS` is reached.
     by_field: HashMap<u64, u64>,
 }
 
-/// Compares a scope of the node with the source. `reread_source` passes on the source's points once more.
+/// Compares the node's data in `scope` with the source. If the digests differ, `reread_source` is called to read the
+/// source's points again.
 ///
 /// # Errors
 /// When the source or the node cannot be read.
@@ -169,7 +171,7 @@ pub fn verify(
             measurement: name.to_string(),
             matched: matched.by_field.into_iter().collect(),
         };
-        // The list is empty if the only cause is a client overwriting a value after the digests were computed.
+        // The list is empty if the counts differ only because a client overwrote a value after the digests were taken.
         let surplus: Vec<FieldFinding> = api.call("surplus", &request)?;
         if !surplus.is_empty() {
             *findings.totals.entry(ValueOutcome::Surplus).or_default() +=

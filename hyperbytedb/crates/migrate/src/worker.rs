@@ -39,7 +39,7 @@ pub struct MigrationJob {
 
 pub enum JobTarget {
     Policy(PolicyStatus),
-    /// The node lacks the policy, so all values have this outcome.
+    /// The policy does not exist on the node, so all source values are reported with this outcome.
     Absent(ValueOutcome),
 }
 
@@ -94,7 +94,7 @@ impl MigrationJob {
         }
     }
 
-    /// Identifies what a run would copy.
+    /// Returns a fingerprint of the data that this job would copy, so that an unchanged range can be skipped.
     fn fingerprint(&self, shards: &[OpenShard<'_>]) -> Option<String> {
         let JobTarget::Policy(policy) = self.target else {
             return None;

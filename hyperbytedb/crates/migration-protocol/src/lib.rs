@@ -9,7 +9,7 @@ use storage::migration::{OriginDigests, RunRecord, VerifiedRange, VerifyScope};
 use storage::{PolicyChange, Privilege, Subscription, Version};
 
 /// The user that InfluxDB logs in as to forward writes. InfluxDB exposes the password in `/debug/vars`, so the user
-/// has no privileges: `WRITE` would allow deletes. The points it writes are replaced by the next run.
+/// has no privileges, not even `WRITE`, which would allow deletes. The next run replaces the points that it writes.
 pub const COPY_USER: &str = "hyperbytedb_migration";
 
 /// Formats a retention duration for display; 0 is `INF`.
@@ -54,14 +54,14 @@ pub struct SourceDatabase {
     pub default_policy: String,
     pub policies: Vec<(String, PolicyChange)>,
     pub subscriptions: Vec<Subscription>,
-    /// The statements that create its continuous queries; `None` keeps those of the last request.
+    /// The statements that create the database's continuous queries. `None` keeps those from the previous request.
     pub queries: Option<Vec<String>>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct SourceUser {
     pub name: String,
-    /// `None` if the source does not reveal it.
+    /// The password hash; `None` if the source does not reveal it.
     pub hash: Option<String>,
     pub is_admin: bool,
     /// Keyed by the database name on the source server.
@@ -103,7 +103,7 @@ impl MigrationStatus {
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct DatabaseStatus {
-    /// Nanoseconds since 1970; `None` if it does not exist.
+    /// The creation time in nanoseconds since 1970; `None` if the database does not exist.
     pub created_ns: Option<i64>,
     /// The name on the source server, if this database is a migration target.
     pub source_name: Option<String>,

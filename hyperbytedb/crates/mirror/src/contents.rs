@@ -19,7 +19,7 @@ pub struct BucketContents {
     obsolete: Vec<(Instant, String)>,
 }
 
-/// Distinguishes different files with the same path, which occur after a node is restored from another node's backup.
+/// Tells apart different files with the same path. Paths can collide after a restore from another node's backup.
 #[derive(Debug, Clone)]
 struct Fingerprint {
     bytes: u64,
@@ -42,8 +42,8 @@ impl Fingerprint {
 }
 
 impl BucketContents {
-    /// Builds the contents from a listing of the bucket. Only files in the manifest are known to be complete; others
-    /// were left by an interrupted node.
+    /// Builds the contents from a listing of the bucket. Only the files in the manifest are known to be complete. Any
+    /// others are leftovers from an interrupted node.
     pub fn from_listing(
         listing: impl Iterator<Item = (String, u64)>,
         manifest: Option<&Manifest>,
@@ -67,8 +67,8 @@ impl BucketContents {
         contents
     }
 
-    /// The files of a node that belong in the bucket: those whose last point is older than `before` (in nanoseconds),
-    /// and those that overlap with mirrored files, because they may replace these.
+    /// Selects the node's files that belong in the bucket. A file is selected if its last point is older than `before`
+    /// (in nanoseconds), or if it overlaps a mirrored file, which it may have replaced.
     pub fn select_for_upload(&self, manifest: &Manifest, before: i64) -> Manifest {
         let mut selected = manifest.clone();
         for table in &mut selected.tables {
@@ -127,7 +127,7 @@ impl BucketContents {
         self.obsolete.extend(obsolete.map(|path| (now, path)));
     }
 
-    /// The files to delete, because they have not been needed for `delay`.
+    /// Returns the files that have been obsolete for at least `delay` and can now be deleted.
     pub fn due_for_deletion(&mut self, now: Instant, delay: Duration) -> Vec<String> {
         // A restored node may have reused a file name.
         let files = &self.files;

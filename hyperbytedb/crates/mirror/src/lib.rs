@@ -2,9 +2,9 @@
 //!
 //! Writes never wait for the bucket. Files are written to disk first. A worker then uploads the missing files, followed
 //! by the manifest, and later deletes the files that no manifest refers to. The bucket therefore always holds a
-//! complete node, as described by the last manifest, and `hyperbytedb recover --from s3` restores it. When mirrored
-//! files take up too much disk space, the node deletes its local copies of those with the oldest points and reads them
-//! from the bucket.
+//! complete copy of the node as of the last manifest, and `hyperbytedb recover --from s3` restores it. When mirrored
+//! files take up too much disk space, the node evicts the local copies, oldest data first, and reads those files from
+//! the bucket instead.
 
 mod contents;
 mod owner;
@@ -27,7 +27,7 @@ pub use recover::{MirroredNode, RecoverySummary, find_mirrored_node};
 pub use remote::{BYTES_READ, BucketFiles};
 pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, MirrorStatus, MirrorWorker};
 
-/// Prefix of the data files, whose keys follow their paths in the data directory.
+/// The key prefix of data files. The rest of a key is the file's path within the data directory.
 const FILES_PREFIX: &str = "data/";
 const MANIFEST_KEY: &str = "manifest.json.gz";
 

@@ -1,8 +1,9 @@
 //! The ownership of a bucket, which keeps two databases from deleting each other's files.
 //!
-//! An object in the bucket holds the id of its owner's catalog. A restore creates a catalog with a new id, so it writes
-//! the ids that it replaces to a file in the node's meta directory. On its next start, the node takes over the bucket
-//! from one of these ids and removes the file. The bucket always has an owner, so no other node can claim it meanwhile.
+//! An object in the bucket holds the catalog id of the bucket's owner. A restore creates a catalog with a new id, so it
+//! records the ids of the catalogs it replaces in a file in the node's meta directory. On its next start, the node
+//! takes over the bucket if one of those catalogs owns it, and then removes the file. The bucket is never left without
+//! an owner, so no other node can claim it in the meantime.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -27,7 +28,7 @@ pub(super) async fn read_owner(bucket: &Bucket) -> Result<Option<String>, Mirror
     Ok(owner.map(|id| String::from_utf8_lossy(&id).into_owned()))
 }
 
-/// The catalogs that a restored node replaces, and whose bucket it may take over.
+/// The ids of the catalogs that a restored node replaces. The node may take over a bucket that one of them owns.
 #[derive(Debug, Default)]
 pub struct Predecessors(pub(super) Vec<String>);
 
@@ -49,8 +50,8 @@ impl Predecessors {
         self.0.push(format_id(db_id));
     }
 
-    /// Stores the ids. Call it only when the restored catalog is complete: otherwise, the node would replace the
-    /// contents of the bucket with nothing.
+    /// Stores the ids. Call this only after the catalog is fully restored. Otherwise, the node would take over the
+    /// bucket with an empty catalog and wipe its contents.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -87,7 +88,7 @@ fn predecessors_path(meta_dir: &Path) -> PathBuf {
     meta_dir.join(PREDECESSORS_FILE)
 }
 
-/// Makes a catalog the owner of a bucket that has no owner or belongs to one of its predecessors.
+/// Makes the catalog `db_id` the owner of the bucket, provided that the bucket is unowned or owned by a predecessor.
 ///
 /// # Errors
 /// When another database owns the bucket, or the bucket cannot be reached.

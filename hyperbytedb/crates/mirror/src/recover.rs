@@ -64,8 +64,8 @@ impl MirroredNode {
         list_data_files(&self.bucket).await
     }
 
-    /// Creates the catalog of an empty node, whose files stay in the bucket until they are read. The node takes
-    /// the bucket over at its next start.
+    /// Restores the catalog on an empty node. The data files stay in the bucket until they are read. The node takes
+    /// over the bucket at its next start.
     ///
     /// # Errors
     /// When a file is missing, or a directory cannot be written.

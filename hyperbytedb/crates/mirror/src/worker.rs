@@ -73,7 +73,7 @@ pub struct MirrorWorker {
     bucket: Bucket,
     meta_dir: PathBuf,
     delete_after: Duration,
-    /// The minimum age of a file's last point, in nanoseconds.
+    /// A file is uploaded once its last point is this many nanoseconds old.
     upload_after: i64,
     cache_bytes_max: u64,
     status: MirrorStatus,
@@ -85,8 +85,8 @@ pub struct MirrorWorker {
     scan_duration: Duration,
 }
 
-/// The delay after a sync pass that took `scan_duration`. A full disk shortens it, because local copies of mirrored
-/// files can be evicted.
+/// Returns the delay after a sync pass that took `scan_duration`. The delay is shorter when the disk is full, because
+/// a pass can free space by evicting the local copies of mirrored files.
 fn poll_interval(scan_duration: Duration, has_failed: bool, is_disk_full: bool) -> Duration {
     match (has_failed, is_disk_full) {
         (true, _) => RETRY_DELAY,
@@ -174,8 +174,8 @@ impl MirrorWorker {
         let manifest = &contents.select_for_upload(&backup.manifest, cutoff);
         let hash = hash_manifest(manifest);
         if is_first_pass {
-            // Abort uploads that were in progress when this node stopped and whose files were compacted or deleted
-            // since.
+            // Abort the uploads left unfinished when this node last stopped, if their files have since been compacted
+            // or deleted.
             let needed_keys: HashSet<String> = manifest
                 .files()
                 .map(|file| object_key(&file.path))
@@ -187,7 +187,7 @@ impl MirrorWorker {
         }
         upload_files(&self.bucket, &backup, manifest, contents).await?;
         if self.manifest_hash != Some(hash) {
-            // Another node may have been restored from these files in the meantime.
+            // Check the owner again: another node may have been restored from this bucket and taken it over.
             self.claim().await?;
             let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
                 location: MANIFEST_KEY.to_string(),

@@ -23,7 +23,7 @@ pub struct Table {
     pub fields: Vec<FieldColumn>,
 }
 
-/// Tag keys and values, sorted by key, keys unique, no empty value.
+/// Tag keys and values, sorted by key. Keys are unique, and no value is empty.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
 pub struct TagSet(pub Vec<(String, String)>);
 
@@ -54,8 +54,8 @@ pub struct Strings {
     pub data: Vec<u8>,
 }
 
-/// The type of a field, in the order in which InfluxDB resolves a field that has
-/// several types: float, integer, unsigned, string, boolean.
+/// The type of a field. The variants are in InfluxDB's order of precedence for a field that has several types: float,
+/// integer, unsigned, string, boolean.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum FieldType {
     Float,

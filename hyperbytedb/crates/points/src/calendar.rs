@@ -48,7 +48,7 @@ pub fn month_from_days(days: i64) -> i64 {
     (year - 1970) * 12 + month.cast_signed() - 1
 }
 
-/// The number of days from 1970-01-01 to the first day of a month, which is counted from January 1970.
+/// Converts months since January 1970 to the first day of that month, in days since 1970-01-01.
 #[must_use]
 pub fn first_day_of_month(month: i64) -> i64 {
     let months_from_march = month - 2;
@@ -86,7 +86,7 @@ mod tests {
         assert_eq!(first_day_of_month(0), 0);
     }
 
-    /// Checks that every day follows the previous one over one era, which proves it for all.
+    /// Checks that each date follows the previous one throughout a 400-year era. Eras repeat, so this covers all dates.
     #[test]
     fn consecutive_days_yield_consecutive_dates() {
         let mut previous = date_from_days(-1);

@@ -27,23 +27,23 @@
 //! type    = 0 float | 1 integer | 2 unsigned | 3 string | 4 boolean
 //! presence = 0                                every row has the field
 //!         | 1 bits(rows)                      set: the row has it
-//! values  = of the n rows that have the field:
+//! values  = for the n rows that have the field, by type:
 //!   float    0 f64*n | 1 integers(n)          all are whole numbers
 //!   integer  integers(n)
 //!   unsigned integers(n)                      the same 64 bits, taken as signed
 //!   string   integers(n) bytes                the lengths, then all strings
 //!   boolean  bits(n)
 //! integers(n) =
-//!     w zigzag(min) uW*n                      w = 1, 2, 4: each minus the minimum,
-//!                                             in w bytes
+//!     w zigzag(min) uW*n                      w = 1, 2, 4: offsets from the minimum,
+//!                                             w bytes each
 //!   | 8 i64*n
-//!   | 9 zigzag*n                              each minus the one before (0 before
-//!                                             the first), wrapping
+//!   | 9 zigzag*n                              wrapping deltas from the previous
+//!                                             value, starting from 0
 //! ```
 //!
-//! Every row costs at least a byte and every absent value a bit. Tags copied from the previous set (markers 0 and 1)
-//! may expand to at most [`REPEAT_LIMIT`] bytes per encoded byte before the marker. This limits a decoder's memory to a
-//! multiple of the encoding's length, even for hostile input.
+//! Every row takes at least one byte, and every absent value one bit. Markers 0 and 1 copy tags from the previous set;
+//! at each such marker, the total bytes copied must not exceed [`REPEAT_LIMIT`] times the bytes encoded so far. A
+//! decoder's memory use is therefore bounded by a multiple of the encoding's length, even for hostile input.
 
 mod byte_reader;
 mod integers;
@@ -67,7 +67,7 @@ const VERSION: u8 = 1;
 /// The possible units of times, in nanoseconds.
 const TIME_UNITS: [i64; 4] = [1, 1_000, 1_000_000, 1_000_000_000];
 
-/// The maximum number of repeated tag bytes for each encoded byte.
+/// The maximum number of tag bytes that may be copied from previous tag sets, per byte of the encoding.
 pub const REPEAT_LIMIT: usize = 64;
 
 /// The error for bytes that are not an encoded batch.

@@ -6,9 +6,9 @@
 //! - a line that holds invalid UTF-8 in a name, a tag or a string is rejected
 //!   (InfluxDB stores the bytes), because the columns are text;
 //! - a field whose key is empty (`m <tab>=1`) is rejected as `missing field key`;
-//! - a line may end with `\r\n` (InfluxDB rejects it, or takes the `\r` for the end of a string);
-//! - a value that InfluxDB accepts at first, but then fails on with status 500 (a line whose quotes pair up differently
-//!   when read again), is rejected.
+//! - a line may end with `\r\n` (InfluxDB rejects it, or mistakes the `\r` for the closing quote of a string);
+//! - a line whose quotes pair up differently in InfluxDB's two parsing passes is rejected if that makes a value invalid
+//!   (InfluxDB accepts the value at first, and then fails with status 500).
 
 mod builder;
 mod decode;

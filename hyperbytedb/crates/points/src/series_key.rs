@@ -11,15 +11,15 @@ impl TagSet {
         series_key(measurement, &self.0)
     }
 
-    /// Encodes the tag set so that only equal sets have equal bytes: each key and each value in order, preceded by its
-    /// length as a big-endian `u32`.
+    /// Encodes the tag set so that distinct sets have distinct bytes. Keys and values are written in order, each
+    /// preceded by its length as a big-endian `u32`.
     pub fn encode_key(&self) -> Vec<u8> {
         let mut key = Vec::with_capacity(self.text_length() + 8 * self.0.len());
         self.push_key(&mut key);
         key
     }
 
-    /// As [`encode_key`](Self::encode_key), with the measurement first as if it were a key.
+    /// Like [`encode_key`](Self::encode_key), but starts with the length-prefixed measurement.
     pub fn encode_series_key(&self, measurement: &str) -> Vec<u8> {
         let length = measurement.len() + self.text_length() + 8 * self.0.len() + 4;
         let mut key = Vec::with_capacity(length);
@@ -90,7 +90,7 @@ fn push_escaped(out: &mut String, text: &str, escaped: &[char]) {
 }
 
 fn push_length_prefixed(out: &mut Vec<u8>, text: &str) {
-    // Only a body of 4 GiB could contain a string of that length.
+    // A string too long for a `u32` length could only come from a body of at least 4 GiB.
     debug_assert!(u32::try_from(text.len()).is_ok());
     out.extend_from_slice(&(text.len() as u32).to_be_bytes());
     out.extend_from_slice(text.as_bytes());

@@ -8,8 +8,8 @@ use crate::batch::{Batch, FieldColumn, Strings, Table, Values};
 const ROW_BYTES: usize = 12;
 
 impl Batch {
-    /// Returns the same rows in the same order, in batches of at most `max_bytes` bytes, or of one row. Tag sets do not
-    /// count.
+    /// Splits the batch into batches of at most `max_bytes` bytes, keeping the row order. A row that exceeds the
+    /// limit gets a batch of its own. Tag sets do not count towards the size.
     #[must_use]
     pub fn split(self, max_bytes: usize) -> Vec<Batch> {
         if self.tables.iter().map(Table::bytes).sum::<usize>() <= max_bytes {

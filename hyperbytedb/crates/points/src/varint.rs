@@ -1,6 +1,6 @@
 //! Variable-length integers (LEB128), as used by the WAL and Parquet: seven bits per byte, least significant first.
 
-/// The maximum encoded length. On shorter input, [`take_varint`] can fail only because of truncation.
+/// The maximum encoded length. If the input is shorter than this, [`take_varint`] can fail only because of truncation.
 pub const MAX_VARINT_BYTES: usize = 10;
 
 /// Appends a number.

@@ -36,8 +36,8 @@ pub enum ReduceFunction {
     Percentile(Percent),
     Distinct,
     CountDistinct,
-    /// The largest `n` values, or the smallest with `bottom`. With `by_columns`, at most one for each combination of
-    /// the auxiliary columns at these indices.
+    /// The largest `n` values, or the smallest if `bottom` is set. `by_columns` holds indices of auxiliary columns; if
+    /// it is set, at most one row is selected for each combination of their values.
     Top {
         n: usize,
         bottom: bool,
@@ -190,14 +190,14 @@ pub(crate) struct GroupReducer {
 
 /// Tracks whether the output of a single-function statement ends before its input does.
 ///
-/// `percentile()` may return no value for a bucket with rows. InfluxDB treats that as the end of the data, emits the
-/// rows it has, and then tries to read once more.
+/// `percentile()` may return no value for a bucket that has rows. InfluxDB mistakes such an empty bucket for the end of
+/// the data. It emits the rows it has buffered, and then tries to read once more.
 #[derive(Debug, Clone, Default)]
 pub(crate) enum EndOfOutput {
-    /// Never: with several functions, the output continues as long as any of them has values.
+    /// The output never ends early. A statement with several functions continues as long as any of them has values.
     #[default]
     Never,
-    /// Ends at a bucket without a value, unless the previous bucket had one.
+    /// The output ends at a bucket without a value, unless the previous bucket had one.
     AtEmptyBucket { has_pending_rows: bool },
     /// `fill()` is in effect, see [`FillState`].
     Filled(FillState),
@@ -205,24 +205,26 @@ pub(crate) enum EndOfOutput {
     Ended,
 }
 
-/// Reproduces how InfluxDB fills empty buckets. InfluxDB creates the buckets of a group one by one and reads the next
-/// value for each. It treats an empty bucket, even one of a later group, as the end of the data. That has no effect
-/// while the group still has buckets to create. After the last one, InfluxDB emits the rows it has and tries to read
-/// once more.
+/// Reproduces how InfluxDB's `fill()` handles an empty bucket, which here means one that has rows but yields no value.
+///
+/// InfluxDB creates the output buckets of a group one by one, and reads the next input value for each. It mistakes an
+/// empty bucket for the end of the data, even if the bucket belongs to a later group. This has no effect while the
+/// current group still has buckets to create. After the group's last bucket, InfluxDB emits the rows it has buffered
+/// and tries to read once more.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct FillState {
-    /// `fill(linear)` reads a second time, to find the value to interpolate to.
+    /// True for `fill(linear)`, which makes a second read per bucket to find the next value to interpolate towards.
     linear: bool,
     started: bool,
     /// Some rows have not been emitted yet.
     has_pending_rows: bool,
     /// The number of buckets of the group that have not been created yet.
     remaining_buckets: u64,
-    /// The second read is pending.
+    /// True if the next read is the second read of `fill(linear)`.
     second_read_pending: bool,
     /// The group has had a value.
     group_has_value: bool,
-    /// The second read found an empty bucket, so the bucket just created keeps no value.
+    /// True if the second read found an empty bucket, so the bucket just created is not interpolated.
     is_bucket_lost: bool,
 }
 
@@ -287,7 +289,7 @@ impl EndOfOutput {
         }
     }
 
-    /// Takes the bucket that `fill(linear)` leaves empty although it is between two values. The bucket is identified by
+    /// Takes the bucket, if any, that `fill(linear)` must leave null even though it lies between two values. Returns
     /// the number of buckets that follow it in its group.
     fn take_lost_bucket(&mut self) -> Option<u64> {
         match self {
@@ -360,8 +362,8 @@ impl GroupReducer {
         };
         let mut from = 0;
         while from < rows.times.len() && !self.end_state.has_ended() {
-            // A bucket contains the row that opens it, even at the latest possible time, which is the end of the last
-            // bucket.
+            // The row that opens a bucket always belongs to it. The range check below would miss a row at the latest
+            // possible time, which equals the exclusive end of the last bucket.
             let min_rows = usize::from(self.current_bucket.is_none());
             let (start, end) = match self.current_bucket {
                 Some(bucket) => bucket,
@@ -500,7 +502,7 @@ mod tests {
             end_state.on_bucket(bucket == 'v', || 6 - index as u64);
             lost_buckets.push(end_state.take_lost_bucket());
         }
-        // The second read loses the first of the three empty buckets.
+        // Because of the second read, the first of the three empty buckets is not interpolated.
         assert_eq!(lost_buckets, [None, None, Some(5), None, None, None, None]);
     }
 
@@ -511,7 +513,7 @@ mod tests {
         assert_eq!(buckets_read(filled(false), "v---v"), 5);
         assert_eq!(buckets_read(filled(false), "v-- -v v"), 6);
         assert_eq!(buckets_read(filled(false), "v --v"), 3);
-        // Two buckets of the first group were not created yet.
+        // The first group still has two buckets to create, which delays the end of the output.
         assert_eq!(buckets_read(filled(false), "v__ --v --v"), 6);
         assert_eq!(buckets_read(filled(false), "v__ ---v --v"), 7);
         assert_eq!(buckets_read(filled(true), "v__ ----v"), 6);

@@ -7,7 +7,7 @@ use std::ops::Deref;
 /// Below this length, which covers nearly all statements, a linear search is faster than an index.
 const MIN_INDEXED_LEN: usize = 16;
 
-/// An item that is named after a field or tag. Equal items have equal names, and few items share one.
+/// An item that is named after a field or tag. Equal items must have equal names, and few items should share a name.
 pub trait Named {
     fn name(&self) -> &str;
 }
@@ -30,7 +30,7 @@ impl<T> Default for DistinctList<T> {
 }
 
 impl<T: Named + PartialEq> DistinctList<T> {
-    /// The index of the first item with a name for which `matches` holds.
+    /// Returns the index of the first item that has this name and satisfies `matches`.
     pub fn find(&self, name: &str, matches: impl Fn(&T) -> bool) -> Option<usize> {
         if self.items.len() < MIN_INDEXED_LEN {
             let mut items = self.items.iter();

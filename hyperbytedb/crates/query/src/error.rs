@@ -30,7 +30,7 @@ pub enum QueryError {
     MemoryLimit { limit_bytes: usize },
     #[error("max-select-buckets limit exceeded: ({buckets}/{limit})")]
     BucketLimit { buckets: usize, limit: usize },
-    /// The statement reads more than its current thread allows. The caller restarts it elsewhere.
+    /// The statement reads too much to run inline on the current thread. The caller restarts it on another.
     #[error("the query reads too many rows to run inline")]
     ScanLimit,
     /// A retry may succeed.

@@ -1,4 +1,4 @@
-//! The table of statements: their names, their effects and their executors. The match is exhaustive, so a new statement
+//! Classifies statements: each has a name, a side effect and an executor. The match is exhaustive, so a new statement
 //! does not compile without an entry.
 //!
 //! Each entry must state correctly whether the statement modifies anything, because a read-only request may be
@@ -22,11 +22,11 @@ pub enum StatementEffect {
 /// The part of the program that executes a statement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StatementExecutor {
-    /// `execute`: statements that read points or the schema.
+    /// The `execute` module, for statements that read points or the schema.
     Query,
     /// Schema changes and deletes.
     Change,
-    /// Statements that list server state, or records outside the query schema.
+    /// Statements that list server state, or metadata that the query layer's schema does not include, such as users.
     Server,
     /// `KILL QUERY`.
     Kill,

@@ -27,7 +27,7 @@ pub struct SeriesChunk {
     pub key: Arc<SeriesKey>,
     /// The names of all columns, starting with the time column if there is one.
     pub columns: Arc<Vec<String>>,
-    /// In nanoseconds; the first column, if there is one.
+    /// The time column in nanoseconds, if the result has one. It is the first column.
     pub times: Option<ScalarBuffer<i64>>,
     /// All other columns.
     pub values: Vec<Column>,

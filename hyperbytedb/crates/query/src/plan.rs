@@ -26,7 +26,7 @@ pub struct SelectPlan {
     /// The name of the first column.
     pub time_column: String,
     pub sources: Vec<PlanSource>,
-    /// The condition without its time range. Every reference has the type of its column, or none.
+    /// The condition without its time range. Each reference is cast to its column's type, if that is known.
     pub condition: Option<Expr>,
     pub time: TimeRange,
     pub interval: Option<Interval>,
@@ -82,7 +82,7 @@ pub fn plan(
     plan_within(select, schema, context, TimeBounds::ALL)
 }
 
-/// As [`plan`], for the part of the statement's time range that falls within `period`.
+/// Like [`plan`], but restricts the statement's time range to `period`.
 ///
 /// # Errors
 /// As [`plan`].
@@ -122,7 +122,7 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Splits the condition into its time range and the rest. Time buckets without an upper bound end now.
+    /// Splits the condition into its time range and the rest. With `GROUP BY time`, the upper bound defaults to now.
     fn split_time_range(
         &self,
         select: &SelectStatement,
@@ -247,8 +247,8 @@ pub fn is_series_call(expr: &Expr) -> bool {
     matches!(expr, Expr::Call { name, .. } if MathFunction::from_name(name).is_none())
 }
 
-/// The arguments of `top(field, …, n)` and `bottom(field, …, n)` between the first and the last: the fields and tags to
-/// return with each value.
+/// Returns the middle arguments of `top(field, …, n)` or `bottom(field, …, n)`. They name the extra fields and tags to
+/// return with each selected value.
 #[must_use]
 pub fn companion_args(expr: &Expr) -> &[Expr] {
     match expr {
@@ -298,8 +298,8 @@ impl SelectPlan {
         !self.fields.iter().any(|item| item.expr.any(is_series_call))
     }
 
-    /// The tags that `top()` and `bottom()` name and that the statement does not group by. `INTO` writes them as tags.
-    /// Empty if nothing is written.
+    /// Returns the tags that are arguments of `top()` or `bottom()` but are not in `GROUP BY`. `INTO` writes them as
+    /// tags. Empty if the statement has no `INTO`.
     #[must_use]
     pub fn written_tags(&self) -> Vec<String> {
         let mut tags = Vec::new();

@@ -89,8 +89,8 @@ pub enum ScanOutput {
         /// If set, the reader may omit rows that are not in the top or bottom N.
         top_n: Option<TopN>,
     },
-    /// One row for each group, or with a window for each bucket in which any call has a value. `time` is the bucket's
-    /// start, or `TimeBounds::min` without a window. A call without a value in the bucket is null.
+    /// One row for each group. With a window, one row for each bucket of a group in which any call has a value. `time`
+    /// is the start of the bucket, or `TimeBounds::min` without a window. A call without a value in the bucket is null.
     Aggregates {
         window: Option<BucketInterval>,
         calls: Vec<AggregateCall>,
@@ -98,8 +98,10 @@ pub enum ScanOutput {
 }
 
 impl ScanOutput {
-    /// The text columns (indices count fields first, then tags) that order points with equal times before their series
-    /// keys do. As in InfluxDB, these are the columns whose names sort before the first column of another type.
+    /// Returns the text columns that break ties between points with equal times. Series keys break any remaining ties.
+    ///
+    /// As in InfluxDB, all columns are sorted by name, and only the text columns before the first non-text column are
+    /// used. The returned indices count the fields first and then the tags.
     #[must_use]
     pub fn leading_text_columns(&self) -> Vec<usize> {
         let ScanOutput::Rows { fields, tags, .. } = self else {
@@ -151,10 +153,14 @@ impl Named for AggregateCall {
     }
 }
 
-/// The functions that a reader can compute with InfluxDB's results. `Count` is an Int64, `Mean` a Float64, and all
-/// others have the field's type; integer sums wrap. `First` and `Last` take the larger of several values at the same
-/// time, `Min` and `Max` the earliest of equal values. All functions after these accept only numbers: `Stddev` and
-/// `Median` are Float64, `CountDistinct` is an Int64.
+/// The functions that a reader can compute. Their results match InfluxDB's.
+///
+/// - `Count` and `CountDistinct` return an Int64. `Mean`, `Stddev` and `Median` return a Float64. All others return the
+///   field's type.
+/// - Integer sums wrap on overflow.
+/// - If several values have the same time, `First` and `Last` pick the largest. If several points have the same value,
+///   `Min` and `Max` pick the earliest.
+/// - `Stddev`, `Median`, `Percentile`, `CountDistinct` and `Mode` accept only numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum AggregateFunction {
     Count,
@@ -167,7 +173,7 @@ pub enum AggregateFunction {
     /// The sample standard deviation; NaN for a single value.
     Stddev,
     Median,
-    /// If several points hold the value, the time is that of the one at this rank in scan order.
+    /// Points with equal values are ranked in scan order. This determines whose time is returned.
     Percentile(Percent),
     CountDistinct,
     /// The most frequent value; null if several are equally frequent.
@@ -228,9 +234,14 @@ impl fmt::Display for Percent {
     }
 }
 
-/// Batches in order of the dimensions' values (bytewise), then of time (descending if `Scan::descending`). Points with
-/// equal times are ordered by [`ScanOutput::leading_text_columns`] (also descending, null first in ascending order),
-/// then by their series keys. Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
+/// The batches of a scan. Rows are sorted by:
+///
+/// 1. the values of the dimensions, compared bytewise;
+/// 2. time, descending if `Scan::descending` is set;
+/// 3. [`ScanOutput::leading_text_columns`], in the same direction as time, with null as the smallest value;
+/// 4. series key.
+///
+/// Field columns are Float64, Int64, UInt64, Utf8 or Boolean.
 pub type BatchStream = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> + Send>;
 
 /// Describes how a reader would execute a scan.
@@ -261,7 +272,8 @@ pub trait ScanReader: Send + Sync {
     /// Starts a scan.
     ///
     /// # Errors
-    /// When the engine, a file or a limit of `context` stops it. The iterator may also return errors.
+    /// Fails if the engine or a file cannot be read, or a limit of `context` is exceeded. The iterator may also return
+    /// errors.
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError>;
 
     /// Describes how a scan would be executed, without reading rows; `None` if the measurement does not exist.
@@ -270,8 +282,8 @@ pub trait ScanReader: Send + Sync {
     /// As [`ScanReader::scan`].
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError>;
 
-    /// Returns true if scans return no rows because a statement is only planned. Decisions that depend on rows then
-    /// assume the usual case.
+    /// Returns true if the statement is only being planned, in which case scans return no rows. Callers whose decisions
+    /// depend on the rows should then assume the usual case.
     fn is_plan_only(&self) -> bool {
         false
     }

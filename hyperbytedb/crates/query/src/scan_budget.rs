@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use crate::error::QueryError;
 use crate::scan_stats::ScanStats;
 
-/// Counts the rows and bytes that executors read for a statement. Bytes are those of the decoded columns, or for files
-/// that ClickHouse reads itself, those of the files.
+/// Counts the rows and bytes that executors read for a statement. The byte count is the size of the decoded columns.
+/// For files that ClickHouse reads itself, it is the file size.
 #[derive(Debug, Default)]
 pub struct ScanBudget {
     rows: AtomicU64,
@@ -55,7 +55,7 @@ impl ScanBudget {
         self.stats.as_deref()
     }
 
-    /// The budget of a continuous query, which also reads points retained for it beyond the retention policy.
+    /// Creates the budget of a continuous query. Such a query also reads expired points that were retained for it.
     #[must_use]
     pub fn for_continuous_query() -> Self {
         Self {

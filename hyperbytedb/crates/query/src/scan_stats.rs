@@ -26,7 +26,7 @@ pub struct ScanStatsSnapshot {
 }
 
 impl ScanStats {
-    /// Resets the counters, because a slow request is restarted on another thread.
+    /// Resets the counters. Used when a slow request is restarted on another thread.
     pub fn clear(&self) {
         for counter in [
             &self.clickhouse_scans,

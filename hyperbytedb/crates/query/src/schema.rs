@@ -83,7 +83,7 @@ impl<'a> SeriesSelection<'a> {
 
 /// A consistent snapshot of the schema. Names are compared bytewise; lists are sorted.
 pub trait SchemaView: Send + Sync {
-    /// Waits until the index no longer lists series that earlier deletes emptied.
+    /// Waits until series whose points have all been deleted are removed from the index.
     fn await_deletes(&self) {}
     fn databases(&self) -> Vec<String>;
     /// `None` if the database does not exist.
@@ -97,7 +97,7 @@ pub trait SchemaView: Send + Sync {
     fn field_types(&self, table: &TableName) -> Vec<(String, FieldType)> {
         self.table(table).map_or(Vec::new(), |info| info.fields)
     }
-    /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards to these alone.
+    /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these fields.
     fn fields_in(&self, table: &TableName, time: TimeBounds) -> Vec<(String, FieldType)>;
     /// The starts of the shard groups in which a table may have points, in ascending order.
     fn shard_groups(&self, _table: &TableName) -> Vec<i64> {

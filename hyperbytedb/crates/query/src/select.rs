@@ -34,7 +34,7 @@ use crate::scan::{ScanReader, TimeBounds};
 use crate::window::MAX_TIME;
 pub(crate) use subquery::subquery_rows;
 
-/// The scope of a `SELECT`: outermost or subquery.
+/// The settings under which a `SELECT` runs. For a subquery, some of them come from the outer statement.
 #[derive(Debug, Clone)]
 pub struct SelectScope {
     pub time: TimeBounds,
@@ -129,7 +129,7 @@ fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeBoun
     time
 }
 
-/// Runs a `SELECT`. The blocks have one column for each of its columns.
+/// Runs a `SELECT`. The returned blocks have one column for each result column.
 pub fn run<'a>(
     select: &SelectPlan,
     scope: &SelectScope,
@@ -142,8 +142,8 @@ pub fn run<'a>(
     }
 }
 
-/// The select list, plus the extra columns of `top()` and `bottom()`. `INTO` writes these as tags, so in that case
-/// they come last.
+/// Returns the select list, plus the extra columns of `top()` and `bottom()`. With `INTO`, the extra columns are
+/// written as tags and come last.
 fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
     let mut out = Vec::new();
     for item in &select.fields {
@@ -160,7 +160,8 @@ fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
     out
 }
 
-/// The distinct references in some expressions, without those inside series functions if `outside_calls`.
+/// Returns the distinct column references in `exprs`. If `outside_calls` is set, references inside series functions
+/// are skipped.
 fn references(exprs: &[Expr], outside_calls: bool) -> DistinctList<ColumnRequest> {
     let mut columns = DistinctList::default();
     for expr in exprs {
@@ -193,7 +194,7 @@ fn collect_references(expr: &Expr, outside_calls: bool, columns: &mut DistinctLi
     }
 }
 
-/// The name that replaces a call in an expression over the calls' values. No field has such a name.
+/// The placeholder name that stands for a call's result in an expression. It cannot collide with a field name.
 fn placeholder(call_index: usize) -> String {
     format!("\0{call_index}")
 }
@@ -203,7 +204,7 @@ fn parse_placeholder(name: &str) -> Option<usize> {
     name.strip_prefix('\0')?.parse().ok()
 }
 
-/// A call is indexed by the field name in its innermost first argument.
+/// A call is indexed by the name of the field that it reads, which is found by following the first arguments.
 impl Named for Expr {
     fn name(&self) -> &str {
         let mut expr = self;
@@ -339,7 +340,8 @@ fn run_functions<'a>(
     })))
 }
 
-/// Only `percentile()` can return no value for a bucket with rows.
+/// Returns the initial state for detecting where the output ends. Only `percentile()` needs one, because no other
+/// function can lack a value for a bucket that has rows.
 fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
     match calls {
         [Expr::Call { name, .. }] if name == "percentile" => {
@@ -355,8 +357,9 @@ fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
     }
 }
 
-/// Adds the tags of `top(field, tag, n)`: the function needs them even if the result does not show them. As in
-/// InfluxDB, a tag that a subquery does not return still separates the values, but is shown as null.
+/// Adds the tag arguments of `top(field, tag, n)` to `aux`, because the function needs them even if the result does
+/// not show them. As in InfluxDB, a tag that a subquery does not return still partitions the values, but is shown as
+/// null.
 fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
     for column in calls
         .iter()
@@ -427,7 +430,7 @@ impl RowAssembler {
     }
 }
 
-/// The intersection of both time ranges. Time buckets without an upper bound end now.
+/// Intersects the statement's time range with `outer`. With `GROUP BY time`, the upper bound defaults to now.
 fn intersect_time(select: &SelectPlan, outer: TimeBounds, context: &QueryContext) -> TimeBounds {
     let mut time = TimeBounds {
         min: select.time.min.max(outer.min),

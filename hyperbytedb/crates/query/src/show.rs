@@ -108,7 +108,7 @@ fn paginate<T>(mut items: Vec<T>, limit: u64, offset: u64) -> Vec<T> {
     items
 }
 
-/// The number of items to compute for a page, including the skipped ones.
+/// The number of items to compute for a `LIMIT` and `OFFSET`, including those that the offset skips.
 fn page_end(limit: u64, offset: u64) -> usize {
     match limit {
         0 => usize::MAX,
@@ -219,8 +219,8 @@ impl ShowContext<'_> {
         resolve_policy(&measurement, self.schema, self.context)
     }
 
-    /// The retention policy that the statement's measurements name, to which the lists are then restricted. `None` if
-    /// no policy is named, or more than one.
+    /// Returns the retention policy named in the statement's sources. The result is restricted to that policy. Returns
+    /// `None` if the sources name no policy or more than one.
     fn named_policy(
         &self,
         database: &str,
@@ -326,7 +326,7 @@ impl ShowContext<'_> {
                 "shardGroupDuration",
                 "replicaN",
                 "default",
-                // InfluxDB 1.12 has these before `default`, which Chronograf looks for in the fifth column.
+                // InfluxDB 1.12 puts these before `default`, but Chronograf expects `default` in the fifth column.
                 "futureWriteLimit",
                 "pastWriteLimit",
             ],

@@ -56,7 +56,7 @@ fn statement(text: &str) -> Statement {
     influxql::parse_statement(text).unwrap_or_else(|error| panic!("{text}: {error}"))
 }
 
-/// Runs a query and returns its result with times in seconds, without the surrounding JSON, or its error.
+/// Runs a query and returns its result or error, without the JSON envelope. Times are in seconds.
 fn run_with(db: &MemoryDatabase, text: &str, context: &QueryContext) -> String {
     let mut encoder = JsonEncoder::new(EncodeOptions {
         epoch: Epoch::Seconds,

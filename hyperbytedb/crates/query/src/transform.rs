@@ -19,7 +19,7 @@ use crate::window::TimeBuckets;
 /// A function over the ordered values of a group.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Transform {
-    /// The change per `unit` nanoseconds. Without a unit, per bucket, or per second if there are no buckets.
+    /// The change per `unit` nanoseconds. The default unit is one bucket, or one second without `GROUP BY time`.
     Derivative {
         unit: Option<i64>,
         non_negative: bool,
@@ -79,7 +79,7 @@ impl Transform {
         }
     }
 
-    /// Returns true if a row depends on all rows after it.
+    /// Returns true if an output row can depend on any later input row.
     #[must_use]
     pub fn depends_on_later_rows(&self) -> bool {
         matches!(self, Transform::HoltWinters { .. })

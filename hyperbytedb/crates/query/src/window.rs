@@ -19,18 +19,21 @@ pub const MAX_TIME: i64 = i64::MAX - 1;
 
 /// Divides a time range into buckets.
 ///
-/// In a time zone, a bucket begins where local time is a multiple of `every` plus `offset`. If local time repeats, the
-/// first occurrence is used. If local time skips the multiple, the bucket begins when it would have begun without the
-/// clock change. A bucket that contains a clock change is therefore longer or shorter by that amount. InfluxDB has used
-/// this rule since 1.8.4 for changes smaller than `every`. Changes by a multiple of `every` do not move any bucket. Any
-/// other change by `every` or more ends a bucket and begins another.
+/// In a time zone, a bucket begins whenever local time is a multiple of `every` plus `offset`. How a clock change is
+/// handled depends on its size:
+///
+/// - A change smaller than `every` makes the bucket that contains it longer or shorter by that amount. If a bucket's
+///   local start time occurs twice, the first occurrence is used. If it is skipped, the bucket begins when it would
+///   have begun without the change. InfluxDB has used this rule since 1.8.4.
+/// - A change by a multiple of `every` does not move any bucket.
+/// - Any other change ends the current bucket and begins a new one.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct TimeBuckets {
     /// In nanoseconds; 0 means a single bucket for the whole range.
     pub every: i64,
     /// In nanoseconds, smaller than `every`, may be negative.
     pub offset: i64,
-    /// The length in calendar months, in which case `every` is the mean length; 0 for fixed-length buckets.
+    /// The length in calendar months, or 0 for fixed-length buckets. If it is set, `every` holds the mean length.
     pub months: u32,
     pub timezone: Option<Tz>,
     pub time: TimeBounds,
@@ -43,7 +46,7 @@ enum ClockChangeEffect {
     Unaffected,
     /// Ends a bucket and begins another.
     Split,
-    /// This many nanoseconds of local time repeat, without beginning a bucket.
+    /// This many nanoseconds of local time repeat. No bucket begins during the repetition.
     Repeated(i64),
     /// This many nanoseconds of local time are skipped.
     Skipped(i64),
@@ -119,7 +122,7 @@ impl TimeBuckets {
         })
     }
 
-    /// The number of whole buckets since 1970, by which `fill(linear)` measures distances.
+    /// The number of whole buckets between 1970 and `time`. `fill(linear)` uses it to measure distances.
     #[must_use]
     pub fn position(&self, time: i64) -> i64 {
         match self.month_buckets() {
@@ -141,11 +144,12 @@ impl TimeBuckets {
         (months.index(to) - months.index(from)) as f64 + fraction(to) - fraction(from)
     }
 
-    /// The time range extended by one bucket before the first, for functions that need the previous bucket. An
-    /// unbounded range is returned unchanged.
+    /// Extends the time range by the bucket that precedes the first one in the statement's order. Functions that need
+    /// the previous bucket use this. An unbounded range is returned unchanged.
     ///
-    /// InfluxDB moves the bound by `every`, so a range that begins inside a bucket gets the same part of the previous
-    /// one. A range aligned to a bucket gets exactly the previous one, even if a clock change altered its length.
+    /// InfluxDB moves the bound by `every`. So if the range begins inside a bucket, the extended range begins at the
+    /// same point inside the previous bucket. If the range begins at a bucket boundary, it is extended by exactly the
+    /// previous bucket, even if a clock change altered that bucket's length.
     #[must_use]
     pub fn with_previous_bucket(&self) -> TimeBounds {
         let mut time = self.time;
@@ -303,7 +307,7 @@ impl TimeBuckets {
         }
     }
 
-    /// The time printed for a bucket; 0 for the bucket without a lower bound.
+    /// The timestamp to print for the bucket that contains `time`. It is 0 if that bucket has no lower bound.
     #[must_use]
     pub fn label(&self, time: i64) -> i64 {
         match self.window(time).0 {

@@ -9,7 +9,7 @@ const SECOND: i64 = 1_000_000_000;
 /// The interval, in seconds, at which a zone's offset is sampled. No zone changes twice within it.
 const SAMPLE_INTERVAL_SECS: i64 = 24 * 3600;
 
-/// Caches the zones that were used, indexed by their position in the list of all zones.
+/// Caches the offsets of each zone on first use. Indexed by the zone's position in `TZ_VARIANTS`.
 static ZONES: LazyLock<Vec<OnceLock<ZoneOffsets>>> =
     LazyLock::new(|| TZ_VARIANTS.iter().map(|_| OnceLock::new()).collect());
 

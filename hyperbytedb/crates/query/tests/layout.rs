@@ -12,7 +12,7 @@ use std::path::Path;
 
 use layer_rules::LayerRules;
 
-/// From the lowest level up. A module may use only those in earlier rows.
+/// The modules, from the lowest level up. A module may use only modules in earlier rows.
 const LEVELS: &[&[&str]] = &[
     &["distinct", "kind", "metrics", "zone"],
     &["error", "scan_stats"],

@@ -1,4 +1,4 @@
-//! Digests and rows of this node's data, with which the replicator compares nodes and repairs differences.
+//! Serves digests and rows of this node's data. The replicator uses them to compare nodes and repair differences.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -164,8 +164,8 @@ pub fn stream_rows(
 /// Stores rows from another node.
 ///
 /// # Errors
-/// When the rows are corrupt or cannot be stored now, or when tombstones were purged here since the rows were read.
-/// Without them, deleted points would reappear.
+/// When the rows are corrupt or cannot be stored now. Also fails if this node has purged tombstones since the rows were
+/// read, because storing the rows could then bring back deleted points.
 pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status> {
     if engine.last_applied().purged_below.0 > chunk.purged_below {
         let message =
@@ -177,7 +177,7 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
     Ok(row_count as u64)
 }
 
-/// Closes gaps in the WALs of other nodes, because anti-entropy has fetched the missing data.
+/// Marks gaps in the WALs of other nodes as closed, after anti-entropy has fetched the missing data.
 ///
 /// # Errors
 /// When this cannot be recorded.

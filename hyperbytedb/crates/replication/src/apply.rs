@@ -14,7 +14,7 @@ use super::change_message::decode_change;
 use super::cluster::Cluster;
 use super::convert::{decode_from_catalog, encode_for_catalog, storage_status};
 
-/// The number of removed disks to remember. Older ones are forgotten.
+/// The number of removed members to remember. Older ones are forgotten.
 const MAX_REMOVED_MEMBERS: usize = 1024;
 
 /// Applies entries in order, each exactly once.
@@ -69,8 +69,8 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     })
 }
 
-/// Entries may be repeated but not skipped. Otherwise a database that was restored empty would permanently lack the
-/// earlier changes.
+/// Checks that no entry was skipped; repeated entries are allowed. Without this check, a node that was restored with
+/// an empty catalog would never get the earlier changes.
 fn check_no_gap(applied: u64, index: u64) -> Result<(), ClusterError> {
     if index <= applied.saturating_add(1) {
         Ok(())
@@ -119,7 +119,7 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
         Some(Kind::PurgeTombstones(purge)) => (RaftEntryContent::Purge(Version(purge.below)), None),
         kind => match decode_change(kind) {
             Ok(change) => (RaftEntryContent::Change(change), None),
-            // All nodes of this version reject the change. Waiting for it instead would block all later changes.
+            // All nodes of this version reject the change. Retrying it instead would block all later changes.
             Err(error) => (
                 RaftEntryContent::Blank,
                 Some((ErrorCode::UnknownChange, error.to_string())),
@@ -128,7 +128,8 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
     })
 }
 
-/// Adds and removes members. An address is in at most one of the two lists, and a removed disk stays removed.
+/// Adds and removes members. An address is never in both the added and the removed list. If a removed address is added
+/// again, the removed entry loses its address but stays in the list, so that the old member's disk cannot rejoin.
 fn update_member_list(list: &mut MemberList, set: SetMembers) {
     for added in set.add {
         for removed in &mut list.removed {
@@ -152,7 +153,8 @@ fn update_member_list(list: &mut MemberList, set: SetMembers) {
     list.removed.drain(..excess);
 }
 
-/// The name that a change drops or renames away. Recreating it soon afterwards waits for all nodes.
+/// Returns the name that a change frees by a drop or a rename. If the name is created again soon afterwards, that
+/// change waits for all nodes.
 fn dropped_name(content: &RaftEntryContent) -> Option<String> {
     match content {
         RaftEntryContent::Change(

@@ -16,7 +16,7 @@ use super::error::ReplicationError;
 /// The time limit of a change. It exceeds the replicator's own limit (10 s), so that the client gets the replicator's
 /// error.
 const CALL_TIMEOUT: Duration = Duration::from_secs(12);
-/// How long a change waits for a leader before it is authorized.
+/// How long to wait for a leader to be elected when catching up before a change is authorized.
 const ELECTION_WAIT: Duration = Duration::from_secs(8);
 /// The error for schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
 /// the schemas would diverge permanently.
@@ -50,7 +50,7 @@ impl SchemaChanger {
         }
     }
 
-    /// Returns a copy whose changes are rejected unless the pinned names still refer to the same databases.
+    /// Returns a copy that rejects changes if any name in `pins` no longer refers to the same database.
     #[must_use]
     pub fn pinned(&self, pins: &[DatabasePin]) -> Self {
         Self {
@@ -186,8 +186,8 @@ impl Cluster {
         }
     }
 
-    /// The version to propose for a change. A delete must cover all stored points, including those with a later version
-    /// from a node whose clock was ahead.
+    /// Chooses the version to propose for a change. A delete must hide all stored points, so its version must also
+    /// exceed those written by a node whose clock was ahead.
     fn version_for(&self, change: &SchemaChange) -> Version {
         let next = self.engine.next_version();
         let (database, measurement) = match change {
@@ -213,9 +213,9 @@ impl Cluster {
         next.max(Version(newest.0.saturating_add(Version::STEP)))
     }
 
-    /// Returns true if the response waits for all reachable nodes. Suppose a client drops and recreates a database
-    /// through one node and then writes through another. Without the wait, the other node could drop that write
-    /// together with the old data.
+    /// Returns true if the response must wait until all reachable nodes have applied the change. Suppose a client drops
+    /// and recreates a database through one node and then writes through another. Without the wait, the other node
+    /// could drop that write together with the old data.
     fn waits_for_all_nodes(&self, change: &SchemaChange) -> bool {
         match change {
             SchemaChange::DropDatabase { .. }
@@ -229,7 +229,8 @@ impl Cluster {
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }
-            // Migrated data may be sent to any node, and so may writes that a migrated subscription must receive.
+            // After these steps, any node may receive migrated data, or writes that must be forwarded to a migrated
+            // subscription.
             SchemaChange::Migration(
                 MigrationStep::Apply { .. }
                 | MigrationStep::Link { .. }

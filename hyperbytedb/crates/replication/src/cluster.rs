@@ -38,7 +38,8 @@ pub struct ReplicatorProgress {
     /// The number of nodes in the cluster, including this one; 0 before the first report.
     pub members: usize,
     pub peers: Vec<PeerProgress>,
-    /// The end of this node's leader lease, during which it runs singleton tasks such as continuous queries.
+    /// When this node's leader lease expires. While it holds the lease, it runs singleton tasks such as continuous
+    /// queries.
     pub lease_until: Option<Instant>,
     /// The bytes consumed from the current Follow stream.
     pub consumed_bytes: u64,

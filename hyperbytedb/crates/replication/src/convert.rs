@@ -1,4 +1,4 @@
-//! Helpers for the calls in `service`: errors, blocking work, and messages in the catalog.
+//! Helpers for the RPCs in `service`. They convert errors, run blocking work, and encode messages for the catalog.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;

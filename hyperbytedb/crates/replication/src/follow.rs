@@ -18,7 +18,7 @@ use super::convert::{run_blocking, storage_status};
 const CHUNK_BYTES: usize = 1 << 20;
 /// The number of items that may wait to be sent.
 const ITEM_QUEUE_CAPACITY: usize = 4;
-/// The interval at which the WAL position is reported while only entries of other nodes are added.
+/// How often the WAL position is reported while the WAL grows only by entries from other nodes.
 const ADVANCE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Follows the WAL from a position.
@@ -41,7 +41,7 @@ pub fn follow(
         .follow_generation
         .send_modify(|generation| *generation += 1);
     let generation = *cluster.follow_generation.borrow();
-    // Reset the count of the previous stream.
+    // Reset the byte count left over from the previous stream.
     cluster
         .progress
         .send_modify(|progress| progress.consumed_bytes = 0);

@@ -1,5 +1,5 @@
-//! Exchanges the last runs of continuous queries between nodes, so that the next node to run the queries continues from
-//! there, and every node can show why a query fails.
+//! Shares the last run of each continuous query between nodes. This lets the next leader continue where the previous
+//! one stopped, and lets every node show why a query fails.
 
 use std::collections::HashMap;
 
@@ -13,13 +13,13 @@ use super::cluster::Cluster;
 /// The placeholder last-run time of a query that has never succeeded. Older nodes treat it as a run long ago.
 const NEVER: i64 = i64::MIN;
 
-/// The latest outcome of each query that has failed on any node, by database and name. A later success stays in the
-/// list, because it must replace the error on the other nodes.
+/// The latest outcome of each query that has ever failed on any node, keyed by database and query name. If the query
+/// later succeeds, that outcome is kept too, because it must replace the error on the other nodes.
 #[derive(Debug, Default)]
 pub struct RunErrors(Mutex<HashMap<(String, String), RunOutcome>>);
 
 impl RunErrors {
-    /// Records the number of failures in a row and the error after a run on this node.
+    /// Records the outcome of a run on this node: the number of consecutive failures, and the error if there was one.
     pub fn record(
         &self,
         database: &str,
@@ -44,7 +44,7 @@ impl RunErrors {
         outcomes.insert(key, outcome);
     }
 
-    /// The number of failures in a row and the error of a query's last run.
+    /// Returns a query's number of consecutive failures, and the error of its last run.
     #[must_use]
     pub fn get(&self, database: &str, query: &ContinuousQuery) -> (u32, Option<String>) {
         let outcomes = self.0.lock();

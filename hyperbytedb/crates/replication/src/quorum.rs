@@ -83,7 +83,7 @@ impl Cluster {
             stored_count(progress, position) >= required
                 || possible_count(progress, position, members) < required
         });
-        // After the timeout, the current progress decides.
+        // Whether or not the wait timed out, the result is decided by the current progress below.
         let _timeout = tokio::time::timeout(timeout, decided).await;
         let progress = self.progress.borrow();
         let members = progress.members.max(1);

@@ -10,7 +10,7 @@ use tokio::sync::SetOnce;
 use super::cluster::Cluster;
 use super::error::ReplicationError;
 
-/// The minimum interval between rounds.
+/// The minimum interval between read-index rounds.
 const MIN_ROUND_INTERVAL: Duration = Duration::from_millis(50);
 /// The timeout of a read-index round, which must reach a majority.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,7 +21,7 @@ const FIRST_CATCH_UP_WAIT: Duration = Duration::from_secs(5);
 /// The delay between attempts of the first catch-up.
 const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
 
-/// Batches concurrent reads into shared rounds.
+/// Lets concurrent linearizable reads share one read-index request to the cluster, called a round.
 #[derive(Default)]
 pub struct ReadIndexRounds {
     rounds_started: AtomicU64,
@@ -39,8 +39,8 @@ struct ReadIndexRound {
 }
 
 impl Cluster {
-    /// Waits until this node has applied every schema change that was committed before the call. Objects that are
-    /// missing afterwards do not exist.
+    /// Waits until this node has applied every schema change that was committed before the call. After that, an object
+    /// that is missing from the local schema is known not to exist.
     ///
     /// # Errors
     /// When no majority responds, or this node falls behind.
@@ -84,7 +84,7 @@ impl Cluster {
         }
     }
 
-    /// The commit index as of a round that starts after the call.
+    /// Returns the commit index from a read-index round that started after this call did.
     async fn read_index(&self) -> Result<u64, ReplicationError> {
         let rounds = &self.read_index;
         let started_before = rounds.rounds_started.load(Ordering::Acquire);

@@ -42,9 +42,11 @@ impl DatabaseService {
     fn state_response(&self) -> Result<StateResponse, Status> {
         let engine = &self.cluster.engine;
         let applied = engine.last_applied();
-        // All later versions will exceed the one taken here, so the clock must be synchronized first.
+        // Every later write gets a higher version than the one taken here, so take one only after the clock has been
+        // synchronized.
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
-        // Read this before the WAL position, so that concurrent writes are above both values.
+        // Read this before the WAL position, so that any concurrent write has both a higher position and a higher
+        // version than those reported.
         let write_position = has_cluster_time.then(|| engine.write_position());
         let wal_state = engine.replication_position();
         let (visible, version) =

@@ -43,7 +43,7 @@ pub struct BucketSettings {
     pub bucket: String,
     /// The prefix of all keys.
     pub prefix: String,
-    /// If empty, the region of the environment or of a profile, otherwise `us-east-1`.
+    /// If empty, the region comes from the environment or a profile, and defaults to `us-east-1`.
     pub region: String,
     /// The URL of a service other than AWS.
     pub endpoint: String,
@@ -307,7 +307,7 @@ impl Bucket {
     }
 }
 
-/// The configured region, otherwise the one that other programs on this machine use.
+/// Returns the configured region, or else the region from this machine's AWS settings.
 async fn region(settings: &BucketSettings) -> Region {
     const DEFAULT_REGION: &str = "us-east-1";
     let env_var = |name: &str| std::env::var(name).ok().filter(|region| !region.is_empty());

@@ -208,8 +208,8 @@ impl Bucket {
         drop(result);
     }
 
-    /// Aborts incomplete uploads that are no longer wanted: they cannot be read, but are billed. If the service does
-    /// not list uploads, they stay until the bucket's lifecycle rules remove them.
+    /// Aborts incomplete uploads that are no longer wanted. Their parts cannot be read but still incur storage costs.
+    /// If the service cannot list uploads, they remain until the bucket's lifecycle rules remove them.
     pub fn abort_stale_uploads<'a>(
         &'a self,
         prefix: &'a str,

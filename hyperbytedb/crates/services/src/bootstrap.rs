@@ -53,7 +53,7 @@ pub struct FirstStart {
 /// The origin of some statements (a variable or a script), and their text.
 type StatementSource = (String, String);
 
-/// Generates a password for a variable that is not set, and reports it.
+/// Generates a password for a variable that is not set, and logs it.
 fn generate_password(variable: &str) -> Result<String> {
     let password = uuid::Uuid::new_v4().simple().to_string();
     tracing::warn!("INFLUXDB_{variable}:{password}");
@@ -92,8 +92,9 @@ impl FirstStart {
         Ok(first_start)
     }
 
-    /// Runs the statements, only on a server's first start. In a cluster, every node runs them in the background, and
-    /// objects that already exist count as created. Until they finish, only an existing admin can create another admin.
+    /// Runs the statements, but only on a server's first start. In a cluster, every node runs them in the background,
+    /// and it is not an error if an object already exists. Until the statements have finished, only an existing admin
+    /// can create another admin.
     ///
     /// # Errors
     /// When the engine cannot record that the first start is complete.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Serialize;
 use storage::{Engine, StorageError, Table};
 
-/// The series of a database by measurement, and those of one measurement by tag.
+/// The series counts of a database per measurement and, for one requested measurement, per tag.
 #[derive(Debug, Serialize)]
 pub struct Cardinality {
     database: String,
@@ -52,7 +52,7 @@ pub struct CardinalityRequest<'a> {
     pub policy: Option<&'a str>,
     /// The measurement whose tags are counted.
     pub measurement: Option<&'a str>,
-    /// The length of the lists of measurements and tag values.
+    /// The maximum number of measurements and of tag values to list.
     pub top: usize,
 }
 
@@ -103,7 +103,7 @@ fn tags(tables: &[&Arc<Table>]) -> Vec<TagCardinality> {
     let keys: BTreeSet<String> = tables.iter().flat_map(|table| table.tag_keys()).collect();
     let count_values = |key: &str| match tables {
         [table] => table.tag_value_count(key),
-        // The policies of a measurement have most values in common.
+        // Retention policies usually share most tag values, so count each value only once.
         _ => {
             let mut values = BTreeSet::new();
             for table in tables {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use daemon::worker::Worker;
 
-/// Larger than any allocation that shares a page of mimalloc, so it gets a page of its own.
+/// Large enough that mimalloc gives the allocation a page of its own.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Triggers mimalloc to return free memory.

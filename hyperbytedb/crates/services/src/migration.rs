@@ -1,8 +1,9 @@
 //! The node's side of a migration from InfluxDB: the service behind `/api/v1/migration/`.
 //!
-//! `hyperbytedb migrate` reads the old server and describes its schema. The node turns the differences from its own
-//! schema into changes (in `databases` and `users`, which do no I/O) and applies them on behalf of the migration. The
-//! storage engine records what clients have changed in the meantime (`storage::migration`).
+//! `hyperbytedb migrate` reads the old server and sends a description of its schema. The node compares that with its
+//! own schema, plans the necessary changes, and applies them on behalf of the migration. Planning is done in
+//! `databases` and `users`, which do no I/O. The storage engine records what clients have changed in the meantime
+//! (`storage::migration`).
 
 mod databases;
 mod source;
@@ -60,7 +61,7 @@ impl MigrationService {
     /// Opens a migration unless one is open, and syncs the schema with the source's.
     ///
     /// # Errors
-    /// When the source would undo earlier work, or a change is refused.
+    /// When applying the source would undo the work of an earlier run, or a change is refused.
     pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
         let as_of_ns = self.source_time(request.as_of_ns.filter(|_| !request.is_forced));
@@ -115,7 +116,7 @@ impl MigrationService {
                     hash,
                     admin: false,
                 }),
-                // A user that a client has created may have privileges.
+                // If a client created a user with this name, it may have privileges, so it is dropped and recreated.
                 Ok(user) if user.admin || !user.privileges.is_empty() => {
                     Some(SchemaChange::DropUser { name })
                 }
@@ -134,7 +135,8 @@ impl MigrationService {
         result.map(drop)
     }
 
-    /// The reasons why the node may not hold the old server's final state yet.
+    /// Returns the reasons why the migration cannot finish yet: each is a sign that this node may lack some of the old
+    /// server's final state.
     ///
     /// # Errors
     /// When no migration is open, or a file cannot be read.
@@ -254,7 +256,7 @@ impl MigrationService {
     }
 }
 
-/// The links of the databases of a request, including those that the source no longer has.
+/// Builds the link to the source for each database in the request, including databases that the source has dropped.
 fn source_links(
     schema: &Schema,
     request: &SyncRequest,

@@ -53,8 +53,9 @@ impl Subscriber {
         }))
     }
 
-    /// The subscribed database and policy that a write targets, if it has subscriptions. `delivered_by` is the
-    /// [`DELIVERED_BY_HEADER`] header of the write, which prevents this server from delivering it twice.
+    /// Returns the database and policy that a write targets, or `None` if they have no subscriptions. `delivered_by` is
+    /// the write's [`DELIVERED_BY_HEADER`] header. If it lists this server, the result is also `None`, so that the
+    /// write is not delivered twice.
     #[must_use]
     pub fn subscribed_target(
         &self,
@@ -83,7 +84,7 @@ impl Subscriber {
         }
         let active_count = || state.backlogs.read().get(&target).map(|(_, count)| *count);
         if active_count() != Some(subscription_count) {
-            // A new subscription must get this write, and the worker only polls.
+            // A new subscription must receive this write, so do not wait for the worker's next poll.
             self.update_tasks();
         }
         active_count().map(|_| target.clone())

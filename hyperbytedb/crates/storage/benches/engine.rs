@@ -121,7 +121,7 @@ impl BenchEngine {
     }
 }
 
-/// A value that changes a little from row to row, as measurements do.
+/// Returns a value that varies slightly from row to row, like real metrics.
 fn value(row: usize, field: usize) -> i64 {
     let noise = (row as u64 + field as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 62;
     ((row / HOSTS + field * 7) % 90) as i64 + noise as i64
@@ -147,7 +147,7 @@ fn flush_100000_points(bencher: Bencher) {
         .bench_values(|()| bench.engine.flush().expect("a flush"));
 }
 
-/// Reads one host of a hundred, from a file whose footer is cached.
+/// Reads the series of one of the 100 hosts from a file whose footer is cached.
 #[divan::bench(args = [1, 10])]
 fn read_one_series(bencher: Bencher, columns: u32) {
     let bench = BenchEngine::new();

@@ -11,9 +11,9 @@
 //! Digests cover only files. Points in memory are usually still being replicated and would show up as false
 //! differences, so their hours are reported as busy, and routine comparisons skip them.
 //!
-//! Computing a digest reads every value. Digests are therefore cached by the files and tombstones that they depend on.
-//! Those of a file that shares its hours with no other file are also stored in the catalog, so that they survive a
-//! restart.
+//! Computing a digest reads every value, so digests are cached. The cache key is derived from the files and tombstones
+//! that a digest depends on. If a file shares its hours with no other file, its digests are also stored in the catalog,
+//! so that they survive a restart.
 //!
 //! # Repair
 //!
@@ -46,10 +46,10 @@ use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::time_span::TimeSpan;
 
-/// The approximate number of rows that are read at once, and the bytes of memory they may take.
+/// The limits of one read: the approximate number of rows, and their memory in bytes.
 pub(crate) const CHUNK_LIMITS: (u64, u64) = (1 << 16, 16 << 20);
 
-/// The nanoseconds from the beginning of the first hour to the end of the last.
+/// Converts an inclusive range of hours to a time range in nanoseconds.
 fn hours_to_time_range(hours: (i64, i64)) -> TimeSpan {
     let end = hours.1.saturating_add(1).saturating_mul(HOUR_NS);
     TimeSpan::new(hours.0.saturating_mul(HOUR_NS), end.saturating_sub(1))
@@ -108,7 +108,7 @@ impl<'a> TableSnapshot<'a> {
         })
     }
 
-    /// Fails when one of the files is corrupt: otherwise a wrong value would spread to other nodes.
+    /// Fails if any of the files is corrupt, so that wrong values do not spread to other nodes.
     fn verify(&self, files: &[Arc<FileHandle>]) -> Result<()> {
         let mut files = files.iter();
         files.try_for_each(|file| quarantine::verify(self.state, file))

@@ -24,11 +24,11 @@ use crate::files::{FileHandle, LocalStore, first_corrupt_offset};
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
-/// The format of manifests that every version reads.
+/// The base manifest format, which every release can read.
 pub const MANIFEST_FORMAT: u32 = 1;
-/// The format of manifests with altered databases, which earlier versions would misread.
+/// The manifest format used if a database has been altered. Older releases would misread such a manifest.
 const MANIFEST_FORMAT_ALTERED: u32 = 2;
-/// The format of manifests with a migration, whose tombstones earlier versions would misread.
+/// The manifest format used if there is a migration. Older releases would misread its tombstones.
 pub(crate) const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 
 /// The contents of a backup, with the files that hold them.
@@ -72,7 +72,7 @@ impl Manifest {
         self.tables.iter().flat_map(|table| &table.files)
     }
 
-    /// Fails when a later version wrote the manifest, or a path leads out of the data directory.
+    /// Fails if the manifest was written by a newer release, or if a path leads out of the data directory.
     ///
     /// # Errors
     /// The error names the actual and the supported format, or the path.
@@ -112,7 +112,7 @@ impl Backup {
         self.data.local_path(file)
     }
 
-    /// The path of one of its files, or `None` if `file` is not in the manifest. A file that is only in a bucket is
+    /// Returns the local path of `file`, or `None` if it is not in the manifest. A file that exists only in S3 is
     /// fetched first.
     ///
     /// # Errors
@@ -192,7 +192,7 @@ impl Engine {
     }
 }
 
-/// The catalog's entry of a file as it is now.
+/// Returns the catalog entry of a file, updated with its current `clean_seq`.
 fn current_entry(file: &FileHandle) -> FileEntry {
     FileEntry {
         clean_seq: file.clean_seq(),
@@ -238,7 +238,8 @@ fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun
     .collect()
 }
 
-/// Describes the corruption of a copied file; `None` if it is intact. Without checksums, its length is checked.
+/// Verifies a copied file. Returns a description of the corruption, or `None` if the file is intact. If the file has no
+/// checksums, only its length is checked.
 ///
 /// # Errors
 /// When the directory cannot be used.

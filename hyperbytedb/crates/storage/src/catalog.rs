@@ -269,7 +269,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Frees the memory of recent commits by flushing it.
+    /// Flushes the catalog to free the memory held by recent commits.
     ///
     /// # Errors
     /// When RocksDB cannot write the files.
@@ -361,7 +361,7 @@ impl Catalog {
         Ok(databases)
     }
 
-    /// The stored state of the wall clock, which earlier versions did not keep.
+    /// Returns the stored state of the wall clock, or `None` for a catalog from an older release that did not store it.
     ///
     /// # Errors
     /// When the record cannot be read.

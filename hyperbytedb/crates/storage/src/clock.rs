@@ -1,8 +1,8 @@
 //! Versions: the hybrid logical clock that decides which of two writes is later.
 //!
-//! After Kulkarni et al., "Logical Physical Clocks" (2014): wall-clock milliseconds with a counter below them. Versions
-//! follow real time where the clocks of nodes agree, never go backwards where they do not, and are always higher than
-//! every version observed from other nodes.
+//! Based on Kulkarni et al., "Logical Physical Clocks" (2014). A version has wall-clock milliseconds in its high bits,
+//! followed by a counter. Versions follow real time as long as the nodes' clocks agree. They never go backwards, and
+//! are always higher than every version observed from other nodes.
 
 use std::fmt;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -33,7 +33,7 @@ impl Version {
         self.millis().cast_signed() * 1_000_000
     }
 
-    /// The lowest and the highest version of several such pairs.
+    /// Combines (lowest, highest) pairs into the overall lowest and highest version.
     pub(crate) fn bounds(pairs: impl Iterator<Item = (Version, Version)>) -> (Version, Version) {
         let widest = pairs.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
         widest.unwrap_or_default()
@@ -107,7 +107,7 @@ pub struct HybridClock {
     monotonic: Arc<dyn MonotonicClock>,
     /// The start of the monotonic clock.
     started_at: Instant,
-    /// Nanoseconds that cluster time is ahead of the monotonic clock; [`NO_CLUSTER_TIME`] without a cluster.
+    /// Cluster time minus the monotonic clock, in nanoseconds; [`NO_CLUSTER_TIME`] without a cluster.
     cluster_offset_ns: AtomicI64,
     /// The maximum difference between the wall clock and cluster time, in nanoseconds.
     max_skew_ns: AtomicI64,
@@ -187,7 +187,8 @@ impl HybridClock {
         Version((self.last.load(Ordering::Acquire) << NODE_BITS) | self.node)
     }
 
-    /// Milliseconds that the wall clock is ahead of cluster time, if the difference exceeds the bound.
+    /// Returns how many milliseconds the wall clock is ahead of cluster time, or `None` if it is within the maximum
+    /// skew.
     #[must_use]
     pub fn excess_skew_ms(&self) -> Option<i64> {
         let ahead_ns = self.wall.now_ns().saturating_sub(self.cluster_now_ns()?);
@@ -205,8 +206,8 @@ impl HybridClock {
             .fetch_max(version.0 >> NODE_BITS, Ordering::AcqRel);
     }
 
-    /// Moves the clock past `version`, a version from another node, but no further than the bound of cluster time: one
-    /// wrong clock must not advance all others. Returns false if `version` exceeds the bound.
+    /// Advances the clock past a version from another node, but no further than cluster time plus the maximum skew, so
+    /// that one wrong clock cannot advance all others. Returns false if `version` is beyond that bound.
     pub fn observe_within_bound(&self, version: Version) -> bool {
         let now_ns = self.cluster_now_ns().unwrap_or_else(|| self.wall.now_ns());
         let latest_ms = millis(now_ns.saturating_add(self.max_skew_ns.load(Ordering::Relaxed)));
@@ -224,7 +225,7 @@ impl HybridClock {
         millis(self.now_ns())
     }
 
-    /// Nanoseconds since 1970 by the wall clock, or by cluster time if the wall clock is wrong.
+    /// Returns the wall clock time in nanoseconds since 1970, or cluster time if the wall clock is too far from it.
     #[must_use]
     pub fn now_ns(&self) -> i64 {
         let wall_ns = self.wall.now_ns();

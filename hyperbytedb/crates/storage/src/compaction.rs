@@ -5,8 +5,8 @@
 //! first. `purge_deleted` removes deleted points from files.
 //!
 //! Compaction yields to flushes, because a flush frees the memory that writes wait for. It pauses while a flush runs or
-//! the memtables are nearly full; an urgent compaction pauses for no longer than it has worked. It takes the
-//! `positions` lock, and so blocks writes, only for its catalog transaction.
+//! the memtables are nearly full. An urgent compaction limits each pause to the time it has just spent working.
+//! Compaction blocks writes only during its catalog transaction, for which it takes the `positions` lock.
 
 mod picker;
 mod purge_deleted;
@@ -29,7 +29,7 @@ pub(crate) struct CompactionLimits {
     pub max_series: u64,
     /// The length of the narrowest slot in nanoseconds.
     pub partition_ns: i64,
-    /// The length of the widest slot that compaction makes of narrower ones, in nanoseconds.
+    /// The maximum length, in nanoseconds, of a slot that is formed by combining narrower ones.
     pub max_span_ns: i64,
     /// Compacts every slot immediately, ignoring all waiting conditions, but does not widen slots.
     pub is_forced: bool,

@@ -17,8 +17,8 @@ pub struct FileLayout {
 }
 
 impl FileLayout {
-    /// Returns true if a file with values between these versions needs a version for each value. Migrated values must
-    /// stay below those of clients and apart from those of other runs.
+    /// Returns true if a file with this range of versions must store a version for each value. Migrated values need
+    /// theirs to keep losing to client writes, and to remain distinguishable from the values of other runs.
     pub(crate) fn needs_versions(&self, (oldest, newest): (Version, Version)) -> bool {
         self.keep_versions || (oldest.is_migrated() && oldest != newest)
     }
@@ -38,8 +38,8 @@ impl Default for FileLayout {
 pub enum SyncPolicy {
     /// Before it is acknowledged; waiting writes share one fsync.
     Always,
-    /// With an fsync at this interval: a power loss may lose the writes since the last one. A crash of the process
-    /// alone loses nothing.
+    /// An fsync runs at this interval, so a power loss may lose the writes since the last fsync. A process crash loses
+    /// nothing.
     Interval(Duration),
     /// Whenever the operating system writes it: a power loss may lose minutes of writes.
     Off,
@@ -51,7 +51,7 @@ pub struct ReplicationConfig {
     /// The maximum size on disk of WAL entries that other nodes have not acknowledged, in bytes. Beyond it the oldest
     /// entries are dropped.
     pub retain_bytes_max: u64,
-    /// The maximum age of these entries, with the same effect.
+    /// The maximum age of unacknowledged entries. Older ones are dropped.
     pub retain_age_max: Duration,
     /// The size of the newest local entries that are kept in memory, in bytes.
     pub ring_bytes_max: usize,
@@ -92,7 +92,7 @@ pub struct CompactionConfig {
 }
 
 impl CompactionConfig {
-    /// The memory of each of the compactions that may run at once, in bytes.
+    /// The memory limit of a single compaction in bytes: an equal share of the total.
     #[must_use]
     pub fn memory_per_compaction(&self) -> usize {
         self.memory_bytes_max / self.threads_max.max(1)
@@ -117,7 +117,7 @@ impl Default for CompactionConfig {
 /// Settings for removing expired points from disk.
 #[derive(Debug, Clone, Copy)]
 pub struct RetentionConfig {
-    /// If false, they stay on disk until a removal is requested. Readers never see them.
+    /// If false, expired points stay on disk until their removal is requested. Readers never see them either way.
     pub enabled: bool,
     /// The maximum interval between searches for expired points.
     pub interval: Duration,
@@ -141,19 +141,19 @@ pub struct EngineConfig {
     /// The node id that is part of versions.
     pub node_id: u64,
     pub sync: SyncPolicy,
-    /// Bytes of unflushed points at which writers wait, and are then rejected.
+    /// When unflushed points reach this many bytes, writes wait for a flush and are rejected if it takes too long.
     pub cache_bytes_max: usize,
     /// Bytes of unflushed points at which a flush begins.
     pub flush_bytes: usize,
-    /// The approximate number of rows that a flush merges at once. Apart from the rows that wait for the flush, it
-    /// holds no others in memory.
+    /// The approximate number of rows that a flush merges at once. These are the only rows that it holds in memory
+    /// besides the unflushed ones.
     pub flush_rows: usize,
     /// Age of the oldest unflushed point at which a flush begins.
     pub flush_age: Duration,
     /// The time that a write waits for a flush before it is rejected.
     pub write_timeout: Duration,
-    /// The time that a delete waits for the index to drop series without points. After it, the delete returns and the
-    /// index catches up later.
+    /// How long a delete waits for emptied series to be removed from the index. After this timeout the delete returns,
+    /// and the index catches up later.
     pub delete_timeout: Duration,
     pub layout: FileLayout,
     /// Set on a node of a cluster.

@@ -32,13 +32,13 @@ use crate::table::Table;
 /// The context in which a change is applied, on a single node or from the Raft log.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ChangeContext<'a> {
-    /// The version of the change; if absent, the node's next one.
+    /// The version of the change. If `None`, the node's clock issues one.
     pub version: Option<Version>,
     /// The Raft log entry, and its result.
     pub entry: Option<(&'a LastApplied, &'a AppliedResult)>,
     /// The change is rejected unless these names still denote the same databases.
     pub pins: &'a [DatabasePin],
-    /// The change, for the record of an open migration.
+    /// The change and its author, which are recorded if a migration is open.
     pub change: Option<(&'a SchemaChange, ChangeAuthor)>,
 }
 
@@ -68,7 +68,7 @@ impl ChangeContext<'_> {
         Ok(())
     }
 
-    /// The record of the open migration after the change; `None` if it stays as it is.
+    /// Returns the updated record of the open migration, or `None` if the change does not affect it.
     fn migration_after(&self, state: &EngineState) -> Result<Option<Migration>> {
         let schema = state.schema.read();
         match (self.change, schema.open_migration()) {

@@ -36,8 +36,8 @@ pub fn field_hash(column: &ColumnDef) -> u64 {
     XxHash3_64::oneshot(&name)
 }
 
-/// Calls `visit` with a digest for each column, series and hour of `rows`. `series` and `fields` hold the hashes by
-/// series id and column id.
+/// Calls `visit` with a digest for each column, series and hour of `rows`. `series` and `fields` hold the hashes,
+/// indexed by series id and by column id.
 pub fn visit_hourly_digests(
     rows: &Rows,
     series: &[u64],

@@ -23,7 +23,7 @@ pub struct DiskFull {
     pub min_free_bytes: u64,
 }
 
-/// Measures the free space of some directories, at most once per interval.
+/// Measures the free disk space of the given directories, at most once per interval.
 pub(crate) struct DiskMonitor {
     directories: Vec<PathBuf>,
     min_free_bytes: u64,
@@ -83,8 +83,8 @@ impl DiskMonitor {
                 .is_some()
     }
 
-    /// Returns true if `bytes` more in a directory leave the required free space on its disk, or if the free space is
-    /// unknown.
+    /// Returns true if the directory's disk would still have the required free space after writing `bytes` bytes. Also
+    /// returns true if the free space is unknown.
     pub fn has_space_for(&self, directory: &Path, bytes: u64) -> bool {
         rustix::fs::statvfs(directory).map_or(true, |stats| {
             let free = stats.f_bavail.saturating_mul(stats.f_frsize);

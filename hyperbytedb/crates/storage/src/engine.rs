@@ -68,7 +68,7 @@ pub(crate) const COMMIT_QUEUE_CAPACITY: usize = 1024;
 /// The number of tables that may wait for a merge of their runs.
 const MERGE_QUEUE_CAPACITY: usize = 1024;
 
-/// The maximum wait for deletes that leave very many series without points.
+/// The maximum wait for the index cleanup after deletes, which is slow if they empty very many series.
 const DELETE_CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The storage engine. Dropping it stops its threads; acknowledged writes are in the WAL.
@@ -169,7 +169,7 @@ impl Engine {
         self.view_from(name, time_range, |policy| policy.cutoff(now_ns))
     }
 
-    /// The earliest time at which a continuous query planned now finds points of a policy, in nanoseconds since 1970.
+    /// Returns the earliest time of a policy that a continuous query can read now, in nanoseconds since 1970.
     /// Continuous queries see all points that are still on disk, since an interval may begin with points that have just
     /// expired for other readers.
     #[must_use]
@@ -228,7 +228,7 @@ impl Engine {
     /// # Errors
     /// When a file or the catalog cannot be written; nothing is lost then.
     pub fn flush(&self) -> Result<()> {
-        // Shutdown flushes, so check the clock now: the next start cannot distinguish a clock jump from downtime.
+        // Check the clock here, because shutdown flushes and the next startup cannot tell a clock jump from downtime.
         self.state.check_clock();
         flush_all(&self.state)
     }
@@ -247,7 +247,7 @@ impl Engine {
     /// # Errors
     /// See [`Engine::compact`].
     pub fn compact_tables(&self, is_selected: impl Fn(&Table) -> bool) -> Result<()> {
-        // Removals free space, so they come before compactions, which need some.
+        // Remove deleted files first, since that frees the disk space that compaction needs.
         expire(&self.state, RemovalScope::Deleted).1?;
         compact_fully(&self.state, is_selected)
     }
@@ -316,7 +316,7 @@ impl Engine {
         self.state.disks.full_disk()
     }
 
-    /// The maximum number of series in a database, and of values of a tag in a measurement;
+    /// Returns the maximum number of series per database, and the maximum number of values per tag in a measurement.
     /// 0 means no limit.
     #[must_use]
     pub fn series_limits(&self) -> (usize, usize) {
@@ -354,7 +354,7 @@ fn build_state(
         .flushed
         .max(wal.last().unwrap_or(0));
     catalog.upgrade(wal_position)?;
-    // A cluster member that runs standalone for a while receives older points when it rejoins.
+    // Keep versions even if a cluster member runs standalone for a while: it receives older points when it rejoins.
     config.layout.keep_versions |= catalog.applied()?.0.cluster_id.is_some();
     let clock = HybridClock::new(
         config.node_id,
@@ -398,7 +398,7 @@ fn build_state(
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // The writer thread ends with its queue; the other threads need a signal.
+        // The writer thread exits when its queue is closed; the other threads need a signal.
         self.commits = None;
         self.state.flush.stop();
         self.state.compaction.signal.stop();

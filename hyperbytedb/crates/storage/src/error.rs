@@ -13,7 +13,7 @@ pub enum StorageError {
     PolicyNotFound(String),
     #[error("retention policy already exists")]
     PolicyConflict,
-    /// The policy exists as described, but is not the default one as requested.
+    /// An identical policy exists, but the statement asked for it to be the default and it is not.
     #[error("retention policy conflicts with an existing policy")]
     PolicyNotDefault,
     #[error("continuous query already exists")]

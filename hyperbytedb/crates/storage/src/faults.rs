@@ -1,16 +1,16 @@
 //! Fault injection hooks, which let tests observe or fail every write and sync.
 //!
-//! The engine consults the injector before every durable effect and reports every sync to it, so that tests can
-//! simulate a crash at each of these points.
+//! The engine consults the injector before every operation that modifies the disk, and reports every sync to it. Tests
+//! can thus simulate a crash at each of these points.
 
 use std::io;
 use std::path::Path;
 
-/// A hook that runs before each durable effect: a RocksDB write, or the write, rename or removal of a file.
-/// Production allows every effect; a test may stop the engine at the N-th.
+/// A hook that runs before each operation that modifies the disk: a RocksDB write, or the write, rename or removal of a
+/// file. In production every operation is allowed; a test may stop the engine at the N-th one.
 pub trait FaultInjector: Send + Sync {
     /// # Errors
-    /// An error prevents the effect, which simulates a crash just before it.
+    /// An error prevents the operation, which simulates a crash just before it.
     fn before(&self, effect: &'static str) -> io::Result<()>;
 
     /// Called after each sync with the data that now survives a power loss.
@@ -57,7 +57,7 @@ pub enum SyncTarget<'a> {
     Database(&'a Path),
 }
 
-/// Allows every effect.
+/// Injects no faults.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoFaults;
 

@@ -4,8 +4,8 @@
 //! are synced, and only then is it committed to the catalog. A crash in between leaves an orphan (see `orphans`). A
 //! committed file is never modified.
 //!
-//! The transaction that takes a file out of the catalog records it as garbage. The purger removes it from disk when its
-//! last reader has dropped its handle; after a crash, the next start does.
+//! The transaction that takes a file out of the catalog records it as garbage. The purger removes it from disk once the
+//! last reader has dropped its handle. After a crash, the next startup removes it.
 
 mod checksum;
 mod handle;

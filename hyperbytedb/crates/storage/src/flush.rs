@@ -89,7 +89,7 @@ fn write_all(
             *results[index].lock() = result;
         }
     };
-    // With many small files, most of the time is spent waiting for the disk.
+    // Use several threads, since writing many small files mostly waits for the disk.
     if frozen.len() >= MIN_TABLES_FOR_PARALLEL_FLUSH {
         std::thread::scope(|scope| {
             for _ in 0..FLUSH_THREADS {

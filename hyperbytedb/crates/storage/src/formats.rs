@@ -1,4 +1,4 @@
-//! The versions of the formats on disk, which decide whether a rollback can open the data.
+//! The versions of the on-disk formats. They determine whether an older release can open the data after a rollback.
 
 use serde::Serialize;
 

@@ -38,7 +38,7 @@ pub struct Inspector {
     wal_dir: PathBuf,
     store: LocalStore,
     scratch_dir: PathBuf,
-    /// The number of catalogs and WALs opened so far, which names their scratch directories.
+    /// The number of catalogs and WALs opened so far. Each one's scratch directory is named after this counter.
     open_count: AtomicUsize,
     /// The length of the longest partitions in nanoseconds.
     partition_ns: i64,

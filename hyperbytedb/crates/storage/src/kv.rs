@@ -42,7 +42,7 @@ fn options(purpose: KvPurpose) -> Options {
     options.create_if_missing(true);
     options.set_max_manifest_file_size(1 << 20);
     options.set_max_open_files(256);
-    // The default is 4 MiB, far more than the list of a few files needs.
+    // The default of 4 MiB is far more than a manifest with a few files needs.
     options.set_manifest_preallocation_size(64 << 10);
     match purpose {
         KvPurpose::Wal => {
@@ -131,15 +131,15 @@ fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
     }
 }
 
-/// Checks the files that RocksDB reads first. Corrupt files of a WAL are copied, since RocksDB skips what it cannot
-/// read and continues. A catalog must not lose any record.
+/// Checks the files that RocksDB reads first. A corrupt WAL file is backed up, since RocksDB skips what it cannot read
+/// and continues. A catalog, in contrast, must not lose any record.
 fn check_files(path: &Path, purpose: KvPurpose) -> Result<()> {
     let to_error = |error| StorageError::io("cannot read", path, error);
     for (file, corruption) in rocksdb_files::find_corrupt_files(path).map_err(to_error)? {
         match purpose {
             KvPurpose::Wal => rocksdb_files::back_up_and_repair(&file, &corruption)
                 .map_err(|error| StorageError::io("cannot keep a copy of", &file, error))?,
-            // If RocksDB skips other records, the transaction count reveals it.
+            // RocksDB will not hang on this file. If it skips records, the transaction count reveals the loss.
             KvPurpose::Metadata if corruption.looping_offsets.is_empty() => {}
             KvPurpose::Metadata => {
                 let message = format!("{} is corrupt", file.display());
@@ -378,7 +378,7 @@ impl KvStore {
             .map_err(|error| StorageError::io("cannot write to", &self.path, error))
     }
 
-    /// Flushes the records in memory. Otherwise a large batch stays there until enough others have followed it.
+    /// Flushes RocksDB's write buffer. Otherwise a large batch stays in memory until later writes fill the buffer.
     ///
     /// # Errors
     /// When RocksDB cannot write.
@@ -458,8 +458,8 @@ impl KvStore {
         }
     }
 
-    /// Removes a range of keys (its end is excluded) and sets a record, both in the default column family, then flushes
-    /// and compacts the family, so that the removed bytes are freed on disk.
+    /// Sets a record and removes a half-open range of keys, both in the default column family. Then flushes and
+    /// compacts the family to free the disk space.
     ///
     /// # Errors
     /// When RocksDB cannot write.

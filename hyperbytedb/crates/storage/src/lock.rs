@@ -14,8 +14,8 @@ pub const LOCK_FILE: &str = "LOCK";
 
 /// Locks the directories of a stopped engine as long as this value lives.
 ///
-/// A process holds each of these locks only once, so opening and closing the catalog in the same process releases it.
-/// Commands therefore open the catalog last.
+/// These are per-process locks, so opening and closing the catalog in the same process releases its lock. Commands
+/// therefore open the catalog last.
 #[derive(Debug)]
 pub struct DirectoryLock {
     _files: [File; 2],

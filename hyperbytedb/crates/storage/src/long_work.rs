@@ -1,7 +1,7 @@
 //! Lets long-running work yield to short requests.
 //!
-//! Linux preempts a busy thread only at a clock tick, every 3 to 4 ms, and a query that takes a third of a millisecond
-//! would have to wait for that. Threads with long work yield more often.
+//! Linux preempts a busy thread only at a clock tick, every 3 to 4 ms, which is a long wait for a query that takes
+//! 0.3 ms. Threads with long-running work therefore yield voluntarily, more often than that.
 //!
 //! A thread that yields may lose the rest of its time slice to low-priority background work. Background work therefore
 //! pauses while long queries are waiting for a processor.
@@ -16,7 +16,7 @@ const TIME_SLICE: Duration = Duration::from_micros(200);
 const BACKGROUND_TIME_SLICE: Duration = Duration::from_millis(4);
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(20);
 
-/// The number of times that a long query has waited for its processor for a time slice or longer.
+/// Counts how often a long query had to wait at least one time slice to get its processor back.
 static CPU_WAIT_COUNT: AtomicU64 = AtomicU64::new(0);
 
 #[derive(Clone, Copy)]

@@ -1,9 +1,10 @@
 //! Verifies a migration: checks whether this node has the same data as the source server, and explains differences.
 //!
 //! Versions show where each value came from (`clock/migrated.rs`), which distinguishes a client's change from a loss.
-//! `digests` hashes a time range by origin, which decides the usual case without moving any points. Where the digests
-//! differ, `compare` looks up each value of the source server, and `find_surplus` finds the copied values that the source no
-//! longer has. Values are read as they were written, without the casts of `ALTER FIELD`.
+//! `digests` hashes the values in a time range, separately for each origin. This usually settles the comparison without
+//! transferring any points. Where the digests differ, `compare` looks up each value of the source server, and
+//! `find_surplus` finds the copied values that the source no longer has. Values are read as they were written, without
+//! the casts of `ALTER FIELD`.
 
 mod compare;
 mod digests;

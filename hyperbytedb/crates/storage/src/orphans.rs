@@ -1,6 +1,6 @@
-//! Orphaned files: data files that are not in the catalog. A crash between writing and committing a file leaves some; a
-//! catalog that has lost records leaves others, which hold the only copy of their points. A missing record alone is
-//! therefore no reason to remove a file at once.
+//! Orphaned files: data files that are not in the catalog. A crash between writing and committing a file leaves an
+//! orphan. So does a catalog that has lost records, and such an orphan holds the only copy of its points. A missing
+//! record alone is therefore no reason to remove a file at once.
 //!
 //! Startup removes an orphan only if the WAL confirms that the catalog has lost no transaction. Otherwise it renames
 //! the file and keeps it for three days.
@@ -18,8 +18,8 @@ pub const ORPHAN_SUFFIX: &str = ".orphan";
 /// How long a renamed orphan is kept.
 const ORPHAN_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 
-/// Scans the data directory at startup. Removes unfinished files, and also all other orphaned files if the catalog is
-/// known to be complete; otherwise renames those. Files in `garbage` are removed separately.
+/// Scans the data directory at startup and removes unfinished files. Other orphans are removed if the catalog is known
+/// to be complete, and renamed otherwise. Files in `garbage` are removed separately.
 ///
 /// # Errors
 /// When the directory cannot be read or changed.

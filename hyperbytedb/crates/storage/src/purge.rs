@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::files::PurgeMessage;
 use crate::state::EngineState;
 
-/// Removes files until it is stopped. The next start finds any remaining ones in the catalog.
+/// Removes files until it is stopped. Files left over stay listed as garbage in the catalog until the next startup.
 pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<PurgeMessage>) {
     while let Ok(PurgeMessage::File(file)) = files.recv() {
         if let Err(error) = purge(state, &file) {
@@ -21,6 +21,6 @@ fn purge(state: &EngineState, file: &FileEntry) -> Result<()> {
     state.data_files.remove(file)?;
     let mut changes = CatalogTransaction::default();
     changes.remove_garbage(file);
-    // If this change is lost, the next start finds no file to remove.
+    // Losing this change in a crash is harmless: the next startup finds that the file is already gone.
     state.catalog.prepare(changes)
 }

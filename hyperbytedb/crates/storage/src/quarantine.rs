@@ -1,5 +1,5 @@
-//! The quarantine for corrupt files on a cluster node. Other nodes hold the same points: the catalog drops the
-//! files, and anti-entropy restores the points. The files stay on disk under another name.
+//! Quarantines corrupt files on a cluster node. Because other nodes hold the same points, a corrupt file can be removed
+//! from the catalog, and anti-entropy then restores its points. The file itself is renamed and stays on disk.
 
 use std::fs::File;
 use std::io;
@@ -121,7 +121,7 @@ fn quarantine_file(
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(StorageError::io("cannot rename file", path, error));
         }
-        // After a crash from here on, the next start finds the file missing.
+        // If the process crashes after the rename, the next startup finds the file missing and quarantines it then.
         _ => {}
     }
     let _positions = state.positions.lock();

@@ -16,8 +16,8 @@
 //!
 //! Rows inside a window must be merged. Rows outside are read straight from their source, so that the executors can
 //! aggregate them in place or count them from file footers. A window that is too wide only costs time, while one that
-//! is too narrow would return overwritten or deleted values. For that reason `overlap` may join windows to limit their
-//! number.
+//! is too narrow would return overwritten or deleted values. It is therefore safe for `overlap` to join windows in
+//! order to limit their number.
 //!
 //! Consecutive flushes usually overlap in time without sharing a point, because clients write concurrently.
 //! `duplicates` checks this by reading only series and timestamps. The table caches the result, and later reads skip
@@ -32,8 +32,8 @@
 //! - `series_merge` streams sources of any size in the order of series keys, which is the order in which files are
 //!   written. Compaction and anti-entropy use it.
 //!
-//! Values are stored, merged and compared in the type in which they were written. The cast to a declared type comes
-//! last, and so does the choice between values of different types for one point (`rows::retyped`).
+//! Values are stored, merged and compared in the type in which they were written. Only after the merge does
+//! `rows::retyped` choose between values of different types for the same point, and cast to the declared type.
 
 pub mod cast_report;
 mod duplicates;

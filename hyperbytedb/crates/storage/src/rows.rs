@@ -1,5 +1,5 @@
-//! Sorted rows of one measurement: the form of all points in memory, from a written batch to the rows that a merge
-//! passes to the file writer.
+//! Sorted rows of one measurement. This is how points are represented in memory at every stage, from a written batch to
+//! the output of a merge that goes to the file writer.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -37,7 +37,7 @@ pub struct Rows {
 pub enum Versions {
     /// All rows have the same version, as those of a single write do.
     Uniform(Version),
-    /// For each row the highest version that it was merged from.
+    /// One version per row: the highest among the writes that were merged into it.
     PerRow(Vec<Version>),
 }
 
@@ -47,7 +47,7 @@ pub struct Column {
     pub id: ColumnId,
     /// Float64, Int64, UInt64, Utf8 or Boolean; null where the row lacks the field.
     pub values: ArrayRef,
-    /// For rows merged from several writes: the version of each value that differs from its row's, otherwise zero.
+    /// The version of each value, for rows merged from several writes. Zero means that the value has its row's version.
     pub value_versions: Option<Vec<Version>>,
 }
 
@@ -216,8 +216,8 @@ impl Rows {
         })
     }
 
-    /// The rows of some sorted, disjoint ranges, with all columns, or with the projected ones that have a value
-    /// in these rows. Contiguous rows are not copied.
+    /// Returns the rows in the given sorted, disjoint ranges. Only the projected columns are kept (all if `projection`
+    /// is `None`), and all-null columns are left out. If there is a single range, its values are not copied.
     #[must_use]
     pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
         match ranges {
@@ -231,7 +231,7 @@ impl Rows {
         }
     }
 
-    /// The rows of some ranges in any order, one after the other.
+    /// Concatenates the rows of the given ranges, which need not be sorted.
     #[must_use]
     pub fn take_unsorted_ranges(&self, ranges: &[Range<usize>]) -> Rows {
         if ranges.is_sorted_by_key(|range| range.start) {

@@ -29,8 +29,8 @@ pub(crate) fn scrub_loop(state: &EngineState) {
     }
 }
 
-/// Verifies the files that were due within a time range (nanoseconds, the start excluded); returns how many are
-/// corrupt.
+/// Verifies the files that became due within a time range, and returns how many are corrupt. The range is in
+/// nanoseconds and excludes its start.
 fn scrub(state: &EngineState, time_range: (i64, i64)) -> u64 {
     let mut corrupt_count = 0;
     for table in state.tables() {

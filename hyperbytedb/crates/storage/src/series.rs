@@ -17,7 +17,7 @@ pub mod tag_index;
 #[cfg(test)]
 mod tests;
 
-/// Bytes of dropped keys that are not worth freeing.
+/// The keys of dropped series are not worth freeing until they take more than this many bytes.
 const MIN_RECLAIM_BYTES: usize = 1 << 20;
 
 /// Identifies a series within its measurement. Valid until the process exits.
@@ -25,8 +25,8 @@ pub type SeriesId = u32;
 
 /// All series of one measurement.
 ///
-/// Keys are contiguous in one buffer: a series costs its key, 8 bytes of offset, a 4-byte slot of the hash table, and
-/// its part of the tag index.
+/// All keys share one buffer. The memory per series is its key, an 8-byte offset, a 4-byte hash table slot, and its
+/// entries in the tag index.
 #[derive(Debug, Clone)]
 pub struct SeriesIndex {
     keys: Vec<u8>,
@@ -66,8 +66,8 @@ impl Default for SeriesIndex {
     }
 }
 
-/// Appends `text` so that whole keys compare bytewise like their lists of tags: it ends with 00 01, and a zero byte
-/// inside is written as 00 FF.
+/// Appends `text` terminated by 00 01, escaping any zero byte in it as 00 FF. With this encoding, series keys compare
+/// bytewise in the same order as their tag lists.
 fn push_text(out: &mut Vec<u8>, text: &str) {
     for byte in text.bytes() {
         out.push(byte);
@@ -89,7 +89,7 @@ pub fn encode_key(tags: &TagSet) -> Vec<u8> {
     out
 }
 
-/// Reads the next text of a key; `None` at its end.
+/// Reads the next tag key or value from a series key; `None` at the end of the key.
 fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
     let mut zero = rest.iter().position(|byte| *byte == 0)?;
     if rest.get(zero + 1) != Some(&0xFF) {
@@ -287,7 +287,7 @@ fn key_at<'a>(keys: &'a [u8], ends: &[u64], id: SeriesId) -> &'a [u8] {
 
 #[cfg(test)]
 thread_local! {
-    /// The number of keys read, for tests of the amount of work.
+    /// Counts the keys read, so that tests can check how much work an operation does.
     pub static KEYS_READ: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
 }
 

@@ -1,7 +1,7 @@
 //! Loops over numbers that use the widest SIMD vectors that the CPU supports.
 //!
-//! The programs are built for every x86-64 processor, and the oldest ones cannot compare vectors of 64-bit integers.
-//! With AVX2, such loops are three to six times as fast.
+//! The binaries target baseline x86-64, which cannot compare vectors of 64-bit integers. With AVX2, selected at run
+//! time, such loops run three to six times as fast as the baseline code.
 
 use std::hint::select_unpredictable;
 
@@ -10,8 +10,8 @@ use fearless_simd::{Level, dispatch};
 /// The number of values per loop iteration: enough for several independent vectors.
 const LANES: usize = 16;
 
-/// Runs a loop that is compiled once for each instruction set. That applies only to inlined code, so mark the closure
-/// `#[inline(always)]`.
+/// Compiles `run` once per instruction set, and calls the best variant that the CPU supports. Only inlined code is
+/// specialized, so mark the closure `#[inline(always)]`.
 #[inline(always)]
 pub fn vectorized<R>(run: impl FnOnce() -> R) -> R {
     dispatch!(Level::new(), _ => run())

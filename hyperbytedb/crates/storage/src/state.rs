@@ -1,8 +1,16 @@
 //! The state that all threads of the engine share.
 //!
-//! Take locks in this order: `FlushState::running`, `RetentionState::running` or a compaction claim; `positions` or
-//! `FileInventory::orphans`; `schema`; `series_bounds`; one table; any other lock. ARCHITECTURE.md has the details. No
-//! data file is read or removed while `positions` is held, because every write waits for that lock.
+//! Take locks in this order:
+//!
+//! 1. `FlushState::running`, `RetentionState::running` or a compaction claim
+//! 2. `positions` or `FileInventory::orphans`
+//! 3. `schema`
+//! 4. `series_bounds`
+//! 5. the lock of one table
+//! 6. any other lock
+//!
+//! ARCHITECTURE.md has the details. No data file is read or removed while `positions` is held, because every write
+//! waits for that lock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -62,8 +70,8 @@ pub(crate) use inventory::FileInventory;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;
 
-/// How long points are retained beyond the time that continuous queries are planned for, in nanoseconds. A query that
-/// is still running when a partition expires thus finds all of its points.
+/// The grace period by which the removal of expired points is delayed, in nanoseconds. A continuous query that was
+/// planned just before a partition expired can therefore still read all of its points.
 pub(crate) const PLANNING_GRACE_NS: i64 = 120_000_000_000;
 
 pub(crate) struct EngineState {
@@ -84,8 +92,8 @@ pub(crate) struct EngineState {
     /// The number of WAL entries that were unreadable at the last startup.
     pub wal_entries_lost: AtomicU64,
     pub schema: RwLock<Schema>,
-    /// Held during each group commit, each schema change and each freeze, so that these happen before or after a write,
-    /// never in the middle.
+    /// Held during each group commit, schema change and memtable freeze. Schema changes and freezes therefore never
+    /// happen in the middle of a write.
     pub positions: Mutex<EnginePositions>,
     pub flush: FlushState,
     pub deletes: DeleteQueue,
@@ -190,13 +198,14 @@ impl EngineState {
         Some(self.retained_since(policy, self.expiry_time_ns()?))
     }
 
-    /// The earliest time at which continuous queries find points of a policy at `now_ns`, in nanoseconds since 1970.
+    /// The time of the oldest points in a policy that continuous queries can rely on at `now_ns`, in nanoseconds since
+    /// 1970.
     pub fn retained_since(&self, policy: &Policy, now_ns: i64) -> i64 {
         let planned_ns = now_ns.saturating_sub(PLANNING_GRACE_NS);
         policy.retained_since(planned_ns, self.config.layout.partition_ns)
     }
 
-    /// Returns true if points may arrive that are older than a delete: from other nodes, or from a migration.
+    /// Returns true if a write may still arrive after a newer delete. Other nodes and migrations send such writes.
     pub fn expects_late_writes(&self) -> bool {
         self.config.layout.keep_versions || self.schema.read().open_migration().is_ok()
     }
@@ -217,8 +226,8 @@ impl EngineState {
         Arc::new(FileHandle::new(file, self.inventory.purge.clone()))
     }
 
-    /// Advances the clock past the version of a write from another node. In a cluster, the clock stays within the bound
-    /// on cluster time; the write is accepted either way.
+    /// Advances the clock past the version of a write from another node. In a cluster, the clock never advances beyond
+    /// the bound on cluster time. A write whose version exceeds that bound is still accepted.
     pub fn observe_remote_version(&self, version: Version) {
         if self.replication.source.is_none() {
             self.clock.observe(version);

@@ -55,13 +55,14 @@ pub(crate) struct TableInner {
     pub memtable: Memtable,
     /// Runs that are being flushed.
     pub frozen: Vec<SortedRun>,
-    /// Series that had been dropped when the frozen runs left the memtable.
+    /// The series that were already dropped at the last freeze. Once the frozen runs are flushed, these series have no
+    /// rows left in memory.
     dropped_before_freeze: SeriesSet,
     pub files: Vec<Arc<FileHandle>>,
     pub tombstones: Tombstones,
     /// The columns have changed since the catalog recorded them.
     pub schema_changed: bool,
-    /// Record the writes that arrive during searches for empty series.
+    /// Watches that record which series are written to while a search for empty series is running.
     watches: Vec<Weak<WriteWatch>>,
 }
 
@@ -145,7 +146,7 @@ impl Table {
         /// The references held by the schema and by the flush.
         const INTERNAL_REFERENCES: usize = 2;
         let mut inner = self.write();
-        // New holders of the table see none of the dropped series.
+        // Queries that acquire the table from now on cannot see the dropped series, so only current holders matter.
         if inner.series.has_many_dropped() && Arc::strong_count(self) <= INTERNAL_REFERENCES {
             inner.series.free_dropped();
         }
@@ -176,8 +177,8 @@ impl TableInner {
         self.memtable.bytes() + self.frozen.iter().map(|run| run.bytes).sum::<usize>()
     }
 
-    /// The ids of series by their keys, created if necessary. New series are checked against the tombstones from then
-    /// on.
+    /// Returns the ids of the series with the given keys, creating any that are missing. New series are matched against
+    /// the existing tombstones.
     pub fn register_series(&mut self, keys: &[Vec<u8>]) -> RegisteredSeries {
         let mut registered = RegisteredSeries::default();
         for key in keys {
@@ -191,8 +192,8 @@ impl TableInner {
         registered
     }
 
-    /// Removes series from the index that have no row in memory and are not in the catalog: they are left over from a
-    /// failed write.
+    /// Cleans up after a failed write: removes the given series from the index, unless they have rows in memory or are
+    /// in the catalog.
     pub fn forget_unwritten(&mut self, series: &[SeriesId]) {
         let unpersisted = series.iter().copied();
         let unpersisted: SeriesSet = unpersisted
@@ -237,7 +238,7 @@ impl TableInner {
         self.memtable.push(run)
     }
 
-    /// Adds a tombstone of the database, with the series that it matches, if they are known.
+    /// Adds one of the database's tombstones. `matched` holds the series that it matches, if already computed.
     pub fn push_tombstone(
         &mut self,
         tombstone: Arc<DatabaseTombstone>,

@@ -1,4 +1,4 @@
-//! The range of time that files, reads and deletes are described by.
+//! The time range type that describes files, reads and deletes.
 
 use std::fmt;
 
@@ -35,7 +35,7 @@ impl TimeSpan {
         self.first <= time && time <= self.last
     }
 
-    /// Returns true if `other` reaches beyond neither end.
+    /// Returns true if `other` lies entirely within this span.
     #[inline]
     #[must_use]
     pub fn covers(self, other: Self) -> bool {

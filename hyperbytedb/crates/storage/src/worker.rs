@@ -120,7 +120,8 @@ impl WorkerSignal {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// The number of notifications so far. A thread that reads it, polls for work and then waits misses none.
+    /// The number of notifications so far. To avoid missing one, read this before polling for work and pass it to
+    /// `wait`.
     pub fn generation(&self) -> u64 {
         *self.generation.lock()
     }

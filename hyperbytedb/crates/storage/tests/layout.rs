@@ -11,7 +11,7 @@ use std::path::Path;
 
 use layer_rules::LayerRules;
 
-/// From the lowest level up: a module may use those in earlier rows.
+/// The layers, lowest first. A module may use only modules of lower layers.
 const LEVELS: &[&[&str]] = &[
     &[
         "clock",
@@ -44,9 +44,12 @@ const LEVELS: &[&[&str]] = &[
     &["formats"],
 ];
 
-/// Allowed dependencies within a level or upwards. File handles contain catalog entries, and paths contain their names.
-/// The catalog stores watermarks of other WALs. Errors contain versions and full disks. Free-space checks expire with
-/// time. The layout of a file depends on its versions.
+/// Dependencies that are allowed within a layer or on a higher one, for these reasons:
+/// - File handles contain catalog entries, and paths contain catalog names.
+/// - The catalog stores the watermarks of other WALs.
+/// - Errors contain versions and describe full disks.
+/// - The result of a free-space check expires with time.
+/// - The layout of a file depends on its versions.
 const EXCEPTIONS: &[(&str, &str)] = &[
     ("config", "clock"),
     ("disk", "clock"),

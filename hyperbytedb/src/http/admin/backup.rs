@@ -1,4 +1,4 @@
-//! `/api/v1/backup` and `/api/v1/export`: all data, as files or as line protocol.
+//! `/api/v1/backup` and `/api/v1/export`: download the stored data, either as files or as line protocol.
 
 use std::collections::HashMap;
 use std::io::Read;
@@ -38,7 +38,7 @@ pub(super) fn storage_error(error: StorageError) -> HttpError {
     HttpError::Write(WriteError::Storage(error))
 }
 
-/// Fails if the database does not exist, or lacks the policy if one is given.
+/// Fails if the database does not exist, or if a policy is given and does not exist.
 pub(super) fn check_exists(
     engine: &Engine,
     database: &str,
@@ -61,11 +61,12 @@ struct ActiveBackup {
 }
 
 impl ActiveBackups {
-    /// `POST /api/v1/backup?database=…` starts a backup and returns its manifest. `GET` with `id` and `file` returns
-    /// its files. `DELETE` with `id` ends it; `copied=true` confirms that all files were copied.
+    /// Handles `/api/v1/backup`. `POST` with an optional `database` starts a backup and returns its manifest. `GET`
+    /// with `id` and `file` returns one file of the backup. `DELETE` with `id` ends the backup; the client adds
+    /// `copied=true` to confirm that it has copied all files.
     ///
     /// # Errors
-    /// When the database, backup or file does not exist, or memory cannot be flushed to files.
+    /// When the database, backup or file does not exist, or the memtables cannot be flushed.
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
@@ -104,7 +105,7 @@ impl ActiveBackups {
                     storage_error(StorageError::io("cannot open file", path, error))
                 })?;
                 Ok(stream_response("application/octet-stream", move |send| {
-                    // Keeps the files while the response is being sent.
+                    // Holding the backup prevents its files from being deleted while the response is being sent.
                     let _backup = backup;
                     loop {
                         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
@@ -127,7 +128,7 @@ impl ActiveBackups {
         }
     }
 
-    /// Ends a backup, and releases its files, once there were no requests for it for a while.
+    /// Ends a backup and releases its files once it has received no request for `IDLE_TIMEOUT`.
     async fn end_when_idle(self, id: String) {
         loop {
             let idle = self
@@ -170,19 +171,24 @@ impl ActiveBackups {
     }
 }
 
-/// `GET /api/v1/export`: points as line protocol, with the statements that create their databases. The parameters are
-/// `db`, `rp`, `measurement`, `start`, `end` (RFC 3339) and `lponly`. `format=days` returns the days of each
-/// measurement as JSON. `format=parquet` returns the points of one measurement in one policy, or `no points` if there
-/// are none, with times in microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, no column
-/// has the name of a directory key of `export --parquet`. `format=expiry` returns, by policy, the time in nanoseconds
-/// before which points may have expired.
+/// `GET /api/v1/export`: exports the points selected by `db`, `rp`, `measurement`, `start` and `end` (RFC 3339).
+///
+/// The response depends on the `format` parameter:
+///
+/// - `lines` (default): line protocol. Unless `lponly` is set, it includes the statements that create the databases.
+/// - `days`: a JSON list of the days on which each measurement has data.
+/// - `parquet`: the points of one measurement in one policy, or the text `no points` if there are none. Times are in
+///   microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, column names avoid the keys that
+///   `export --parquet` uses in its directory names.
+/// - `expiry`: for each policy, the time in nanoseconds before which points may have expired.
 ///
 /// # Errors
 /// When the database, policy or measurement does not exist, or a parameter is invalid.
 pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
     let selection = parse_selection(&request.parameters)?;
     let format = request.parameters.get("format").unwrap_or("lines");
-    // An incremental export may request the days of a dropped policy; it gets a response without points.
+    // An incremental Parquet export may ask for a day of a policy that has been dropped. That is not an error: the
+    // response just contains no points.
     let policy = selection.policy.as_deref().filter(|_| format != "parquet");
     check_exists(engine, &selection.database, policy)?;
     if selection.time.is_empty() {
@@ -311,8 +317,8 @@ pub(super) fn parse_selection(parameters: &RequestParameters) -> Result<ExportRe
     })
 }
 
-/// A response whose body is written on a blocking thread, as fast as the client reads. `send` returns false once the
-/// client is gone.
+/// Creates a response whose body is written on a blocking thread, at the pace at which the client reads. The callback
+/// passed to `write` sends one chunk, and returns false once the client has disconnected.
 fn stream_response(
     content_type: &'static str,
     write: impl FnOnce(&mut dyn FnMut(Bytes) -> bool) + Send + 'static,

@@ -34,7 +34,7 @@ pub fn count(engine: &Engine, parameters: &RequestParameters) -> Result<HttpResp
         measurement: parameters.get("measurement"),
         top,
     };
-    // Blocks on writes, as queries do.
+    // Like a query, this may have to wait for a write in progress.
     let report = tokio::task::block_in_place(|| cardinality(engine, &request));
     Ok(json(StatusCode::OK, &json!(report.map_err(storage_error)?)))
 }

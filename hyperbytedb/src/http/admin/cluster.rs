@@ -109,8 +109,8 @@ fn peer_json(peer: &PeerStatus) -> Value {
     })
 }
 
-/// The nodes known to the replicator. If it is unreachable, only this node is listed, so that others can learn the
-/// replicator's address.
+/// Lists the nodes known to the replicator. If the replicator is unreachable, the list still contains this node, so
+/// that other nodes can learn the address of its replicator.
 async fn nodes(cluster: &Cluster) -> Result<Value, ReplicationError> {
     let response = cluster.replicator.clone().members(MembersRequest {}).await;
     let response = match response.map_err(|status| cluster.convert_error(status)) {
@@ -178,7 +178,7 @@ async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, Rep
     Ok(json!({ "schema_index": response.schema_index, "peers": peers }))
 }
 
-/// The name by which users know a table; nodes compare tables by their stored names.
+/// Returns the name by which users know a table. `id` holds the stored names, which nodes use when comparing tables.
 fn current_table_name(id: TableId, schema: &Schema) -> TableName {
     let stored = TableName {
         database: id.database,

@@ -24,7 +24,7 @@ const MAX_WAIT: Duration = Duration::from_secs(300);
 
 /// `GET /api/v1/storage`.
 pub fn usage(engine: &Engine) -> HttpResponse {
-    // Blocks on writes, as queries do.
+    // Like a query, this may have to wait for a write in progress.
     let databases = tokio::task::block_in_place(|| engine.usage(|_| true));
     json(StatusCode::OK, &json!({ "databases": databases }))
 }
@@ -41,7 +41,8 @@ struct CompactionRequest {
     /// An RFC 3339 time. Selects only measurements whose files have points before it.
     to: Option<String>,
     wait_secs: u64,
-    /// `ok` confirms a wall clock that the server considers suspect. No files are compacted then.
+    /// The value `ok` confirms that the wall clock is correct although the server suspects otherwise. Such a request
+    /// compacts nothing.
     clock: Option<String>,
 }
 
@@ -139,7 +140,7 @@ impl CompactionQueue {
         let (queue, engine) = (self.clone(), engine.clone());
         tokio::spawn(async move {
             let compaction = queue.run_compaction(engine, is_selected, sender.subscribe(), permit);
-            // All waiting clients may be gone.
+            // Unlike `send`, `send_replace` succeeds even if all waiting clients have disconnected.
             sender.send_replace(Some(compaction.await));
         });
         Ok(receiver)
@@ -153,7 +154,7 @@ impl CompactionQueue {
         _queue_permit: OwnedSemaphorePermit,
     ) -> Result<(), StorageError> {
         let _run_permit = self.run_permit.acquire().await;
-        // Later requests need a new compaction, because points may have been written since.
+        // From now on, new requests cannot share this compaction, because it may miss points written after it started.
         self.waiting
             .lock()
             .retain(|(_, queued)| !queued.same_channel(&receiver));

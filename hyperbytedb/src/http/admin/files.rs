@@ -28,7 +28,7 @@ pub fn list(
         return Err(HttpError::Parameter(message));
     };
     let policy = selection.policy.as_deref();
-    // Blocks on writes, as queries do.
+    // Like a query, this may have to wait for a write in progress.
     let file_list = tokio::task::block_in_place(|| {
         engine.list_files(&selection.database, policy, measurement, selection.time)
     });
@@ -36,8 +36,8 @@ pub fn list(
     Ok(json(StatusCode::OK, &file_list_json(&file_list, data_dir)))
 }
 
-/// Rounds nanoseconds down to microseconds. Many programs support no finer unit, and they use the same time as the
-/// lower bound when they query the node for later points.
+/// Rounds nanoseconds down to microseconds, the finest unit that many programs support. Such a program reads the files
+/// up to the rounded time, and queries the node for the points from that same time on.
 fn floor_to_microseconds(ns: i64) -> i64 {
     ns - ns.rem_euclid(1000)
 }
@@ -66,7 +66,7 @@ fn file_list_json(file_list: &FileList, data_dir: &Path) -> Value {
     })
 }
 
-/// The contents of each column except `time`. A column that some files lack is `optional`.
+/// Describes what each column except `time` contains. A column that is missing from some files is marked `optional`.
 fn describe_columns(files: &[FileEntry]) -> Vec<Value> {
     let mut columns = BTreeMap::new();
     let mut add = |name: String, description: Value| {

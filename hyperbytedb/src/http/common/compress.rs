@@ -16,8 +16,8 @@ const INLINE_SIZE_RANGE: RangeInclusive<usize> = MIN_COMPRESSED_BYTES as usize..
 /// level produces up to twice as many bytes.
 pub const COMPRESSION_LEVEL: u8 = 2;
 
-/// The size below which bodies are not compressed. They fit in three packets, which take less time to send than to
-/// compress.
+/// Bodies below this size are not compressed. They fit in three packets, so compressing them takes longer than sending
+/// them.
 pub const MIN_COMPRESSED_BYTES: u16 = 4_096;
 
 /// Compresses a successful response if the client accepts gzip. InfluxDB never compresses errors.
@@ -40,7 +40,8 @@ pub fn compress(mut response: HttpResponse, request_headers: &HeaderMap) -> Http
     response
 }
 
-/// libdeflate cannot stream, but its level 1 is a third faster than the streaming encoder and compresses better.
+/// Compresses with libdeflate. It cannot stream, but at level 1 it is a third faster than the streaming encoder and
+/// compresses better.
 fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
     let mut compressor = Compressor::new(CompressionLvl::new(1).ok()?);
     let mut gzipped = vec![0; compressor.gzip_compress_bound(plain.len())];

@@ -5,8 +5,8 @@ use hyper::header::{
     ACCESS_CONTROL_EXPOSE_HEADERS, HeaderMap, HeaderValue,
 };
 
-/// Allows the origin of a request that has passed the origin check. The console's header must never be listed as
-/// allowed, because that check treats it as proof of a same-origin request.
+/// Adds the CORS headers for a request that has passed the origin check. The custom header that the console sends must
+/// never be listed as allowed, because the origin check treats it as proof of a same-origin request.
 pub fn allow_origin(origin: HeaderValue, headers: &mut HeaderMap) {
     const METHODS: &str = "DELETE, GET, OPTIONS, POST, PUT";
     const HEADERS: &str = "Accept, Accept-Encoding, Authorization, Content-Length, Content-Type, X-CSRF-Token, X-HTTP-Method-Override";

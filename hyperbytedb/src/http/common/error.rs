@@ -1,7 +1,7 @@
 //! The single table that maps errors to HTTP responses.
 //!
-//! Use 4xx only for a request that can never succeed, because agents drop a batch on it. A request that may succeed
-//! later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on a body that is not JSON.
+//! Use 4xx only for a request that can never succeed, because agents drop the batch when they get a 4xx. A request that
+//! may succeed later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on any other body.
 
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
@@ -49,7 +49,7 @@ pub enum HttpError {
     /// The body of a `POST /api/v2/delete` is invalid.
     #[error("delete - {0}")]
     Delete(String),
-    /// Clients match the beginning of InfluxDB's message.
+    /// The message starts like InfluxDB's, because clients match on that prefix.
     #[error(
         "Flux query service disabled. This server has no Flux: send InfluxQL to /query, where a bucket is the parameters db and rp."
     )]
@@ -120,12 +120,13 @@ impl From<StatementError> for HttpError {
 
 /// The `WWW-Authenticate` challenge, as in InfluxDB.
 const REALM: &str = "Basic realm=\"InfluxDB\"";
-/// The header with the total number of rejected lines or points. The error message counts only one cause.
+/// The header that reports the total number of rejected lines or points. The count in the error message covers only
+/// one reason for rejection.
 const REJECTED_COUNT_HEADER: &str = "x-hyperbytedb-refused";
 /// The number of seconds after which a client may retry.
 const RETRY_AFTER_SECONDS: &str = "1";
 
-/// The maximum length of a message in the header. Many clients refuse headers beyond 64 KiB.
+/// The maximum length of a message in the `X-Influxdb-Error` header. Many clients refuse headers beyond 64 KiB.
 const MAX_ERROR_HEADER_BYTES: usize = 16 << 10;
 
 impl HttpError {
@@ -201,7 +202,7 @@ impl HttpError {
         )
     }
 
-    /// The limit or check that rejected the request, as a label of the rejection metric.
+    /// Names the limit or check that rejected the request. Used as the `reason` label of the rejection metric.
     fn rejection_reason(&self) -> Option<&'static str> {
         Some(match self {
             HttpError::Auth(AuthError::AdminRequired { .. })

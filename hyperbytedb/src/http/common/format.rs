@@ -23,7 +23,7 @@ impl Default for ResponseFormat {
 }
 
 impl ResponseFormat {
-    /// The supported format that the `Accept` header prefers, combined with the URL parameter `pretty`.
+    /// Picks the supported format that the `Accept` header prefers. `pretty` is the URL parameter that indents JSON.
     #[must_use]
     pub fn from_headers(headers: &HeaderMap, pretty: bool) -> ResponseFormat {
         Self::from_accept(headers.get(ACCEPT), pretty)
@@ -79,7 +79,7 @@ impl ResponseFormat {
     }
 }
 
-/// The parameter `q` of a media type; 1 by default.
+/// Parses the quality value `q` from the parameters of a media type. The default is 1.
 fn parse_weight(parameters: &str) -> f32 {
     let mut weights = parameters.split(';').filter_map(|parameter| {
         let (name, value) = parameter.split_once('=')?;
@@ -99,7 +99,7 @@ fn json_error(message: &str, pretty: bool) -> Vec<u8> {
     } else {
         serde_json::to_writer(&mut body, &value)
     };
-    // Go escapes characters that HTML would treat as markup.
+    // Like Go's JSON encoder, escape the characters that HTML would treat as markup.
     let body = String::from_utf8_lossy(&body)
         .replace('<', "\\u003c")
         .replace('>', "\\u003e")

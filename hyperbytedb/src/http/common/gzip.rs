@@ -16,8 +16,8 @@ const UNEXPECTED_EOF: &str = "unexpected EOF";
 /// The number of bytes to inflate between two checks of the memory budget.
 const INFLATE_STEP_BYTES: usize = 256 << 10;
 
-/// Inflates a gzip body to at most `limit` bytes, which count towards the memory budget of all bodies. An empty body
-/// stays empty, because some clients label it as gzip, too.
+/// Inflates a gzip body to at most `limit` bytes. The output counts towards the memory budget shared by all request
+/// bodies. An empty body is accepted as is, because some clients label even an empty body as gzip.
 ///
 /// # Errors
 /// When the body is not gzip, inflates beyond the limit, or the memory budget is exhausted.

@@ -23,7 +23,7 @@ pub struct Admission {
     pub parameters: RequestParameters,
 }
 
-/// A request with its identity.
+/// A request together with the identity of its sender.
 pub struct HttpRequest {
     pub method: Method,
     pub uri: Uri,
@@ -37,7 +37,7 @@ pub struct HttpRequest {
     pub replicated: bool,
     body: Bytes,
     max_decompressed_bytes: usize,
-    /// The memory budget of all bodies.
+    /// The memory budget shared by all request bodies.
     memory: Option<BodyMemory>,
 }
 
@@ -129,7 +129,8 @@ fn is_gzip(headers: &HeaderMap) -> Result<bool, HttpError> {
     Ok(is_gzip)
 }
 
-/// Parameters by name. Those of the form body precede those of the URL, and the first non-empty value of a name wins.
+/// The parameters of a request. Form parameters come before URL parameters. If a name occurs more than once, its first
+/// non-empty value wins.
 #[derive(Debug, Clone, Default)]
 pub struct RequestParameters(Vec<(String, String)>);
 
@@ -177,7 +178,8 @@ impl RequestParameters {
             .map(|(_, value)| value.as_str())
     }
 
-    /// Returns true if any value of a parameter is `true`, so that a form cannot undo what a proxy has added to the URL.
+    /// Returns true if any value of the parameter is `true`. A form body therefore cannot turn off a flag that a proxy
+    /// has added to the URL.
     ///
     /// # Errors
     /// When a value is neither `true` nor `false`.
@@ -211,7 +213,7 @@ fn multipart_boundary(content_type: &str) -> Option<&str> {
     Some(boundary.trim_matches('"'))
 }
 
-/// The parts of a multipart body by name.
+/// Parses a multipart body into the name and content of each part.
 fn parse_multipart(body: &[u8], boundary: &str) -> Result<Vec<(String, String)>, HttpError> {
     let text = std::str::from_utf8(body)
         .map_err(|_| HttpError::Body("a multipart body must be UTF-8".to_string()))?;

@@ -103,7 +103,7 @@ impl Body for ResponseBody {
                         ResponseChunk::Part(bytes) | ResponseChunk::Last(bytes) => {
                             Ok(Frame::data(bytes))
                         }
-                        // Only possible as the first chunk, which was handled before.
+                        // This variant can only be the first chunk, which the handler has already consumed.
                         ResponseChunk::Unavailable(_) => Ok(Frame::data(Bytes::new())),
                     })
                 })

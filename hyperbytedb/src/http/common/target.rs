@@ -60,7 +60,8 @@ impl RequestTarget {
         })
     }
 
-    /// Checks that a user may write to the target, and replaces the old name of a database by its current one.
+    /// Checks that the user may write to the target. If the target uses the old name of a renamed database, the result
+    /// uses the current name.
     ///
     /// # Errors
     /// When the user lacks the privilege, or the database does not exist.
@@ -68,8 +69,9 @@ impl RequestTarget {
         match engine.write_target(&self.database) {
             Ok(database) if identity.can_write(&database) => Ok(Self { database, ..self }),
             lookup => {
-                // Checked first, so that users without the privilege cannot find out whether a database exists. It
-                // passes for an old name only if the request began before the rename.
+                // Check the privilege before reporting a failed lookup, so that unprivileged users cannot find out
+                // whether a database exists. For an old name, the check passes only if the request began before the
+                // rename.
                 may_write(identity, &self.database)?;
                 lookup.map_err(WriteError::Storage)?;
                 Ok(self)

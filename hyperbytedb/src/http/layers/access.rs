@@ -86,9 +86,8 @@ impl HttpGate {
 }
 
 impl HttpGate {
-    /// Identifies the user of a request. A node without an admin may have been wiped, restored or just started. It
-    /// therefore checks whether the cluster has one, because otherwise a stranger could create an admin for all
-    /// nodes.
+    /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
+    /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
         if let Some(cluster) = self
             .cluster
@@ -117,7 +116,8 @@ impl HttpGate {
     }
 }
 
-/// Returns true for the user that marks the forwarded writes of a migration, even if authentication is off.
+/// Returns true if the request is sent as `COPY_USER`, the user that marks writes forwarded during a migration. This
+/// works even if authentication is off.
 fn is_copy_user(request: &Parts) -> bool {
     request.headers.contains_key(AUTHORIZATION)
         && matches!(Credentials::from_request(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)

@@ -35,7 +35,7 @@ pub struct HandleError<S> {
 
 /// Returns true if the client requested indented JSON.
 fn is_pretty_requested(uri: &Uri) -> bool {
-    // If the query string exceeds 64 KiB, it is empty here. Such clients do not request indented JSON.
+    // A query string over 64 KiB appears empty here. Clients that send such a long one do not request indented JSON.
     let query = uri.query().unwrap_or_default();
     url::form_urlencoded::parse(query.as_bytes())
         .any(|(name, value)| name == "pretty" && value == "true")
@@ -51,7 +51,7 @@ where
     type Future = FinishFuture<S::Future, ErrorContext>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // Errors are ignored here: `call` returns the same error again, and has a request to respond to.
+        // Ignore errors here. `call` gets the same error again and can turn it into a response to its request.
         self.inner.poll_ready(context).map(|_| Ok(()))
     }
 
@@ -72,8 +72,8 @@ where
 pub struct ErrorContext {
     accept: Option<HeaderValue>,
     uri: Uri,
-    /// False for HTTP/2, which has no header to close a connection and needs none: later data belongs to another
-    /// stream.
+    /// False for HTTP/2, which has no `Connection: close` header. It needs none, because the rest of an unread body
+    /// cannot be mistaken for the next request, which uses another stream.
     is_http1: bool,
     origin: Option<HeaderValue>,
 }
@@ -90,7 +90,7 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
             ResponseFormat::from_accept(self.accept.as_ref(), is_pretty_requested(&self.uri));
         let mut response = error.to_response(format);
         if self.is_http1 && matches!(error, HttpError::Receive(ReceiveError::Timeout)) {
-            // Later data is the rest of this body, not another request.
+            // Close the connection, because any data that arrives later is the rest of this body, not a new request.
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(CONNECTION, close);
         }

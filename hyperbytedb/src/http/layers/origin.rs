@@ -30,7 +30,7 @@ impl HttpOriginGuard {
     }
 }
 
-/// Any page may link to the console, whose page holds no data.
+/// Returns true if the request opens the console. Any site may link to the console, because its page holds no data.
 fn opens_console<B>(request: &Request<B>) -> bool {
     let action = route_table::find(request.uri().path()).map(|route| route.action);
     matches!(action, Some(RouteAction::Console | RouteAction::Root))
@@ -40,7 +40,7 @@ fn opens_console<B>(request: &Request<B>) -> bool {
 
 impl OriginGuard<ResponseBody> for HttpOriginGuard {
     fn is_exempt<In>(&self, request: &Request<In>) -> bool {
-        // Until there is an admin, anybody can create one.
+        // Credentials protect the node only once it has an admin. Until then, anybody can create one.
         opens_console(request)
             || (self.relies_on_credentials && self.engine.with_schema(Schema::has_admin))
     }

@@ -8,11 +8,11 @@ use crate::http::common::error::HttpError;
 /// The maximum nesting depth of arrays and objects.
 const MAX_DEPTH: usize = 100;
 
-/// Parses a JSON object of values, or of `{"type": value}` objects. A number is an integer unless it has a decimal
-/// point. Text after the object is ignored.
+/// Parses a JSON object that maps each name to a plain value or to a `{"type": value}` object. A number is an integer
+/// unless it has a decimal point. Text after the object is ignored.
 ///
 /// # Errors
-/// When the text is invalid, with the message of Go's JSON decoder, which InfluxDB returns.
+/// When the text is invalid. The message is that of Go's JSON decoder, as in InfluxDB.
 pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
     let invalid =
         |error: String| HttpError::Parameter(format!("error parsing query parameters: {error}"));
@@ -23,7 +23,7 @@ pub fn parse_bound_params(text: &str) -> Result<Params, HttpError> {
     };
     scanner.scan_value().map_err(invalid)?;
     let json_text = &text[..text.len() - scanner.rest.len()];
-    // Comes first, because serde_json rejects a number outside the range of floats with another message.
+    // Check the numbers first. serde_json also rejects a number that overflows a float, but with a different message.
     for number in &scanner.numbers {
         check_number(number)
             .map_err(|error| HttpError::Parameter(format!("error parsing json value: {error}")))?;

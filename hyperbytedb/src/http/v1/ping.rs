@@ -93,7 +93,7 @@ fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> 
     Some(format!("flush failed: {error}"))
 }
 
-/// `/ready` of InfluxDB 2.x: the time since which this node has been ready, or the reason why it cannot store points.
+/// `/ready` of InfluxDB 2.x: reports this node's start time and uptime, or the reason why it cannot store points.
 pub fn ready(
     engine: &Engine,
     panicked_workers: &PanickedWorkers,

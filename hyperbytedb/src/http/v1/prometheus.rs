@@ -64,8 +64,8 @@ enum RemoteWriteVersion {
     V2,
 }
 
-/// Determines the version of a body, which must be known before decoding: each message decodes as the other version,
-/// but without samples.
+/// Determines the protocol version from the `Content-Type`. Trying to decode the body cannot tell: a message of either
+/// version also decodes as the other version, and then has no samples.
 fn detect_version(headers: &HeaderMap) -> Result<RemoteWriteVersion, HttpError> {
     let content_type = headers
         .get(CONTENT_TYPE)
@@ -110,7 +110,7 @@ fn v2_response(samples: usize, histograms: &BTreeSet<String>) -> HttpResponse {
 /// Validates the head of a remote write and returns its target.
 ///
 /// # Errors
-/// When one of the checks that need no body fails.
+/// When a check of the request head fails.
 pub fn check_write(
     parameters: &RequestParameters,
     identity: &Identity,

@@ -24,7 +24,8 @@ use crate::http::common::response::{HttpResponse, ResponseBody, no_content, resp
 /// The default number of rows in a document with `chunked=true`.
 const DEFAULT_CHUNK_ROWS: usize = 10_000;
 
-/// `time_format=rfc3339` selects text in every format; otherwise `epoch` decides.
+/// Determines the format of timestamps. `time_format=rfc3339` selects RFC 3339 text in every response format;
+/// otherwise the `epoch` parameter decides.
 fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError> {
     match parameters.get("time_format").unwrap_or_default().trim() {
         "rfc3339" => Ok(Epoch::Text),
@@ -39,7 +40,7 @@ fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError>
 ///
 /// # Errors
 /// When parameters are missing or invalid, the query cannot be parsed, or it would make a change that the request must
-/// not make. Errors of single statements are part of the response.
+/// not make. Errors in executing an individual statement are reported in the response body instead.
 pub async fn handle(
     mut service: Authorize<QueryService>,
     request: &mut HttpRequest,

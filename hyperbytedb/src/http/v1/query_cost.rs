@@ -6,11 +6,11 @@ use std::time::Duration;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use query::scan_stats::ScanStatsSnapshot;
 
-/// The header with which other clients request the cost.
+/// The header with which clients other than Grafana request the cost.
 const COST_REQUEST_HEADER: &str = "x-hyperbytedb-cost";
 const SERVER_TIMING: HeaderName = HeaderName::from_static("server-timing");
 
-/// Returns true if the client shows the cost of queries.
+/// Returns true if the client is Grafana or has explicitly asked for the query cost.
 #[must_use]
 pub fn is_requested(request_headers: &HeaderMap) -> bool {
     let agent = request_headers.get(USER_AGENT);

@@ -5,8 +5,8 @@ use query::kind::{StatementEffect, statement_kind};
 
 use crate::http::common::error::HttpError;
 
-/// The error for a query's first statement that would change something, if it has one. It names only the kind of the
-/// statement, whose text may contain a password.
+/// Returns an error for the first statement in the query that would change something, if there is one. The error names
+/// only the kind of statement, because its text may contain a password.
 pub fn rejection(query: &Query) -> Option<HttpError> {
     let mut statements = query.statements.iter().enumerate();
     let (index, statement) = statements.find(|(_, statement)| is_change(statement))?;

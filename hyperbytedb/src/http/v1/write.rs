@@ -25,8 +25,8 @@ const IMPORT_HEADER: &str = "x-hyperbytedb-import";
 /// Stores the points of an InfluxDB 1.x request.
 ///
 /// # Errors
-/// When a check fails, in this order: privileges, the database, parameters, the body. InfluxDB checks the database
-/// first, and so reveals to everybody whether it exists.
+/// When a check fails. The checks run in this order: privileges, database, parameters, body. InfluxDB checks the
+/// database first, and thereby reveals to everybody whether it exists.
 pub async fn handle(
     service: Authorize<WriteService>,
     request: &mut HttpRequest,
@@ -39,14 +39,14 @@ pub async fn handle(
 /// Validates the head of an InfluxDB 1.x write, and returns its target, precision and consistency level.
 ///
 /// # Errors
-/// When one of the checks that need no body fails.
+/// When a check of the request head fails.
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
-    // The engine decides where the forwarded writes of a migration may go.
+    // Writes forwarded during a migration skip authorization here. The engine decides where they may be stored.
     let target = if is_migration_copy(identity) {
         target
     } else {
@@ -61,7 +61,7 @@ pub fn check(
 /// Stores the points of an InfluxDB 2.x request; `org` is ignored.
 ///
 /// # Errors
-/// When a check fails, in the order of InfluxDB 1.8: precision, bucket, database, the rest.
+/// When a check fails. The checks run in the same order as in InfluxDB 1.8: precision, bucket, database, the rest.
 pub async fn handle_v2(
     service: Authorize<WriteService>,
     request: &mut HttpRequest,
@@ -97,7 +97,8 @@ fn is_migration_copy(identity: &Identity) -> bool {
     identity.name() == Some(COPY_USER)
 }
 
-/// The role of a write in a migration, if it has one.
+/// Returns how a write belongs to a migration: forwarded by the old server, or copied by a migration run. Returns
+/// `None` for other writes.
 fn migration_role(
     request: &HttpRequest,
     origin: WriteOrigin,
@@ -118,7 +119,8 @@ fn migration_role(
     }
 }
 
-/// Authorizes a write, and replaces an old name of its database unless `forward=false`.
+/// Authorizes a write. If it uses the old name of a renamed database, it is redirected to the current name, or rejected
+/// if `forward=false`.
 fn authorize_target(
     requested: RequestTarget,
     parameters: &RequestParameters,
@@ -165,7 +167,7 @@ async fn store(
         false => WriteOrigin::Local,
     };
     let database = match (origin, request.parameters.get("db")) {
-        // A migration is not forwarded to a renamed database.
+        // Imports keep the name that they were sent to: a migration must not be redirected to a renamed database.
         (WriteOrigin::Imported, Some(name)) => name.to_string(),
         _ => target.database,
     };
@@ -193,8 +195,8 @@ async fn store(
     Ok(no_content())
 }
 
-/// The format of a body: line protocol, whatever media type the client sends, unless it is one of the MessagePack
-/// types.
+/// Determines the format of a body from its `Content-Type`. Any media type other than the MessagePack ones means line
+/// protocol.
 fn body_format(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
     let content_type = headers
         .get(CONTENT_TYPE)

@@ -45,7 +45,8 @@ impl BucketRequest {
             .map_err(|error| bucket_error(format!("cannot parse request body: {error}")))
     }
 
-    /// The options in the first rule, since clients send only one. Without a rule, no option is set.
+    /// Converts the first retention rule to policy options; clients never send more than one. If there is no rule, no
+    /// option is set.
     fn options(&self) -> Result<PolicyOptions, HttpError> {
         let Some(rule) = self.retention_rules.first() else {
             return Ok(PolicyOptions::default());
@@ -88,7 +89,8 @@ pub async fn handle_collection(
         )));
     }
     let options = spec.options()?;
-    // A rejection quotes the statement, which must not reveal a database that the user may not see.
+    // The authorization error quotes the statement, so the choice of statement must not reveal that a database exists
+    // if the user may not see it.
     let exists = request.identity.can_see(&database)
         && engine.with_schema(|schema| schema.database(&database).is_ok());
     let statement = if exists {
@@ -207,8 +209,8 @@ fn not_found(name: &str) -> HttpError {
     HttpError::Bucket(format!("bucket not found: {name:?}"))
 }
 
-/// Lists all buckets that `identity` may see, or the one given by `name` or `id`. `after` (the id of a bucket) or
-/// `offset`, together with `limit`, select a page.
+/// Lists all buckets that `identity` may see, or only the one given by `name` or `id`. Clients paginate with `limit`
+/// and either `offset` or `after` (the id of the last bucket on the previous page).
 fn list(
     parameters: &RequestParameters,
     identity: &Identity,
@@ -251,8 +253,8 @@ fn list(
                 .collect(),
         )
     });
-    // If the bucket in `after` is gone, the start of the next page is unknown. An empty page would end the list too
-    // early.
+    // If the bucket named in `after` no longer exists, the start of the next page is unknown. Return an error, because
+    // the client would take an empty page for the end of the list.
     let buckets = buckets.ok_or_else(|| not_found(after.unwrap_or_default()))?;
     Ok(json(StatusCode::OK, &json!({ "buckets": buckets })))
 }

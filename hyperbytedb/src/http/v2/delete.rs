@@ -18,7 +18,7 @@ use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody};
 use crate::http::common::target::RequestTarget;
 
-/// The name of the measurement in predicates of InfluxDB 2.x.
+/// The key that refers to the measurement in InfluxDB 2.x predicates.
 const MEASUREMENT_KEY: &str = "_measurement";
 /// A pattern that matches any measurement.
 const MATCH_ALL_REGEX: &str = "^";
@@ -35,10 +35,12 @@ struct DeleteRequest {
     predicate: String,
 }
 
-/// Deletes points. A bucket with a policy selects that policy; one without selects all policies, like `DELETE`.
+/// Deletes points. If the bucket name includes a policy, only that policy is affected. Otherwise all policies are, as
+/// with `DELETE`.
 ///
 /// # Errors
-/// When a check fails, with the messages of InfluxDB 1.12, in this order: privileges, bucket, body, times, predicate.
+/// When a check fails. The checks run in this order: privileges, bucket, body, times, predicate. The messages are those
+/// of InfluxDB 1.12.
 pub async fn handle(
     service: &QueryService,
     request: &mut HttpRequest,
@@ -72,7 +74,7 @@ pub async fn handle(
 /// Validates the head of a delete request and returns its target.
 ///
 /// # Errors
-/// When one of the checks that need no body fails.
+/// When a check of the request head fails.
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
@@ -122,7 +124,7 @@ fn build_statement(spec: &DeleteRequest, policy: Option<&str>) -> Result<DeleteS
                 spec.predicate
             ))
         };
-        // Parsed as a whole request, so that text after the predicate is not overlooked.
+        // Parse the predicate as part of a whole query, so that any trailing text is detected.
         let parsed = parse_query(&format!("DELETE WHERE {}", spec.predicate))
             .map_err(|error| parse_error(&error))?;
         let [Statement::Delete(delete)] = parsed.statements.as_slice() else {
@@ -174,7 +176,7 @@ fn split_conjunction(
             lhs,
             rhs,
         } => {
-            // In predicates of 2.x, double quotes enclose values; elsewhere they enclose names.
+            // In 2.x predicates, double quotes enclose a string value, whereas in InfluxQL they enclose a name.
             if let Expr::VarRef { name, cast: None } = &mut **rhs {
                 **rhs = Expr::String(std::mem::take(name));
             }
@@ -217,7 +219,7 @@ fn parse_time(field: &str, text: &str) -> Result<i64, HttpError> {
         ))
     };
     let time = DateTime::parse_from_rfc3339(text).map_err(|error| invalid(&error))?;
-    // Clients use the years 1 and 9999 to select everything, which is outside the range of nanoseconds.
+    // Clients use the years 1 and 9999 to select everything. Those do not fit in `i64` nanoseconds, so clamp them.
     Ok(time
         .timestamp_nanos_opt()
         .unwrap_or(if time.timestamp() < 0 {

@@ -26,17 +26,17 @@ pub struct FormationView<'a> {
     pub is_rejoining: bool,
     /// Whether this node has databases from before it was in a cluster.
     pub has_schema: bool,
-    /// Whether all peers were contacted and each one that responded has reported whether it has databases, or the
-    /// wait for that has timed out.
+    /// True once this node has tried to contact every peer, and each peer that responded has reported whether it has
+    /// databases. Also true once the wait for these reports has timed out.
     pub has_contacted_all: bool,
     /// Whether bootstrapping needs all nodes of the seed set, not only a majority.
     pub requires_all_seeds: bool,
     pub peers: Vec<PeerView>,
-    /// Milliseconds for which this node and a majority have been ready to bootstrap.
+    /// How long this node and a majority have been ready to bootstrap, in milliseconds.
     pub ready_ms: u64,
-    /// Milliseconds for which this node has been bootstrapping while others already had a cluster.
+    /// How long this node has been trying to bootstrap although other nodes already have a cluster, in milliseconds.
     pub excluded_ms: u64,
-    /// Milliseconds for which this node has been rejoining while no peer had a cluster.
+    /// How long this node has been waiting to rejoin without finding a peer that is in a cluster, in milliseconds.
     pub rejoin_wait_ms: u64,
 }
 
@@ -46,21 +46,21 @@ pub enum FormationStep {
     Wait,
     /// Take a random identity and wait to be added.
     Join,
-    /// Take the founding identity, which is derived from this node's address.
+    /// Become a founder of a new cluster, with a Raft id derived from this node's address.
     Bootstrap,
     /// Bootstrap a cluster with the schema of this node and add the others.
     BootstrapStandalone,
     /// Initialize Raft with all addresses of the seed set.
     Initialize,
-    /// The others have a cluster without this identity: discard it.
+    /// The other nodes have formed a cluster that does not include this node's Raft identity, so discard the identity.
     DiscardIdentity,
     /// An operator must act; the messages say how.
     Blocked(Vec<String>),
 }
 
-/// The delay between the nodes' turns to initialize Raft, in milliseconds.
+/// Founders take turns trying to initialize Raft. This is the delay between two turns, in milliseconds.
 const INITIALIZE_STAGGER_MS: u64 = 5000;
-/// Milliseconds after which an unused founding identity is discarded.
+/// How long a founder keeps its identity after others have formed a cluster without it, in milliseconds.
 const EXCLUDED_TIMEOUT_MS: u64 = 15_000;
 /// The time allowed for nodes that were stopped together to come back, in milliseconds.
 const REJOIN_TIMEOUT_MS: u64 = 15_000;
@@ -116,7 +116,7 @@ fn has_majority(view: &FormationView<'_>) -> bool {
 }
 
 fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
-    // A peer with a schema bootstraps the cluster and adds this node.
+    // If a peer has a schema, wait for it to bootstrap the cluster and add this node.
     if !view.has_contacted_all || view.peers.iter().any(|peer| peer.has_schema) {
         return FormationStep::Wait;
     }

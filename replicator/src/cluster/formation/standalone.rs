@@ -18,8 +18,9 @@ use crate::raft::log_store::LogStore;
 use crate::raft::types::{Entry, Proposal, RaftNode, to_log_id, to_position};
 use crate::schema::propose::new_request_id;
 
-/// Makes this node the only member of a new cluster with the schema of its database. The Raft log begins after that
-/// schema, so other nodes receive it as a snapshot when they join. Log indexes continue, so none is used twice.
+/// Creates a new cluster that has this node as its only member and keeps the schema in this node's database. The Raft
+/// log does not contain that schema, so other nodes receive it as a snapshot when they join. Log indexes continue after
+/// the last applied one, so none is used twice.
 ///
 /// Raft refuses to initialize a member whose state machine is not empty, so this function writes the Raft log that such
 /// a member would have.
@@ -40,7 +41,8 @@ pub async fn bootstrap(
     };
     let vote = raft_log.vote()?.unwrap_or_default();
     let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
-    // Discard the identity first: if it outlived the Raft log, this node would have forgotten its votes.
+    // Discard the identity before the Raft log. If only the identity survived a crash, this node would resume under
+    // its old id without remembering its votes.
     RaftIdentity::discard(directory).map_err(RaftStoreError::Disk)?;
     let member = RaftNode {
         addr: node.address().to_string(),
@@ -54,8 +56,8 @@ pub async fn bootstrap(
             replaces: state.cluster_id,
         })),
     };
-    // The cluster id precedes the membership, so that a node that knows the new members also rejects those of the old
-    // cluster.
+    // The new cluster id comes before the membership entry, so that any node that knows the new members already rejects
+    // the nodes of the old cluster.
     let payloads = [
         EntryPayload::Normal(Proposal {
             request_id: new_request_id(node),

@@ -66,7 +66,7 @@ fn elapsed_ms_while(since: &mut Option<Instant>, condition: bool) -> u64 {
     u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)
 }
 
-/// The founding id of an address. Every node computes the same one.
+/// The Raft id of the founder at an address. Every node computes the same id.
 #[must_use]
 pub fn founding_id(address: &str) -> u64 {
     fingerprint(address)
@@ -100,7 +100,7 @@ pub async fn run(
         start_initial_sync(&node).await;
     }
     if let Some(identity) = &identity {
-        // Published first, because other nodes might otherwise bootstrap a new cluster in the meantime.
+        // Publish the phase before starting Raft. Otherwise, other nodes might bootstrap a new cluster in the meantime.
         publish_phase(
             &node,
             Some(identity),
@@ -251,7 +251,8 @@ fn discard_identity(
     directory: &std::path::Path,
     raft_log: &LogStore,
 ) -> Result<(), RaftStoreError> {
-    // Discard the identity first: if it outlived the Raft log, this node would have forgotten its votes.
+    // Discard the identity before the Raft log. If only the identity survived a crash, this node would resume under
+    // its old id without remembering its votes.
     RaftIdentity::discard(directory)?;
     raft_log.clear()
 }

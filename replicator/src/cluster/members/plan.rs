@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct LiveNode {
     pub address: String,
     pub raft_id: u64,
-    /// Whether the node belongs to a cluster, as opposed to a founder that is still waiting.
+    /// True if the node belongs to a cluster; false for a founder that is still waiting for Raft to be initialized.
     pub has_started_raft: bool,
 }
 
@@ -29,7 +29,8 @@ pub struct MembershipView {
     pub allowed: BTreeSet<String>,
     /// Addresses that were removed.
     pub removed: BTreeSet<String>,
-    /// Whether this leader bootstrapped the cluster, long enough ago that all running founders have sent a heartbeat.
+    /// True if this leader helped to bootstrap the cluster, and enough time has passed since for every running founder
+    /// to have sent a heartbeat.
     pub may_drop_founders: bool,
 }
 
@@ -52,7 +53,7 @@ pub enum MembershipStep {
     HandOver,
 }
 
-/// The number of entries that a learner may lack when it becomes a voter.
+/// A learner is promoted to voter only if it lags by at most this many entries.
 const MAX_PROMOTION_LAG: u64 = 100;
 
 /// Decides the next membership change.
@@ -111,7 +112,8 @@ fn remove_voters(view: &MembershipView, removed_ids: &BTreeSet<u64>) -> Membersh
     MembershipStep::SetVoters(view.voters.difference(removed_ids).copied().collect())
 }
 
-/// Removes founding ids that no node ever used. The nodes join as learners instead.
+/// Removes the voters that were registered as founders but whose ids no node ever used. If such a node starts later,
+/// it joins as a learner.
 fn plan_founder_removal(view: &MembershipView) -> Option<MembershipStep> {
     let is_live = |id: &u64| view.live_nodes.iter().any(|node| node.raft_id == *id);
     let absent = view

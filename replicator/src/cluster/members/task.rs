@@ -24,11 +24,11 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_ID_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A leader hands over leadership when its database has been silent for this long.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest wait for the next leader: several election timeouts.
+/// How long to wait for another node to become leader. This spans several election timeouts.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
-/// Shortest interval between two handovers, because the next leader may be no better.
+/// The minimum interval between two handovers. It is needed because the next leader may be no better.
 const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// Time after which all running founders have sent a heartbeat.
+/// How long the leader waits for every running founder to send a heartbeat, before it removes the absent ones.
 const FOUNDER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
 /// Changes the members while this node is the leader. Never returns.
@@ -39,7 +39,7 @@ pub async fn run(node: Arc<Node>) {
     let mut last_handover_at: Option<Instant> = None;
     let mut views = node.raft.view.subscribe();
     loop {
-        // A new cluster gets its id at once.
+        // Wake up early if this node leads a cluster that has no id yet, so that the id is assigned at once.
         let needs_cluster_id = |view: &RaftView| view.is_leader && node.cluster_id().is_empty();
         drop(tokio::time::timeout(POLL_INTERVAL, views.wait_for(needs_cluster_id)).await);
         if node.database_status.state.borrow().is_some() {
@@ -67,7 +67,7 @@ pub async fn run(node: Arc<Node>) {
             assign_cluster_id(&node).await;
             continue;
         }
-        // The last known state may predate the cluster id.
+        // Refresh the state, because the cached one may date from before the cluster id was assigned.
         refresh_state(&node).await;
         let view = build_view(&node, &raft, elected_at, &seen_raft_ids);
         let result = tokio::time::timeout(
@@ -86,7 +86,7 @@ pub async fn run(node: Arc<Node>) {
 /// The reason why another node should lead, if there is one.
 fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
     if node.is_draining.load(Ordering::Relaxed) {
-        // The handover is repeated, because the previously chosen node may not have been elected.
+        // Keep handing over while draining, because the node chosen last time may not have been elected.
         return Some("this node is being drained".to_string());
     }
     let offset = node.directory.cluster_offset_ms();
@@ -197,7 +197,7 @@ fn build_view(
     let may_drop_founders =
         is_founding && elected_at.elapsed() >= FOUNDER_GRACE_PERIOD && node.is_founder();
     if may_drop_founders {
-        // Founders that have ever sent a heartbeat count, too.
+        // Treat every founder that has ever sent a heartbeat as live, so that it is not removed.
         let seen_founders = membership
             .nodes()
             .filter(|(id, _)| seen_raft_ids.contains(id));

@@ -9,8 +9,9 @@ use super::{
 };
 
 impl ReplicationQueue {
-    /// The next step for a peer, from the frames that were read for [`PipelineStep::ReadHints`]. Returns
-    /// [`PipelineStep::Wait`] if the queue has changed since, or if there were no frames. In that case, retry at once.
+    /// Builds the next step for a peer from the frames that were read for [`PipelineStep::ReadHints`]. Returns
+    /// [`PipelineStep::Wait`] if the queue has changed since the read, or if there were no frames. The caller should
+    /// then retry at once.
     pub fn next_step_from_hints(
         &mut self,
         peer: &str,
@@ -18,7 +19,7 @@ impl ReplicationQueue {
         through: u64,
         frames: Vec<Frame>,
     ) -> PipelineStep {
-        // The limits may have truncated the hint log while it was read.
+        // The hint log may have been truncated during the read, to enforce its size or age limit.
         let is_intact = self.hint_range.is_some_and(|range| range.from <= after);
         let Some(cursor) = self.peers.get_mut(peer) else {
             return PipelineStep::Wait;
@@ -38,14 +39,15 @@ impl ReplicationQueue {
             batch.push(frame.position, frame.entry);
         }
         if batch.frames.is_empty() {
-            // This range contains only entries of other nodes. The hint log may have grown since.
+            // The range that was read holds only entries of other nodes. Skip only to its end, because the hint log may
+            // have grown since.
             cursor.scanned_through = cursor.scanned_through.max(through);
         }
         batch.into_step()
     }
 
-    /// The next frames for the hint log, of about `max_bytes` bytes. With `include_foreign`, the batch may have no
-    /// frames, and only extend the range over entries of other nodes.
+    /// Returns the next frames to write to the hint log, about `max_bytes` bytes in total. With `include_foreign`, the
+    /// batch may have no frames; it then only extends the hinted range over entries received from other nodes.
     #[must_use]
     pub fn next_hint_batch(&self, max_bytes: usize, include_foreign: bool) -> Option<HintBatch> {
         let hinting_cursors = self.peers.values().filter(|cursor| cursor.is_hinting);
@@ -61,13 +63,14 @@ impl ReplicationQueue {
             );
         };
         if start < hint_range.from {
-            // Extends the range downwards in one batch, once the WAL was read that far.
+            // A peer needs entries older than the hint log. Add them in one batch, once the WAL has been read up to the
+            // start of the hint log.
             return (self.read_through >= hint_range.from)
                 .then(|| self.hint_batch_before(start, hint_range));
         }
         if hint_range.through < self.floor {
-            // No peer needs the entries between the hint log and the ring. The hint log only serves the peers that
-            // still read it.
+            // The hint log ends before the ring begins, and no peer needs the entries in between. Do not extend it; it
+            // remains only for the peers that are still reading from it.
             return None;
         }
         let batch = self.hint_batch_after(hint_range, max_bytes);
@@ -83,7 +86,7 @@ impl ReplicationQueue {
         batch
     }
 
-    /// The batch that extends the hint log upwards.
+    /// Builds the batch that adds later entries to the end of the hint log.
     fn hint_batch_after(&self, hint_range: HintRange, max_bytes: usize) -> Option<HintBatch> {
         let mut batch = HintBatch {
             range: hint_range,
@@ -104,7 +107,7 @@ impl ReplicationQueue {
         (!batch.frames.is_empty()).then_some(batch)
     }
 
-    /// The batch that extends the hint log downwards to `from`.
+    /// Builds the batch that adds earlier entries to the hint log, so that it starts at `from`.
     fn hint_batch_before(&self, from: u64, hint_range: HintRange) -> HintBatch {
         let items = self.ring.range(first_above(&self.ring, from)..);
         let earlier_items = items.take_while(|item| item.through <= hint_range.from);
@@ -112,7 +115,7 @@ impl ReplicationQueue {
         let next = self.ring.get(first_above(&self.ring, hint_range.from));
         let last = frames.last().map_or(from, |frame| frame.position);
         if next.is_some_and(|item| item.content == WalItem::Gap) && last < hint_range.from {
-            // The gap begins below the range, and ends within or above it.
+            // A gap begins before the hinted range and reaches into or beyond it. Record the part before the range.
             frames.push(Frame {
                 position: hint_range.from,
                 entry: Bytes::new(),

@@ -5,8 +5,8 @@ use proto::entry::EntryHeader;
 use super::{ReplicationQueue, WalItem, first_above, memory_size};
 
 impl ReplicationQueue {
-    /// The number of entries that a peer lacks, their bytes in memory, and the milliseconds that the first of them has
-    /// waited there.
+    /// Returns a peer's lag: the number of entries that it lacks, the size in bytes of those that are in memory, and
+    /// the milliseconds for which the oldest one in memory has been waiting.
     #[must_use]
     pub fn lag(&self, peer: &str, now_ms: u64) -> (u64, u64, u64) {
         let Some(cursor) = self.peers.get(peer) else {

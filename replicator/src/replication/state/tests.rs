@@ -89,8 +89,8 @@ struct QueueModel {
     /// Peers that have reported their position since the last restart.
     probed_peers: BTreeSet<&'static str>,
     wiped_peers: BTreeSet<&'static str>,
-    /// The hints that pipelines have read: the position above which they start, the end of the hint log at that time,
-    /// and the frames.
+    /// The hints that each pipeline has read but not yet used: the position after which they start, the end of the hint
+    /// log at the time of the read, and the frames.
     pending_reads: BTreeMap<&'static str, (u64, u64, Vec<Frame>)>,
 }
 
@@ -294,7 +294,7 @@ impl QueueModel {
         }
     }
 
-    /// Checks that every acknowledged entry is at each peer or in the hint log.
+    /// Checks that, for each peer, every acknowledged entry is either stored on the peer or in the hint log.
     fn check(&self) {
         let acknowledged = self.acknowledged.max(self.queue.acknowledged());
         let hinted_positions: BTreeSet<u64> = {
@@ -477,7 +477,7 @@ fn dropped_hints_become_gap_for_lagging_peer() {
     );
 }
 
-/// As after a restart: the entries that the peer lacks are only on disk.
+/// The entries that the peer lacks are only in the hint log, as they would be after a restart.
 #[test]
 fn peer_lag_is_measured_from_the_write_time_of_its_oldest_hint() {
     let hint_range = HintRange {

@@ -1,4 +1,4 @@
-//! A wall clock that jumps while a node runs does not affect the node's versions: the later write wins.
+//! Checks that a jump of a running node's wall clock does not affect its versions, so that the later write still wins.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use replicator::clock::{NodeClock, SystemClock};
 
-/// The number of bits in a version below its milliseconds.
+/// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_BITS: u32 = 22;
 /// Maximum difference between a version and the true time, in milliseconds: the allowed clock skew plus the message
 /// latency.

@@ -1,4 +1,4 @@
-//! All nodes have the same points, and they match the writes that were acknowledged to clients.
+//! Checks that all nodes have the same points, and that these match the writes that were acknowledged to clients.
 
 use std::collections::BTreeMap;
 

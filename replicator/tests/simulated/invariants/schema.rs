@@ -1,4 +1,4 @@
-//! All nodes apply schema changes in the same order, and lose none that was acknowledged to a client.
+//! Checks that all nodes apply schema changes in the same order, and lose none that was acknowledged to a client.
 
 use std::collections::BTreeSet;
 

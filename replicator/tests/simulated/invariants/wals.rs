@@ -6,7 +6,7 @@ use replicator::hints::HintStore;
 
 use super::super::SimulatedMachine;
 
-/// The last seen watermarks, by the receiver's catalog and the origin's WAL.
+/// Checks that watermarks never decrease. Holds the last seen watermark for each receiver catalog id and origin WAL id.
 #[derive(Default)]
 pub struct WatermarkChecker(BTreeMap<(u64, u64), u64>);
 
@@ -46,7 +46,7 @@ pub fn check_stored(machines: &[SimulatedMachine]) {
     }
 }
 
-/// Checks that every entry that a database may truncate is at each peer or in the hint log.
+/// Checks that every entry that a database may truncate is either stored on each peer or in the hint log.
 pub fn check_acknowledged(machines: &[SimulatedMachine]) {
     for origin in machines {
         let (wal_id, acknowledged) = (origin.model.wal_id(), origin.model.acknowledged());

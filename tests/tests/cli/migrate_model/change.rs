@@ -1,4 +1,4 @@
-//! The changes that a client can make on either server, and their requests.
+//! The changes that a client can make on either server, and the requests that make them.
 
 use std::fmt;
 use std::ops::Range;

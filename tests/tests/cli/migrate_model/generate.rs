@@ -1,4 +1,5 @@
-//! Random changes. There are few names and times, so that the changes on the two servers often collide.
+//! Generates random changes. They use only a few names and timestamps, so that changes on the two servers often
+//! collide.
 
 use process_tests::random::SeededRng;
 use serde_json::{Value, json};
@@ -20,7 +21,7 @@ const MEASUREMENTS: [&str; 2] = ["cpu", "disk io"];
 const HOSTS: [&str; 2] = ["a", "b"];
 /// Time offsets that span three weeks and include both ends of a shard.
 const TIMES: [i64; 6] = [0, 1, DAY, 7 * DAY - 1, 7 * DAY, 15 * DAY];
-/// In hours, and so long that no point expires.
+/// Retention durations in hours. All are long enough that no point expires.
 const DURATIONS: [u64; 4] = [0, 700_000, 800_000, 900_000];
 
 #[derive(Debug)]
@@ -77,7 +78,7 @@ impl ChangeGenerator {
         }
     }
 
-    /// A write or a delete; `None` if the database or policy that was drawn does not exist.
+    /// Generates a write or a delete. Returns `None` if the randomly chosen database or policy does not exist.
     pub fn point_change(&mut self, schema: &Schema) -> Option<Change> {
         let database = self.pick(&DATABASES);
         let policy = self.pick(&POLICIES);

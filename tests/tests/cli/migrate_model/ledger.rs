@@ -1,11 +1,12 @@
-//! The oracle: the state that follows from a list of acknowledged changes.
+//! The test oracle. It computes the expected state from a list of acknowledged changes.
 //!
 //! A migration must end in the old server's final state, with the changes made by the node's clients applied on top.
-//! So the ledger applies one list after the other, and ignores migration runs, shadow copies and crashes.
+//! The ledger therefore applies the old server's changes first and the node's changes second. It ignores migration
+//! runs, crashes and shadow copies (writes that InfluxDB forwards to the node).
 //!
-//! A client's change can refer to a database or policy that the old server has dropped since. Such an object stays if
-//! it holds points written by clients. Its settings are then unspecified, as is whether it stays while it is empty;
-//! the ledger accepts any outcome there.
+//! A change on the node can refer to a database or policy that the old server later drops. That object must survive if
+//! it holds points that clients wrote to the node, but its settings are then unspecified. If it is empty, it may or may
+//! not survive. The ledger accepts any outcome in these unspecified cases.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,9 +22,9 @@ pub struct Ledger {
 
 #[derive(Debug, Clone, Default)]
 struct LedgerDatabase {
-    /// False if it exists only because a client's change refers to it.
+    /// False if the database exists only because a client's change refers to it.
     is_required: bool,
-    /// `None` if it is unspecified.
+    /// `None` if the default policy is unspecified.
     default_policy: Option<String>,
     /// The settings are `None` if a policy exists only because a client's change refers to it.
     policies: BTreeMap<String, Option<Policy>>,
@@ -164,8 +165,8 @@ impl Ledger {
         .concat()
     }
 
-    /// Copies from `actual` whatever is unspecified. If an object that must stay because it holds points is missing,
-    /// the comparison of values detects that.
+    /// Builds the expected schema, copying anything unspecified from `actual`. If a database or policy is missing
+    /// although it holds points, the comparison of values detects that instead.
     fn expected_schema(&self, actual: &Schema) -> Schema {
         let mut expected = Schema::default();
         for (name, database) in &self.databases {

@@ -1,4 +1,4 @@
-//! One round of 20 faults, planted after a complete migration. `migrate verify` must name each one and fail.
+//! One round of 20 faults, injected after a complete migration. `migrate verify` must report each one and fail.
 //!
 //! Each data fault has its own database, and file corruption is undone after it is checked, so that one fault cannot
 //! mask another.
@@ -70,7 +70,8 @@ const FAULT_KINDS: [(Side, FaultAction, &str); 11] = {
 struct Fault {
     database: String,
     change: String,
-    /// The prefix of each reported line: the shard, then the series and field if only one is affected.
+    /// The prefix that each reported line must have. It names the shard, followed by the series and the field if the
+    /// fault is confined to them.
     expected_prefix: String,
     expected_phrase: &'static str,
 }
@@ -256,7 +257,7 @@ impl FaultRound {
     fn flip_bit(&mut self, backup: &Path) {
         let (archive, original) = self.random_archive(backup);
         let (bit, corrupted) = loop {
-            // Headers and checksums are a small part of the file, so they are picked more often.
+            // Pick bits in the header and checksum more often, because they are only a small part of the file.
             let bits = original.len() * 8;
             let bit = match self.generator.rng.below(6) {
                 0 => self.generator.rng.below(32 * 8),
@@ -295,7 +296,8 @@ impl FaultRound {
     }
 }
 
-/// Builds the delete of a point, of its series within its shard, or of its whole shard.
+/// Builds a delete request. Depending on `extent`, it covers the point, the point's series within its shard, or the
+/// whole shard.
 fn delete_request(database: &str, point: &Point, extent: FaultExtent) -> DeleteRequest {
     let shard_start = point.time - (point.time - MONDAY) % WEEK;
     DeleteRequest {

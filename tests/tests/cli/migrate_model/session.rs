@@ -18,7 +18,7 @@ pub struct Login<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct Session<'a> {
     pub client: &'a Client,
-    /// Servers without authentication ignore it.
+    /// Servers without authentication ignore these credentials.
     pub login: Login<'a>,
 }
 

@@ -30,7 +30,7 @@ pub struct User {
 }
 
 impl Schema {
-    /// Fails if the schema changes during the read and makes a statement fail.
+    /// Reads the schema. Returns an error if a concurrent schema change makes one of the statements fail.
     pub fn try_read(session: Session) -> Result<Self, String> {
         let all_rows = |statement: &str| -> Result<Vec<Value>, String> {
             let series = session.try_query("", statement)?;

@@ -1,4 +1,5 @@
-//! The destination of a subscription, such as Kapacitor: it records the lines that nodes deliver.
+//! A mock subscription destination, standing in for a service such as Kapacitor. It records the lines that nodes
+//! deliver.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -24,7 +25,7 @@ impl Subscriber {
                 let Some(lines) = weak_lines.upgrade() else {
                     return;
                 };
-                // Connections break when their server is killed.
+                // Errors are expected, because a connection breaks when the sending server is killed.
                 thread::spawn(move || serve(&stream, &lines).is_ok());
             }
         });

@@ -112,7 +112,7 @@ impl MigrationTarget {
             wait::until(&noop_statement, RECOVERY_TIMEOUT, || {
                 session.try_query("", &noop_statement).ok()
             });
-            // The session retries on status 503, and nothing else matters: the database need not exist yet.
+            // The session retries while the status is 503. The result is ignored, since the database may not exist yet.
             let _response = session.try_query("live", "SELECT count(i) FROM events");
         }
     }
@@ -125,7 +125,7 @@ impl MigrationTarget {
         self.start_all();
     }
 
-    /// A command whose `url_option` names the node, with the admin's credentials if they are needed.
+    /// Builds a command that passes the node's URL in `url_option`, plus the admin's credentials if needed.
     pub fn command(&self, node: usize, arguments: &[&str], url_option: &str) -> Command {
         // All commands share one working directory, so that a state file name always refers to the same file.
         let mut command = self.cluster.nodes[0].sandbox.command(arguments);

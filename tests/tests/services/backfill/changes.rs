@@ -1,8 +1,8 @@
-//! Backfills under changed types, policies and privileges, and many of them at once.
+//! Tests backfills when field types, retention policies or privileges change, and many backfills at once.
 
 use super::*;
 
-/// The source has weekly shard groups, and `START` is a Monday.
+/// The source has weekly shard groups and `START` is a Monday, so the field can have a different type each week.
 #[test]
 fn backfill_uses_field_type_of_each_interval() {
     let sandbox = sandbox();
@@ -60,7 +60,7 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let today = now.expect("a time after 1970").as_secs() as i64 * SECOND / DAY * DAY;
     let lines = (48..240).map(|hours| format!("m v=1 {}", today - hours * HOUR));
     client.write("d", &lines.collect::<Vec<_>>().join("\n"));
-    // Files expire a whole day at a time, so the offset leaves a partial interval.
+    // Files expire a whole day at a time. With the 7h offset, that leaves one interval partly expired.
     let grouping = "GROUP BY time(1d, 7h) fill(none)";
     client.run(&format!(
         "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT sum(v) INTO d.autogen.o FROM m {grouping} END"

@@ -1,4 +1,5 @@
-//! What web pages and read-only requests may do. `console/tests/browser/origins.mjs` tests the same in a real browser.
+//! Tests what requests from web pages, and read-only requests, are allowed to do. `console/tests/browser/origins.mjs`
+//! tests the same in a real browser.
 
 use process_tests::client::url_encode;
 use process_tests::{Client, Reply, Sandbox};

@@ -9,8 +9,8 @@ use client::output::CommandError;
 use compare::dashboard::Dashboards;
 use compare::skipped::SkippedInput;
 
-/// Reads a file, or the `.json` files in a directory and its subdirectories. Those that cannot be read are recorded as
-/// skipped.
+/// Reads a file, or the `.json` files in a directory and its subdirectories. Unreadable files and directories are
+/// recorded as skipped.
 ///
 /// # Errors
 /// When `root` does not exist.
@@ -58,7 +58,7 @@ fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(),
         let folder = folder.unwrap_or(Path::new("")).to_string_lossy();
         dashboards.add(&folder, &fs::read(path)?)?;
     } else if extension == "yaml" || extension == "yml" {
-        // Most are provisioning settings, which hold no queries.
+        // Most YAML files are provisioning settings, which hold no queries.
         let text = fs::read_to_string(path)?;
         if text.contains("dashboard.grafana.app") || text.contains("schemaVersion") {
             return Err("YAML is not supported; export the dashboard as JSON".into());

@@ -20,7 +20,8 @@ use url::Url;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The number of search results in one response.
 const PAGE_SIZE: usize = 1000;
-/// Grafana 12 rejects a request for a schema v2 dashboard with status 406, and names a path with this prefix.
+/// Grafana 12 rejects a request for a schema v2 dashboard with status 406. Its error message gives the path to use
+/// instead, which starts with this prefix.
 const RESOURCE_API: &str = "/apis/dashboard.grafana.app/";
 
 struct GrafanaClient {
@@ -48,8 +49,8 @@ impl GrafanaRejection {
     }
 }
 
-/// Reads the dashboards in all folders that the token can read, or that are public. Those that Grafana lists but does
-/// not return are recorded as skipped.
+/// Reads the dashboards in all folders that are public or that the token can read. A dashboard that Grafana lists but
+/// does not return is recorded as skipped.
 ///
 /// # Errors
 /// When Grafana does not respond, or does not list its dashboards.

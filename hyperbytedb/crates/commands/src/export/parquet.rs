@@ -1,12 +1,13 @@
 //! `hyperbytedb export --parquet`: exports Parquet files that other programs can read.
 //!
-//! The exported copy has one file for each measurement and day. Each run
+//! The exported copy has one file for each measurement and day. Each run takes these steps:
 //!
-//! 1. records which points of the copy may have expired in the node; these are never removed;
-//! 2. downloads the days whose points have changed or are gone, and those whose columns no longer fit the measurement's
-//!    [`ColumnLayout`], even outside of `--start` and `--end`. A download replaces the file, except for expired points;
-//! 3. rewrites the files that do not fit and that the node cannot supply;
-//! 4. fails if a file still does not fit, for instance because a type changed meanwhile.
+//! 1. Record which exported points may have expired on the node. These points are never removed from the copy.
+//! 2. Download the days whose points have changed or are gone. Also download the days whose columns no longer fit the
+//!    measurement's [`ColumnLayout`], even if they are outside `--start` and `--end`. A download replaces the day's
+//!    file, but keeps its expired points.
+//! 3. Rewrite the files that do not fit the layout and cannot be downloaded from the node again.
+//! 4. Fail if a file still does not fit, for instance because a field's type changed during the run.
 //!
 //! An export may be killed at any time. So a file's entry is removed from the stored [`ExportState`] before the file
 //! is replaced, and added again afterwards.
@@ -41,7 +42,7 @@ use crate::store::FileStore;
 /// The number of files after which the state is written, so that an interrupted export can resume there.
 const CHECKPOINT_FILES: usize = 256;
 
-/// The days to download by key, each with a fingerprint of its points (empty if unknown).
+/// Maps the file key of each day to download to its file and the fingerprint of its points (empty if unknown).
 type Downloads = BTreeMap<String, (DayFile, String)>;
 
 /// One run of the command.
@@ -50,7 +51,7 @@ struct ExportRun<'a> {
     listing: &'a NodeListing,
     store: FileStore,
     state: ExportState,
-    /// The files of the database that exist in the copy, also under its earlier names, by key.
+    /// The database's files in the exported copy, by key. Includes files exported before the database was renamed.
     files: BTreeMap<String, DayFile>,
     /// The node's tags and fields, by the directory of their measurement.
     node_columns: BTreeMap<String, Vec<ExportColumn>>,
@@ -127,14 +128,14 @@ impl ExportCommand {
         matches(&self.retention, &file.policy) && matches(&self.measurement, &file.measurement)
     }
 
-    /// Fetches the time before which points of a file's policy may have expired, in nanoseconds.
+    /// Fetches the expiry cutoff of a file's retention policy, in nanoseconds. Older points may have expired.
     fn fetch_expiry_cutoff(
         &self,
         session: &mut HttpSession,
         listing: &NodeListing,
         file: &DayFile,
     ) -> Result<Option<i64>, CommandError> {
-        // Nodes of earlier versions do not report it.
+        // Nodes that run an older release do not report the cutoff.
         if listing.expired_before.is_none() {
             return Ok(None);
         }
@@ -216,7 +217,8 @@ impl<'a> ExportRun<'a> {
         })
     }
 
-    /// Handles selected files whose days the node does not list. Returns those whose points may have been deleted.
+    /// Handles the selected files for days that the node no longer lists. Returns the days to download again because
+    /// their points may have been deleted.
     fn plan_unlisted_days(&mut self, is_listed: impl Fn(&str) -> bool) -> Downloads {
         let mut downloads = Downloads::new();
         let is_listing_complete = self.command.start.is_none() && self.command.end.is_none();
@@ -283,7 +285,8 @@ impl<'a> ExportRun<'a> {
         [time].into_iter().chain(tags_and_fields.cloned()).collect()
     }
 
-    /// Reads the columns of the selected files that are not cached in the state. Returns the errors by key.
+    /// Reads the columns of each selected file from its footer, unless the state has cached them. Returns the errors
+    /// by file key.
     fn read_footers(
         &mut self,
         is_selected: impl Fn(&str) -> bool,
@@ -306,7 +309,7 @@ impl<'a> ExportRun<'a> {
         errors
     }
 
-    /// The layouts of the selected measurements, each with the keys of the files that do not fit it.
+    /// Returns the column layout of each selected measurement, with the keys of the files that do not fit that layout.
     fn find_layout_mismatches(&self) -> Vec<(ColumnLayout, Vec<String>)> {
         let selected = self.files.values();
         let selected = selected.filter(|file| self.command.selects(file));
@@ -331,7 +334,7 @@ impl<'a> ExportRun<'a> {
             self.state.days.insert(key.clone(), String::new());
             self.state.columns.remove(key);
         }
-        // After a rename, the points arrive under the new name before they are removed under the old one.
+        // After a rename, write the points under the new name before removing them under the old one.
         let mut downloads: Vec<_> = downloads.into_iter().collect();
         downloads.sort_by_key(|(_, (file, _))| !self.exists_on_node(file));
         for (index, (key, (file, fingerprint))) in downloads.into_iter().enumerate() {
@@ -348,8 +351,8 @@ impl<'a> ExportRun<'a> {
         Ok(())
     }
 
-    /// Replaces a file with the node's points plus the file's expired points, or removes it if there are none. Returns
-    /// true if the node has points for that day.
+    /// Replaces a day's file with the node's current points plus the expired points of the old file. Removes the file
+    /// if no points are left. Returns true if the node has points for that day.
     fn download(
         &mut self,
         session: &mut HttpSession,
@@ -362,7 +365,7 @@ impl<'a> ExportRun<'a> {
             has_points = file.database == self.command.database
                 && file.download(session, &self.command.timestamps, path)? > 0;
             if self.files.contains_key(key) {
-                // Points may have expired since the listing, so this must follow the download.
+                // Fetch the cutoff after the download, because more points may have expired since the listing.
                 if let Some(before_ns) =
                     self.command
                         .fetch_expiry_cutoff(session, self.listing, &file)?
@@ -397,7 +400,7 @@ impl<'a> ExportRun<'a> {
         Ok(has_points)
     }
 
-    /// Rewrites the files that still do not fit, and stores the state.
+    /// Rewrites the files that still do not fit their measurement's column layout, and saves the state.
     fn rewrite_mismatched_files(&mut self) -> Result<(), CommandError> {
         for (key, error) in self.read_footers(|_| true) {
             self.report_failure(key, &error);

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{array_member, string_member};
 
-/// Builds the statement of a target.
+/// Builds the statement for one entry in a panel's `targets`.
 #[must_use]
 pub fn build_query(target: &Value) -> Option<String> {
     let columns: Vec<String> = array_member(target, "select")

@@ -26,7 +26,7 @@ pub struct Panel {
     pub(super) library_uid: Option<String>,
 }
 
-/// The plugin types of the data sources that a dashboard refers to by an input or a variable.
+/// Maps the names of a dashboard's data source inputs and variables to their plugin types.
 #[derive(Debug, Default)]
 pub struct DataSources(BTreeMap<String, String>);
 
@@ -54,7 +54,8 @@ impl DataSources {
         Self(inputs.into_iter().chain(variables).collect())
     }
 
-    /// `None` for the default data source and for a plain name, whose types only Grafana knows.
+    /// Returns the plugin type of a data source reference. Returns `None` if the reference is the default data source
+    /// or a plain name, because only Grafana knows their types.
     fn plugin<'a>(&'a self, reference: &'a Value) -> Option<&'a str> {
         let name = reference.as_str().or(reference["uid"].as_str());
         if matches!(name, Some("-- Mixed --")) {
@@ -135,7 +136,7 @@ fn starts_like_influxql(query: &str) -> bool {
 }
 
 impl Panel {
-    /// `repeats` has the variables by which the enclosing rows repeat.
+    /// `repeats` lists the variables over which the enclosing rows repeat.
     pub(super) fn from_classic(model: &Value, sources: &DataSources, repeats: &[String]) -> Self {
         let reference = &model["libraryPanel"];
         let title = Some(string_member(model, "title")).filter(|title| !title.is_empty());

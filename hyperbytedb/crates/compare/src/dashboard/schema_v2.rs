@@ -6,10 +6,10 @@ use serde_json::{Map, Value, json};
 
 use super::{array_member, string_member};
 
-/// What the rows, tabs and grid items of a layout add to the elements.
+/// The repeat settings and variables collected from the rows, tabs and grid items of a layout.
 #[derive(Default)]
 struct DashboardLayout<'a> {
-    /// For each element name, the variables by which the element or its enclosing rows and tabs repeat.
+    /// Maps each element name to the variables over which the element, or a row or tab around it, repeats.
     repeats: BTreeMap<&'a str, Vec<&'a str>>,
     variables: Vec<&'a Value>,
 }
@@ -70,7 +70,7 @@ fn convert_panel(spec: &Value) -> Value {
     })
 }
 
-/// The member `query` of a panel query, an annotation or a variable, as a classic target.
+/// Converts the `query` member of a panel query, an annotation or a variable to a classic target.
 fn convert_target(owner: &Value) -> Map<String, Value> {
     let mut target = members(&owner["query"]["spec"]);
     target.insert("datasource".to_string(), data_source(owner));
@@ -79,7 +79,7 @@ fn convert_target(owner: &Value) -> Map<String, Value> {
 
 fn data_source(owner: &Value) -> Value {
     let query = &owner["query"];
-    // In v2alpha1 the kind of a query is its plugin, and the data source is a sibling member.
+    // In v2alpha1, a query's `kind` is its plugin type, and `datasource` is stored next to `query`.
     match (query["kind"].as_str(), owner.get("datasource")) {
         (Some("DataQuery"), _) => json!({ "type": query["group"] }),
         (_, Some(reference)) => reference.clone(),

@@ -11,7 +11,8 @@ use super::panel::Panel;
 
 /// The number of points in a panel of typical width.
 const PANEL_POINTS: i64 = 1000;
-/// Variables can refer to each other, so a small file could otherwise expand without bound.
+/// The maximum size of an interpolated query. Variables can refer to each other, so even a small dashboard could expand
+/// without bound.
 const MAX_QUERY_BYTES: usize = 1 << 20;
 
 /// `$name`, `[[name:format]]` and `${name.path:format}`.
@@ -19,7 +20,7 @@ static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$(\w+)|\[\[(\w+)(?::(\w+))?\]\]|\$\{(\w[^:}]*)(?::([^}]+))?\}")
         .expect("the pattern is valid")
 });
-/// A regular expression of InfluxQL, together with the operator or keyword that distinguishes it from a division.
+/// Matches an InfluxQL regex literal, including the preceding operator or keyword that tells it apart from a division.
 static REGEX_LITERAL: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"(?i)(?:[=!]~|\bfrom|\bselect|\bby|[.,(])\s*/(?:\\.|[^/\\\n])+/")
         .expect("the pattern is valid")
@@ -54,7 +55,7 @@ pub(super) struct VariableSelection {
 pub struct VariableScope {
     /// A variable without a value fails only the queries that use it.
     variables: BTreeMap<String, Result<VariableSelection, InterpolationError>>,
-    /// Grafana's built-in variables. Those of the dashboard take precedence, which matters for `$interval`.
+    /// Grafana's built-in variables. Dashboard variables override them, which matters for `$interval`.
     built_in: BTreeMap<&'static str, VariableSelection>,
     /// In milliseconds.
     range_ms: i64,
@@ -135,7 +136,7 @@ fn quoted(value: &str, quote: &str, escaped_quote: &str) -> String {
 impl VariableScope {
     /// Times are in milliseconds. `filters` are conditions to add to `$timeFilter`.
     pub(super) fn new(from: i64, to: i64, timezone: &str, filters: &[String]) -> Self {
-        // There is no browser whose zone could be used.
+        // There is no browser to take the time zone from, so use UTC.
         let timezone = match timezone {
             "" | "browser" | "utc" => "UTC",
             name => name,
@@ -243,7 +244,7 @@ impl VariableScope {
             _ if name.starts_with("__") || matched.starts_with("${") => {
                 return Err(InterpolationError::Undefined(name.to_string()));
             }
-            // Grafana also leaves it unchanged, since it may be plain text, as in `AS "$USD"`.
+            // Like Grafana, leave an unknown name unchanged, since it may be plain text, as in `AS "$USD"`.
             _ => return Ok(matched.to_string()),
         };
         let format = reference.get(3).or(reference.get(5));

@@ -24,7 +24,8 @@ fn queries(text: &str) -> Vec<String> {
     panels.flat_map(|panel| panel.queries).collect()
 }
 
-/// The queries of a dashboard as they are sent, or why they are not. Each variable's query returns `rows`.
+/// Returns each query of a dashboard after interpolation, or the error if that fails. Every variable query is assumed
+/// to return `rows`.
 fn interpolated(dashboard: &Value, rows: &[&str]) -> Vec<String> {
     let dashboards = load_dashboards(&[&dashboard.to_string()]);
     let dashboard = &dashboards.dashboards[0];

@@ -25,7 +25,7 @@ pub struct Variable {
     source: OptionSource,
     /// The values that were selected when the dashboard was saved.
     saved_values: Vec<String>,
-    /// Replaces the list of options when "All" is selected, unless it is empty.
+    /// A custom value for "All". If it is not empty, it is used instead of the list of all options.
     all_value: String,
     /// A JavaScript regular expression that filters the options or extracts a part of each.
     filter: String,
@@ -39,7 +39,7 @@ enum OptionSource {
     Csv(String),
     /// A JSON array of strings, or of objects with `text` and `value`.
     Json(String),
-    /// The time range divided into a number of steps, with a minimum.
+    /// An interval computed by dividing the time range. Holds the number of steps and the minimum interval.
     AutoInterval(i64, String),
     /// A constant or a text box.
     Text(String),
@@ -205,7 +205,8 @@ impl Variable {
     }
 }
 
-/// Sorts variables so that each follows those it refers to. Otherwise, and in a cycle, they keep their order.
+/// Sorts variables so that each comes after the variables that it refers to. Independent variables, and variables in a
+/// cycle, keep their original order.
 pub fn in_dependency_order(variables: Vec<Variable>) -> Vec<Variable> {
     let mut unsorted: HashSet<String> = variables
         .iter()

@@ -4,7 +4,7 @@ use rmpv::Value as MsgpackValue;
 use rmpv::decode::read_value_with_max_depth;
 use serde_json::{Map, Number, Value};
 
-/// Enough for lists nested in cells; the library counts each level twice.
+/// The maximum nesting depth, which is enough for lists inside cells. The library counts each level twice.
 const MAX_DEPTH: usize = 64;
 /// The extension type of times.
 const TIME_EXTENSION: i8 = 5;

@@ -51,7 +51,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// A finding that does not come from one request to each server.
+    /// Creates a finding without response times, for outcomes that do not come from sending one request to each server.
     pub(super) fn untimed(stage: Stage, name: String, query: String, verdict: Verdict) -> Self {
         Self {
             stage,

@@ -36,7 +36,7 @@ impl Examination<'_> {
         let start_index = self.findings.len();
         self.check_client_reads(clients)?;
         self.check_client_writes(clients, options)?;
-        // Without an old server, these are the only requests that show anything about the node.
+        // Without an old server, client requests are the only evidence that the node works.
         if !self.servers.has_old() || !options.clients.is_empty() {
             self.require_comparison(start_index, "no client request was checked");
         }

@@ -27,7 +27,7 @@ impl Examination<'_> {
                 .map(|server_time| server_time - self.servers.environment.now() / 1_000_000_000);
             responses.push(Some((response, clock_offset)));
         }
-        // Rejected credentials are one error, not a difference in every later query.
+        // Fail early on rejected credentials, instead of reporting a difference for every later query.
         if self.servers.has_old() {
             self.query_required_rows(Side::Old, "SHOW DATABASES")?;
         }

@@ -1,7 +1,8 @@
 //! Replays the queries of dashboards for the last hour, day and week.
 //!
-//! A dashboard names a data source, and only Grafana knows which database that is. So each query goes to a database
-//! that has its measurement, preferably the one that has most measurements of the dashboard.
+//! A dashboard names a data source, but only Grafana knows which database that data source reads. Each query is
+//! therefore sent to a database that contains its measurement. If there are several, the one that contains most of the
+//! dashboard's measurements is preferred.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -164,8 +165,8 @@ impl Examination<'_> {
         Ok(has_data)
     }
 
-    /// Adds the dashboard's variables to a scope, and their queries to the plan. Options come from the old server if
-    /// there is one, so that both get the same queries.
+    /// Adds the dashboard's variables to a scope, and their queries to the plan. The options of each variable are read
+    /// from the old server, if there is one, so that both servers are sent the same queries.
     fn bind_variables(
         &mut self,
         dashboard: &Dashboard,
@@ -199,7 +200,7 @@ impl Examination<'_> {
     }
 }
 
-/// The databases that have a measurement which a query reads.
+/// Returns the databases that contain any of the measurements that a query reads.
 fn databases_for<'a>(schema: &'a Schema, text: &str) -> Vec<&'a str> {
     let query = parse_query(text).unwrap_or_default();
     let sources = source_measurements(&query).into_iter();

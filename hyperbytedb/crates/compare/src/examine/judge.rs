@@ -44,7 +44,7 @@ pub fn judge(
     }
 }
 
-/// Replaces the result of a comparison if the responses had no content.
+/// Overrides the verdict if the responses prove nothing: access was denied, every server failed, or all were empty.
 fn refine_verdict(
     check: &QueryCheck,
     verdict: Verdict,
@@ -93,8 +93,8 @@ fn is_error_text_difference(difference: &Difference) -> bool {
     ) && both_failed
 }
 
-/// The verdict for a server that rejected doctor's own user. Its reason is the same for all queries, so that the report
-/// shows one problem.
+/// Returns the verdict if a server denied access to the user that `doctor` logged in as. The verdict's message is the
+/// same for every query, so that the report shows a single problem.
 pub fn access_denied_verdict(side: Side, status: u16, message: &str) -> Option<Verdict> {
     // Both servers also return 403 for requests that nobody may send, such as Flux.
     let is_denied = status == 401 || status == 403 && message.contains("authoriz");

@@ -17,7 +17,7 @@ const FALLBACK_TAG: &str = "host";
 const HOUR_MS: i64 = 3_600_000;
 
 impl Examination<'_> {
-    /// Finds names in the schema, and an hour with points.
+    /// Picks the placeholder names from the schema, and finds a one-hour range that contains points.
     pub(super) fn find_placeholders(&mut self) -> Result<Option<Placeholders>, ExamineError> {
         let side = self.servers.reference_side();
         for placeholders in self.placeholder_candidates() {
@@ -50,7 +50,7 @@ impl Examination<'_> {
         Ok(None)
     }
 
-    /// The tag with the most values, and one of them, so that grouping and filtering affect the result.
+    /// Picks the tag key with the most values, and one of its values, so that grouping and filtering affect the result.
     fn pick_tag(
         &mut self,
         side: Side,
@@ -74,7 +74,7 @@ impl Examination<'_> {
         Ok(tag_and_value.unwrap_or_else(|| (placeholders.tag.clone(), String::new())))
     }
 
-    /// Measurements with a numeric field: first those with tags, then by their number of columns.
+    /// Returns the measurements that have a numeric field. Those with tags come first, then those with more columns.
     fn placeholder_candidates(&self) -> Vec<Placeholders> {
         let mut candidates = Vec::new();
         for (db, database) in &self.schema.databases {

@@ -1,8 +1,10 @@
-//! Checks whether `SHOW SERIES` differs only by the series of other retention policies.
+//! Checks whether two `SHOW SERIES` results differ only because one includes series from other retention policies.
 //!
-//! With the tsi1 index, InfluxDB lists the series of the default policy unless the statement names one. With the
-//! in-memory index it lists those of all policies, as HyperbyteDB does. Excusing every additional series would hide real
-//! differences, so the new server is queried again for the default policy only, and must then match InfluxDB.
+//! With the tsi1 index, InfluxDB lists only the series of the default policy, unless the statement names a policy. With
+//! the in-memory index, it lists the series of all policies, as HyperbyteDB does.
+//!
+//! Accepting every extra series would hide real differences. Instead, the new server is queried again for the default
+//! policy only, and that result must match InfluxDB's.
 
 use influxql::ast::{Measurement, MeasurementName, Source, Statement};
 use influxql::parse_query;
@@ -14,7 +16,7 @@ use crate::rules::SERIES_OF_OTHER_POLICIES;
 use crate::verdict::{Verdict, compare};
 
 impl Examination<'_> {
-    /// The verdict, if other retention policies explain why the new server's response differs from `old`.
+    /// Returns a harmless verdict if series from other retention policies explain the difference from `old`.
     pub(super) fn explain_by_policies(
         &mut self,
         request: &Request,
@@ -26,7 +28,7 @@ impl Examination<'_> {
         let Ok(new) = self.servers.send(Side::New, &narrowed)? else {
             return Ok(None);
         };
-        // Compares using the original request, because a rule excuses missing series when a statement names a policy.
+        // Compare under the original request. The narrowed one names a policy, so a rule would excuse missing series.
         let mut rules = match compare(request, old, &new) {
             Verdict::Same => Vec::new(),
             Verdict::Harmless(rules) => rules,
@@ -37,7 +39,7 @@ impl Examination<'_> {
     }
 }
 
-/// The request with the default policy named in each `SHOW SERIES`. `None` if that changes nothing.
+/// Rewrites each `SHOW SERIES` in a request to name the default policy. Returns `None` if that changes nothing.
 fn with_default_policy(request: &Request, schema: &Schema) -> Option<Request> {
     let original = parse_query(&request.statements()?).ok()?;
     let mut query = original.clone();

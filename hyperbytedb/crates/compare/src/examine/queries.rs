@@ -82,7 +82,7 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Sends queries that come from the user, except those that read a database which is not examined.
+    /// Replays the user's queries, except those that read a database that is excluded from the examination.
     pub(super) fn replay(&mut self, checks: Vec<QueryCheck>) -> Result<(), ExamineError> {
         let mut selected_checks = Vec::new();
         for check in checks {

@@ -17,10 +17,10 @@ use crate::verdict::Verdict;
 
 /// InfluxDB's database of counters about itself.
 pub const INTERNAL_DATABASE: &str = "_internal";
-/// The subscription by which an old server copies new points to its successor.
+/// The name of the subscription through which the old server forwards new points to the new server.
 const SHADOW_SUBSCRIPTION: &str = "hyperbytedb";
 const MIGRATE_ADVICE: &str = "Copy it with `hyperbytedb migrate run`.";
-/// Points may expire while they are compared.
+/// A margin in nanoseconds that is added to the retention cutoff, because points may expire during the comparison.
 const EXPIRY_MARGIN: i64 = 3600 * 1_000_000_000;
 
 /// The databases of a server.
@@ -52,7 +52,7 @@ pub struct PolicySchema {
 
 /// Why a statement returned no rows.
 pub struct QueryFailure {
-    /// 0 without a response.
+    /// The HTTP status, or 0 if there was no response.
     status: u16,
     message: String,
 }
@@ -77,7 +77,8 @@ impl ResultRow {
 }
 
 impl Schema {
-    /// The time up to which points that statements read may have expired. `None` if their policies are infinite.
+    /// Returns the time before which the points read by `statements` may have expired. Returns `None` if all of their
+    /// retention policies are infinite.
     #[must_use]
     pub fn retained_since(&self, database: &str, statements: &str, cutoff: i64) -> Option<i64> {
         let query = parse_query(statements).ok()?;
@@ -92,7 +93,7 @@ impl Schema {
         Some(since.saturating_add(EXPIRY_MARGIN))
     }
 
-    /// The databases in which a measurement exists, in the retention policy that it names.
+    /// Returns the databases that contain a measurement, in the retention policy it names or else the default one.
     #[must_use]
     pub fn databases_with(&self, measurement: &Measurement) -> Vec<&str> {
         let pattern = match &measurement.name {
@@ -115,7 +116,7 @@ impl Schema {
         databases.map(|(name, _)| name.as_str()).collect()
     }
 
-    /// A database that a query reads and that is not examined.
+    /// If a request reads a database that is excluded from the examination, returns the name of that database.
     #[must_use]
     pub fn ignored_database(&self, request: &Request) -> Option<&str> {
         let query = parse_query(&request.statements()?).unwrap_or_default();
@@ -323,7 +324,7 @@ impl Examination<'_> {
                 schema.ignored_databases.push(name.to_string());
             }
         }
-        // The new server may have more databases, as in the comparison of the schemas.
+        // Ignore databases that exist only on the new server, as the schema comparison does.
         for row in self.query_required_rows(Side::New, "SHOW DATABASES")? {
             let name = row.text("name").to_string();
             if !schema.databases.contains_key(&name) && !schema.ignored_databases.contains(&name) {
@@ -425,7 +426,8 @@ impl Examination<'_> {
         Ok(())
     }
 
-    /// Continuous queries and subscriptions must not run on both servers, so the new one gets them at the end.
+    /// Adds a note about the continuous queries and subscriptions that the new server lacks. They must not run on both
+    /// servers at once, so they are migrated last.
     fn report_deferred_objects(&mut self) -> Result<(), ExamineError> {
         for (object_kind, statement) in [
             ("continuous queries", "SHOW CONTINUOUS QUERIES"),
@@ -483,7 +485,7 @@ pub fn source_measurements(query: &Query) -> Vec<&Measurement> {
     measurements
 }
 
-/// The statement of a continuous query without its target, which only reads.
+/// Returns the `SELECT` of a continuous query without its `INTO` clause, so that running it writes nothing.
 #[must_use]
 pub fn select_without_into(query: &str) -> Option<SelectStatement> {
     match parse_statement(query) {

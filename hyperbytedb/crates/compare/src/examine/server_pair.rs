@@ -1,5 +1,5 @@
-//! The two servers that are compared. Every request passes through this module, which sends none that writes unless it
-//! names the scratch database.
+//! The two servers that are compared. Every request passes through this module, which blocks any write that does not
+//! name the scratch database.
 
 use std::fmt;
 use std::time::Duration;
@@ -85,7 +85,7 @@ impl<'a> ServerPair<'a> {
         if self.consecutive_failures[side as usize] < MAX_CONSECUTIVE_FAILURES {
             return Ok(response);
         }
-        // Slow queries alone do not abort the examination.
+        // Abort only if a ping fails too, so that slow queries alone do not end the examination.
         match self.send_throttled(side, &Request::get("/ping")) {
             Ok(_) => self.consecutive_failures[side as usize] = 0,
             Err(reason) => return Err(ExamineError::Unreachable { side, reason }),

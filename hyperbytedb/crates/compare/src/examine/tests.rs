@@ -219,7 +219,7 @@ fn difference_report_shows_both_values() {
     }
 }
 
-/// For equal timestamps HyperbyteDB returns the larger value, but that must not excuse a wrong value.
+/// When timestamps are equal, HyperbyteDB's `last()` returns the larger value. That rule must not hide a wrong result.
 #[test]
 fn larger_last_value_is_harmless_only_if_per_series_results_are_equal() {
     for (is_faulty, expected_differences) in [(false, 0), (true, 1)] {

@@ -168,7 +168,7 @@ fn is_write(exchange: &Exchange) -> bool {
     exchange.request.path().ends_with("/write")
 }
 
-/// The values of a status difference start with the status code.
+/// Returns true if one side of a status difference has this status. Each side is a string that starts with the code.
 fn is_status(value: &Value, status: u16) -> bool {
     let text = value.as_str().unwrap_or_default();
     text.split(' ').next() == Some(&status.to_string())

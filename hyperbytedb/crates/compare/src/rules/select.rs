@@ -9,7 +9,7 @@ use crate::difference::{Difference, DifferenceKind};
 use crate::number::is_close;
 use crate::verdict::Exchange;
 
-/// All larger floats are integral, so JSON shows them as integers.
+/// 2^53. Every larger float is a whole number, so JSON shows it as an integer.
 const INTEGRAL_FLOAT_THRESHOLD: f64 = 9_007_199_254_740_992.0;
 const SECOND: i64 = 1_000_000_000;
 const HOUR: i64 = 3600 * SECOND;
@@ -149,7 +149,8 @@ pub const RULES: &[HarmlessRule] = &[
         explains: |exchange, difference| {
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let differs_by_overflow = old.zip(new).is_some_and(|(old, new)| {
-                // Sums that overflow differ by a multiple of 2^64, which the number of points divides.
+                // Overflow changes the sum by a multiple of 2^64, so the means differ by that multiple divided by the
+                // number of points. Check whether the difference implies a whole number of points.
                 let point_count = 2_f64.powi(64) / (old - new).abs();
                 (1..4).any(|multiple| {
                     let point_count = point_count * f64::from(multiple);
@@ -265,7 +266,7 @@ fn with_subqueries(select: &SelectStatement) -> Vec<&SelectStatement> {
     selects
 }
 
-/// Returns true if `predicate` holds for any level of the statement.
+/// Returns true if `predicate` holds for the `SELECT` that produced the difference, or for any of its subqueries.
 fn any_select(
     exchange: &Exchange,
     difference: &Difference,
@@ -341,7 +342,7 @@ fn time_bucket_args(select: &SelectStatement) -> Option<&[Expr]> {
         })
 }
 
-/// Returns true if the statement's time zone has a clock change in or next to the row's time bucket.
+/// Returns true if the statement's time zone changes its UTC offset in or next to the row's time bucket.
 fn is_at_clock_change(exchange: &Exchange, difference: &Difference, has_offset: bool) -> bool {
     let Some(time) = to_nanoseconds(exchange, &difference.row_key) else {
         return false;

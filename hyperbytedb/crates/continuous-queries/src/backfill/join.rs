@@ -1,5 +1,5 @@
 //! Decides whether many runs of a query can be combined into one. Each run costs at least one WAL write, so computing a
-//! year of minutes one by one is slow.
+//! year of one-minute intervals with one run each would be slow.
 
 use std::collections::BTreeSet;
 
@@ -27,8 +27,8 @@ const AGGREGATES: &[&str] = &[
     "top",
 ];
 
-/// Returns true if one statement with `fill(none)` over many intervals writes the same points as the query's scheduled
-/// runs, each of which computes only a few intervals.
+/// Returns true if the query's scheduled runs can be replaced by a single statement with `fill(none)` that spans all of
+/// their intervals. This requires that the statement writes the same points as the runs would.
 #[must_use]
 pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
@@ -58,8 +58,8 @@ fn fills_empty_intervals(select: &SelectStatement) -> bool {
     }
 }
 
-/// Returns true if the statement reads only one field. In a run over one interval, every series in the result then has
-/// that field, so there is nothing to fill.
+/// Returns true if the statement reads only one field. A run over a single interval then has nothing to fill, because a
+/// series appears in the result only if it has a value for that field.
 fn has_one_field(select: &SelectStatement) -> bool {
     let (mut names, mut has_wildcard) = (BTreeSet::new(), false);
     for field in &select.fields {

@@ -12,7 +12,7 @@ use super::{join, target};
 use crate::definition::QueryDefinition;
 use crate::sources::{SourceRetention, SourceTables};
 
-/// A safety margin for expiry. A step rarely takes longer than this.
+/// A safety margin that is added to the target's expiry cutoff. A step rarely takes longer than this.
 const EXPIRY_MARGIN_NS: i64 = 60_000_000_000;
 
 /// One step of a backfill, ready to execute.
@@ -46,10 +46,10 @@ pub fn prepare(
         progress.done_ns = range.start;
         (range.start, range.end)
     });
-    // Earlier versions recorded progress times that are not aligned to intervals.
+    // Align the range, because older releases recorded progress times that are not on interval boundaries.
     let remaining = schedule.interval_start(progress.done_ns)..schedule.interval_start(end);
     let retention = SourceRetention::new(definition, engine);
-    // Points that expire while a step runs would be rejected.
+    // Skip results that would expire while the step runs, because the target would reject them.
     let writable_from =
         target::writable_since(definition, engine, now.saturating_add(EXPIRY_MARGIN_NS));
     let readable_from = schedule.first_complete_from(retention.retained_since);
@@ -66,7 +66,8 @@ pub fn prepare(
     };
     let intact_from = schedule.first_complete_from(retention.expired_before);
     let (ranges, skip_reason) = if times.start < intact_from {
-        // A result from a partly expired interval must not replace the one that was computed from all its points.
+        // These intervals may have lost source points to expiry. Compute only those that have no result yet, so that a
+        // partial result never replaces one that was computed from all points.
         times.end = times.end.min(intact_from);
         let tables = target::tables(definition, &sources);
         let empty_ranges =
@@ -104,7 +105,8 @@ fn retained_results_message(intact_from: i64) -> String {
     )
 }
 
-/// The statements that compute `times`. Each stays within one of `parts`, which are sorted and disjoint.
+/// Builds the statements that compute `times`. No statement spans more than one of `parts`, which must be sorted and
+/// disjoint.
 fn build_batches(
     definition: &QueryDefinition,
     times: &Range<i64>,

@@ -12,10 +12,10 @@ use crate::schedule::Schedule;
 const MIN_STEP_DURATION: Duration = Duration::from_secs(1);
 /// The step size shrinks after a step that is slower than this.
 const MAX_STEP_DURATION: Duration = Duration::from_secs(5);
-/// The delay after the first failure of a single interval, which doubles with each further failure.
+/// The delay after the first failure of a one-interval step. It doubles with each further failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
-/// A backfill gives up after this many failures of a single interval, which take about an hour. It cannot retry
+/// A backfill gives up after a one-interval step has failed this many times, which takes about an hour. It cannot retry
 /// forever, because renames and dependent backfills wait for it.
 const MAX_FAILURES: u32 = 12;
 
@@ -37,8 +37,11 @@ pub fn aligned_range(
     schedule.interval_start(from).min(end)..end
 }
 
-/// The next `count` remaining intervals. `allowed_from` is the start of the first one whose points still exist and whose
-/// results are still accepted. `next_point` finds the first point at or after a time. `None` if nothing remains.
+/// Returns the time range of the next step, which covers up to `count` of the remaining intervals, or `None` if nothing
+/// remains.
+///
+/// `allowed_from` is the start of the first interval that can be computed, meaning that its source points still exist
+/// and the target still accepts its results. `next_point` finds the first point at or after a given time.
 #[must_use]
 pub fn next_step(
     schedule: &Schedule,
@@ -48,7 +51,8 @@ pub fn next_step(
     count: i64,
 ) -> Option<Range<i64>> {
     let allowed_from = allowed_from.max(remaining.start);
-    // An interval without points can have a result if the query looks back from it.
+    // Search from the earliest time that a run covers. A query that looks back can produce a result for an interval
+    // that has no points itself.
     let point = next_point(schedule.covered_start(allowed_from))?;
     let start = schedule.interval_start(point).max(allowed_from);
     if start >= remaining.end {
@@ -60,7 +64,7 @@ pub fn next_step(
 /// The time ranges of the scheduled runs that would have computed `times`.
 #[must_use]
 pub fn scheduled_runs(schedule: &Schedule, times: &Range<i64>) -> Vec<Range<i64>> {
-    // Runs before the end of an interval are superseded by the run at its end.
+    // Ignore an `EVERY` that is shorter than the interval: the run at the end of an interval supersedes earlier runs.
     let is_longer = |every: &Period| every.mean_nanos() > schedule.interval.mean_nanos();
     let schedule = Schedule {
         resample_every: schedule.resample_every.filter(is_longer),
@@ -123,8 +127,8 @@ impl StepPacing {
         };
     }
 
-    /// Halves the next step in case this one was too large. Returns false if it was a single interval; the backfill
-    /// then backs off.
+    /// Halves the size of the next step, in case the failed step was too large. If the step was already a single
+    /// interval, starts a backoff instead and returns false.
     pub fn record_failure(&mut self, now: Instant) -> bool {
         if self.intervals > 1 {
             self.intervals /= 2;
@@ -199,7 +203,7 @@ mod tests {
         };
         let plain = steps(&hourly(), 0..10 * DAY, &points);
         assert_eq!(to_hours(plain), [(0, 2), (5, 7), (216, 218)]);
-        // The derivative of the hour after a point needs that point.
+        // With `RESAMPLE FOR 3h`, the runs for the two hours after a point still cover that point.
         let resampling = Schedule {
             resample_for: Some(Period::Fixed(3 * HOUR)),
             ..hourly()

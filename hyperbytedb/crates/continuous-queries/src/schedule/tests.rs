@@ -369,7 +369,7 @@ proptest! {
         }
     }
 
-    /// Runs begin shortly before a clock change, and are on time or late.
+    /// Each case starts shortly before a UTC offset change, and its runs are randomly on time or late.
     #[test]
     fn every_interval_is_fully_computed_after_it_ends(
         schedule in any_schedule(),

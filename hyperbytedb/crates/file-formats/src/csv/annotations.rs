@@ -25,8 +25,8 @@ pub(super) fn is_annotation(cell: &str) -> bool {
         .any(|annotation| annotation.eq_ignore_ascii_case(name))
 }
 
-/// Returns true for a header cell such as `host|tag`. `time|tag|value` is more likely a pipe-delimited header, so if
-/// more parts follow, only type names that are unlikely column names count.
+/// Returns true for a header cell that declares a type, such as `host|tag`. However, `time|tag|value` is more likely a
+/// pipe-delimited header. So `tag` and `measurement`, which are plausible column names, only count as the last part.
 pub(super) fn is_typed_name(cell: &str) -> bool {
     let mut parts = cell.split('|').skip(1);
     let datatype = parts.next().unwrap_or_default().split(':').next();
@@ -43,7 +43,7 @@ pub(super) struct Annotations {
     datatypes: Vec<String>,
     groups: Vec<String>,
     defaults: Vec<String>,
-    /// The columns of `#constant` and `#concat`.
+    /// The columns that `#constant` and `#concat` add.
     added_columns: Vec<CsvColumn>,
     /// How many of the added columns have already been applied to rows.
     used_count: usize,
@@ -68,7 +68,8 @@ impl Annotations {
         is_above_header: bool,
         explicit_zone: Option<TimeZoneSpec>,
     ) -> Result<AnnotationScope, String> {
-        // `#datatype measurement,tag` also describes the first column, and `#datatype,string` does not.
+        // In `#datatype measurement,tag`, the word after the space applies to the first column. In `#datatype,string`,
+        // the first column has no annotation.
         let (name, first_argument) = record
             .cell(0)
             .split_once(' ')
@@ -109,7 +110,7 @@ impl Annotations {
         self.used_count = self.added_columns.len();
     }
 
-    /// Clears the annotations of the previous header's columns.
+    /// Clears the per-column annotations that belonged to the previous header.
     pub(super) fn reset_columns(&mut self) {
         (self.datatypes, self.groups, self.defaults) = Default::default();
     }
@@ -256,8 +257,8 @@ impl Annotations {
     }
 }
 
-/// A point has only one time and one measurement. As in InfluxDB, the column with Flux's name for the role wins, or
-/// else the last one. InfluxDB drops the others; here they are stored as text.
+/// Leaves only one column with `role`, since a point has only one time and one measurement. As in InfluxDB, the column
+/// named `flux_name` wins, or else the last one. InfluxDB drops the other columns; we store them as string fields.
 fn keep_single_role(columns: &mut [CsvColumn], role: ColumnRole, flux_name: &str) {
     let has_role = |column: &CsvColumn| column.role == role;
     let flux_index = columns

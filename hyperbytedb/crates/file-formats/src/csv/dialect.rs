@@ -54,7 +54,7 @@ impl CsvDialect {
 }
 
 /// Returns true if the text starts with a single comment of the form `# measurement,` or `# measurement,tag=value`.
-/// Any other comment is the title of a plain table.
+/// Any other comment is treated as the title of a plain table.
 fn starts_with_series_comment(text: &str) -> bool {
     let mut lines = text.trim_start().lines();
     let is_series_key =

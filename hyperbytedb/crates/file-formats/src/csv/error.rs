@@ -35,7 +35,7 @@ pub(super) fn excerpt(text: &str) -> String {
     text[..text.floor_char_boundary(60)].to_string()
 }
 
-/// Quotes an item of a list option, so that advice can be pasted into a shell.
+/// Quotes an item of a list option, so that the suggestion in an error message can be pasted into a shell.
 fn shell_quote_item(item: &str) -> String {
     format!("'{}'", item.replace(',', "\\,").replace('\'', "'\\''"))
 }

@@ -10,7 +10,7 @@ use std::os::unix::fs::FileExt;
 pub(super) type SortEntry = [u64; 5];
 
 const ENTRY_BYTES: usize = size_of::<SortEntry>();
-/// Keeps reads efficient when there are very many runs.
+/// The minimum number of entries read from a run at a time. It keeps reads efficient when there are very many runs.
 const MIN_READ_ENTRIES: usize = 64;
 
 pub(super) struct ExternalSorter {
@@ -23,7 +23,7 @@ pub(super) struct ExternalSorter {
 
 /// The unread part of a sorted run.
 struct SortedRun {
-    /// Its position in the file.
+    /// The byte range of the temporary file that has not been read yet.
     bytes: Range<u64>,
     buffer: Vec<u8>,
     offset: usize,

@@ -39,12 +39,12 @@ impl ExamplesByMark {
     }
 }
 
-/// What the survey has seen in a field: the first example of each kind of value.
+/// What the first pass over the file found in a field: the first example of each kind of value.
 #[derive(Default)]
 pub(super) struct FieldProfile {
     measurement: String,
     pub(super) name: String,
-    /// The type from the options or, after the survey, the inferred one.
+    /// The type given in the options. If none was given, the first pass fills in the inferred type.
     pub(super) field_type: Option<FieldType>,
     pub(super) has_explicit_type: bool,
     has_numbers: bool,
@@ -90,14 +90,14 @@ impl FieldProfile {
             Some(NumberShape::ManyGroups(_)) => &mut self.many_groups,
             None if is_nan(text) => return,
             None if is_boolean(text) => &mut self.boolean,
-            // `#DIV/0!` is an error of a spreadsheet.
+            // `#DIV/0!` contains a digit, but it is a spreadsheet error and counts as a word.
             None if text.contains(char::is_numeric) && text != "#DIV/0!" => &mut self.other_text,
             None => &mut self.word,
         };
         example.get_or_insert_with(|| ExampleCell::new(line, text));
     }
 
-    /// The first value of a field that has only text and no type from the options.
+    /// Returns an example value if the field contains only text and the options give it no type.
     pub(super) fn untyped_text(&self) -> Option<&ExampleCell> {
         let text = self.word.as_ref().or(self.other_text.as_ref());
         text.filter(|_| !self.has_numbers && self.field_type.is_none())
@@ -138,10 +138,11 @@ impl FieldProfile {
         }
     }
 
-    /// A number that cannot safely be read with the decimal separator that other columns use.
+    /// Returns a number in this field that cannot safely be read with `mark`, the decimal separator of the whole file.
     ///
-    /// Dropping a separator multiplies a value by 1,000, so the column itself must provide evidence: numbers that
-    /// clearly have thousands separators, or integers. Coordinates such as `52.520` in a German file provide neither.
+    /// Mistaking a decimal separator for a thousands separator multiplies a value by 1,000. So the column itself must
+    /// provide evidence of grouping: either numbers that clearly have thousands separators, or plain integers. A column
+    /// of coordinates such as `52.520` in a German file has neither.
     fn suspect_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         let opposite_mark = mark.opposite();
         let contradicting = self
@@ -155,7 +156,8 @@ impl FieldProfile {
         contradicting.or(unsupported.filter(|_| !self.has_thousands_grouping))
     }
 
-    /// An ambiguous number in this field, and whether its separator marks decimals or thousands, given `mark`.
+    /// Returns an ambiguous number in this field, and how its separator is read (as marking decimals or thousands) if
+    /// `mark` is the decimal separator.
     pub(super) fn inferred_separator(
         &self,
         mark: DecimalMark,
@@ -166,7 +168,8 @@ impl FieldProfile {
         grouped.or(decimal.map(|cell| (cell, "decimals")))
     }
 
-    /// A number such as `1,234` whose separator is read as a thousands separator, given `mark`.
+    /// Returns a number such as `1,234` whose separator is assumed to mark thousands if `mark` is the decimal
+    /// separator. Returns `None` if another number proves that the field uses thousands separators.
     fn grouped_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
         self.ambiguous
             .get(mark.opposite())
@@ -181,7 +184,7 @@ pub(super) struct FieldProfiles {
     pub(super) profiles: Vec<FieldProfile>,
 }
 
-/// The field that each column had in the previous row, which saves a lookup for almost every cell.
+/// Caches which field each column mapped to in the previous row. This saves a lookup for almost every cell.
 #[derive(Default)]
 pub(super) struct FieldCache(Vec<usize>);
 

@@ -9,7 +9,7 @@ use super::{CsvDialect, CsvError, CsvOptions};
 
 /// The header must be among this many rows.
 const MAX_SAMPLE_ROWS: usize = 1000;
-/// The maximum number of rows, such as rows of units, between the header and the data.
+/// The maximum number of rows between the header and the data. Such rows hold units, for example.
 pub(super) const MAX_UNIT_ROWS: usize = 4;
 const DELIMITERS: [u8; 4] = *b",;\t|";
 
@@ -68,7 +68,7 @@ impl CsvLayout {
             });
         }
         let dialect = match CsvDialect::detect(&text) {
-            // With this option, the column `name` is not the measurement and must not be lost.
+            // If `--measurement` is given, the `name` column is ordinary data and must not be dropped.
             CsvDialect::InfluxV1
                 if options.measurement.is_some() && text.starts_with("name,time,") =>
             {
@@ -117,7 +117,8 @@ impl RowSample {
         let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, CsvDialect::Plain);
         let mut rows = Vec::new();
         let mut record = Record::default();
-        // With the wrong delimiter, quoting looks broken. With the right one, the survey reports it.
+        // Stop at an error. A wrong delimiter can make valid quoting look broken, and if the quoting really is broken,
+        // the first pass reports it.
         while rows.len() < MAX_SAMPLE_ROWS && reader.read(&mut record).unwrap_or(false) {
             if record.width() > 0 {
                 rows.push(std::mem::take(&mut record));
@@ -134,8 +135,8 @@ impl RowSample {
             .map_or(0, Record::len)
     }
 
-    /// Returns true if rows above the header have a time and a number. A single such row may be metadata, unless it
-    /// starts with a time and has as many cells as the header.
+    /// Returns true if rows above the header look like data, that is, they contain a time and a number. A single such
+    /// row may be metadata, so it only counts if it starts with a time and has as many cells as the header.
     fn has_data_above(&self, header: &Record) -> bool {
         let is_data = |row: &Record| {
             let is_number = |cell: &&str| NumberShape::detect(cell).is_some() && cell.len() < 10;
@@ -153,8 +154,8 @@ impl RowSample {
             || self.rows.iter().any(|row| is_data(row) && fits_header(row))
     }
 
-    /// Finds the first row that names the time column and has data below it. A title such as `Date,2026-01-31` also
-    /// names it, but has no data below. If no candidate has data, returns the first one with `false`.
+    /// Finds the first row that names the time column and has data below it. The second condition rules out a title
+    /// such as `Date,2026-01-31`. If no candidate has data below it, returns the first candidate and `false`.
     fn find_header(&self, options: &CsvOptions) -> Option<(&Record, bool)> {
         let rows = self.rows.iter().enumerate();
         let candidates = rows.filter_map(|(index, row)| Some((index, time_column(row, options)?)));
@@ -175,7 +176,7 @@ impl RowSample {
     }
 }
 
-/// Distinguishes a time from a column name such as `PM10`, whatever its format.
+/// Returns true if the text looks like a time in any format, as opposed to a column name such as `PM10`.
 pub(super) fn resembles_time(text: &str) -> bool {
     text.starts_with(|ch: char| ch.is_ascii_digit() || ch == '-')
         || text.bytes().filter(u8::is_ascii_digit).count() >= 4
@@ -198,7 +199,7 @@ fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8
         let fits = |row: &&Record| (row.width()..=row.len()).contains(&columns.len());
         sample.rows.iter().filter(fits).count()
     };
-    // `1,5;2` has two cells with either delimiter. The comma comes first, so the other one wins a tie.
+    // `1,5;2` has two cells with either delimiter. On a tie, `max_by_key` picks the last sample, so the comma loses.
     match samples.iter().max_by_key(fitting_rows) {
         Some(sample) if fitting_rows(&sample) > 0 => Ok(sample.delimiter),
         _ => {
@@ -222,7 +223,7 @@ fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8
 
 fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError {
     let rows = samples.iter().flat_map(|sample| &sample.rows);
-    // The header is probably the first of the rows with the most names.
+    // The header is probably the row with the most names. On a tie, take the first.
     let is_name = |cell: &&str| !cell.is_empty() && !resembles_time(cell);
     let likely_header = rows
         .rev()

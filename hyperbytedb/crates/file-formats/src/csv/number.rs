@@ -31,13 +31,15 @@ impl DecimalMark {
 pub(super) enum NumberShape {
     /// Has the same value with either decimal separator: `12`, `1 234`.
     Integer,
-    /// Needs this decimal separator: `21.5`, `1,234,567`.
+    /// Is only valid with this decimal separator: `21.5`, `1,234,567`.
     RequiresMark(DecimalMark),
-    /// Has this separator, which may mark decimals or thousands: `1.234`.
+    /// Contains this separator, which may mark either decimals or thousands: `1.234`.
     Ambiguous(DecimalMark),
-    /// A number with this decimal separator, or a list of three: `118,118,118`.
+    /// Three groups of digits, as in `118,118,118`. This is either a list, or a number that is only valid with this
+    /// decimal separator.
     ThreeGroups(DecimalMark),
-    /// Four or more groups of digits, as in a list or an IP address. As a number it needs this decimal separator.
+    /// Four or more groups of digits, as in a list or an IP address. If it is a number, it is only valid with this
+    /// decimal separator.
     ManyGroups(Option<DecimalMark>),
 }
 
@@ -185,7 +187,7 @@ pub(super) fn normalize_accounting(text: &str) -> Option<String> {
     NumberShape::detect(&negative).map(|_| negative)
 }
 
-/// Shortens `-999.0` to `-999`. Exactly three zeros are kept, because they may be a thousands group.
+/// Shortens `-999.0` to `-999`. A fraction of exactly three zeros is kept, because it may be a thousands group.
 pub(super) fn without_zero_fraction(text: &str) -> &str {
     match split_simple(text) {
         Some((_, Some(_), fraction))

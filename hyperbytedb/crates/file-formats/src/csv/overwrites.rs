@@ -1,8 +1,8 @@
 //! Counts the rows that replace values of earlier rows, exactly and in bounded memory.
 //!
-//! The survey tracks the time range of each series. A row outside that range is always a new point, so sorted files
-//! need nothing more. Any other row is a possible duplicate and sets a bit in a Bloom filter. The conversion collects
-//! the values of all rows that match the filter, sorts them by series, time and line, and compares neighbours.
+//! The first pass tracks the time range of each series. A row outside that range is always a new point, so sorted files
+//! need no further work. Any other row is a possible duplicate and sets a bit in a Bloom filter. The conversion pass
+//! collects the values of all rows that match the filter, sorts them by series, time and line, and compares neighbours.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -17,7 +17,7 @@ use super::external_sort::{ExternalSorter, SortEntry};
 use super::series::hash;
 use super::time::{ParsedTime, TimeZoneSpec};
 
-/// Limits the memory for time ranges. All rows of further series count as possible duplicates.
+/// The maximum number of series whose time range is tracked. Every row of any other series is a possible duplicate.
 const MAX_TRACKED_SERIES: usize = 1 << 17;
 const FILTER_WORDS: usize = 1 << 18;
 const SORTER_CAPACITY: usize = 1 << 17;
@@ -86,7 +86,7 @@ impl DuplicateFilter {
     pub(super) fn observe(&mut self, series: u64, parsed_time: ParsedTime) {
         match parsed_time {
             ParsedTime::Exact(time) => self.observe_time(series, time),
-            // Which occurrence is meant is only known after the survey.
+            // It is not known until the end of the first pass which of the two times is meant.
             ParsedTime::Repeated { earlier, later, .. } => {
                 self.insert(series, earlier);
                 self.insert(series, later);
@@ -204,7 +204,7 @@ impl RowComparison {
     fn add(&mut self, [series, time, line, field, value]: SortEntry, zone: TimeZoneSpec) {
         if self.point.replace((series, time)) != Some((series, time)) {
             self.fields.clear();
-            // Clearing costs time in proportion to the capacity, which a single very wide point would leave large.
+            // `clear` takes time proportional to the capacity, so shrink the map after a point with very many fields.
             self.fields.shrink_to(1024);
         } else if line != self.line {
             self.counts.merged_rows += 1;
@@ -228,7 +228,8 @@ impl RowComparison {
     }
 }
 
-/// Almost all countries set clocks back early on a Sunday in their autumn.
+/// Returns true if clocks may have been set back at this local time. Almost all countries do that early on a Sunday in
+/// their autumn.
 fn may_be_clock_change(local: chrono::NaiveDateTime) -> bool {
     local.weekday() == Weekday::Sun && local.hour() <= 3 && matches!(local.month(), 3 | 4 | 9..=11)
 }

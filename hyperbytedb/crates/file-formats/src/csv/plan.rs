@@ -24,7 +24,8 @@ pub struct CsvPlan {
 }
 
 impl CsvPlan {
-    /// Surveys a UTF-8 text. `open` returns a reader at its start, and is called once or twice.
+    /// Runs the first pass over a UTF-8 text. `open` must return a reader positioned at the start of the text, and is
+    /// called once or twice.
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
@@ -51,7 +52,7 @@ impl CsvPlan {
             RowReader::new(Box::new(source), layout, options, explicit_zone)?,
             options,
         )?;
-        // Programs write a decimal point whatever the language of their user.
+        // The other dialects are machine-generated and use a decimal point regardless of the user's locale.
         let default_mark = (layout.dialect != CsvDialect::Plain).then_some(DecimalMark::Point);
         let mark = options
             .decimal

@@ -42,7 +42,7 @@ pub struct PointReader<'a> {
     reader: RowReader<'a>,
     overwrites: OverwriteCounter,
     converter: RowConverter<'a>,
-    /// The number of rows that the survey counted and this pass has not read yet.
+    /// The number of rows that the first pass counted and this pass has not read yet.
     remaining_rows: u64,
     counts: RowCounts,
 }
@@ -64,7 +64,7 @@ impl<'a> PointReader<'a> {
     /// Appends the next point as a line. An invalid row appends nothing. `None` at the end of the file.
     ///
     /// # Errors
-    /// When the file cannot be read any further, or has changed since the survey.
+    /// When the file cannot be read any further, or has changed since the first pass.
     pub fn next(&mut self, out: &mut Vec<u8>) -> Result<Option<ConvertedRow>, CsvError> {
         while let Some(kind) = self.reader.next()? {
             self.remaining_rows = self
@@ -198,7 +198,7 @@ impl RowConverter<'_> {
                 CellSyntax::LineProtocol if has_explicit_type => &CellSyntax::Inferred,
                 syntax => syntax,
             };
-            // The type inferred in one table does not override the annotation of another.
+            // A file may hold several tables. A type inferred from one must not override a type annotation in another.
             let field_type = field
                 .and_then(|field| field.field_type)
                 .filter(|_| has_explicit_type || syntax.is_inferred(cell.text));

@@ -28,7 +28,7 @@ pub(super) struct Record {
     spans: Vec<CellSpan>,
     /// The number of its first line.
     pub(super) line: u64,
-    /// False if the file ends in the record without a line break.
+    /// False if this is the last record of the file and no line break follows it.
     pub(super) is_terminated: bool,
     /// True if text follows the closing quotation mark of a cell, so that the cell's end is unknown.
     pub(super) has_stray_quote: bool,
@@ -96,7 +96,7 @@ impl<'a> RecordReader<'a> {
         }
     }
 
-    /// Skips lines, whatever their quoting and encoding.
+    /// Skips lines without checking their quoting or encoding.
     pub(super) fn skip_lines(&mut self, count: u64) -> Result<(), CsvError> {
         while self.line < count && self.source.skip_until(b'\n')? > 0 {
             self.line += 1;
@@ -113,7 +113,7 @@ impl<'a> RecordReader<'a> {
         if !self.append_line(record)? {
             return Ok(false);
         }
-        // Concatenated files keep their byte order marks.
+        // If several files were concatenated, a byte order mark can appear at the start of any record.
         if record.text.starts_with(BYTE_ORDER_MARK) {
             record.text.drain(..BYTE_ORDER_MARK.len());
         }
@@ -209,8 +209,8 @@ impl<'a> RecordReader<'a> {
                 .count()
     }
 
-    /// Removes the padding of an unquoted cell. InfluxDB quotes a value that starts with a space but not one that ends
-    /// with it, so trailing spaces are data in its dialects.
+    /// Removes the padding of an unquoted cell. InfluxDB quotes values with a leading space, but not values with a
+    /// trailing space. In its dialects, trailing spaces are therefore part of the value.
     fn trim(&self, text: &str, range: Range<usize>) -> Range<usize> {
         let cell = &text[range.clone()];
         let is_visible = |byte: Option<&u8>| byte.is_none_or(u8::is_ascii_graphic);

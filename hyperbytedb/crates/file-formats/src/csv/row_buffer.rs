@@ -103,7 +103,7 @@ impl<'a> RowBuffer<'a> {
                 self.record.set(index, &literal);
             }
         }
-        // Templates that reference each other can double the size of a row with each annotation.
+        // Limit the total size: if templates refer to each other, each annotation can double the size of the row.
         let mut computed_bytes = 0;
         for (index, parts) in &self.table.templates {
             self.scratch.clear();
@@ -208,7 +208,7 @@ impl<'a> RowBuffer<'a> {
             .map(|(measurement, _)| measurement.as_str()))
     }
 
-    /// `--measurement` may rename one measurement, but not merge several.
+    /// Fails if the file has several measurements and `--measurement` is set, since the option would merge them.
     fn check_replaced_measurement(&mut self) -> Result<(), CsvError> {
         let replaced = self
             .file_measurement()
@@ -230,7 +230,8 @@ impl<'a> RowBuffer<'a> {
         &self.time
     }
 
-    /// Identifies the sequence of times that this row belongs to: its series, plus its field if each row names one.
+    /// Identifies the time sequence that this row belongs to. That is the row's series, combined with its field name if
+    /// the table has a `_field` column.
     pub(super) fn sequence_id(&self) -> u64 {
         match self.table.field_name {
             Some(index) => hash((self.series.hash, self.record.cell(index))),

@@ -42,11 +42,11 @@ struct TableState {
     /// The number of columns up to the last one with a name. Many programs end each row with a delimiter.
     named_width: usize,
     unit_rows: Vec<Vec<String>>,
-    /// The columns with a note that is added when they first have a value.
+    /// The columns whose note has not been reported yet. A note is reported when its column first has a value.
     pending_notes: Vec<usize>,
     has_data: bool,
     has_short_rows: bool,
-    /// A row of names without a time. It is the header of an unknown table if data follows.
+    /// The line of a row that contains names but no time. If data follows, it was the header of an unknown table.
     possible_header: Option<u64>,
 }
 
@@ -63,7 +63,7 @@ pub(super) struct RowReader<'a> {
     pub(super) notes: ImportNotes,
     /// False if any table does not declare which of its columns are tags.
     pub(super) has_declared_tags: bool,
-    /// The column names from the options that no table has had so far, each with the name of its option.
+    /// Column names from the options that have not matched a column in any table yet, as `(option, column name)`.
     pub(super) unmatched_names: Vec<(&'static str, &'a str)>,
 }
 
@@ -120,7 +120,7 @@ impl<'a> RowReader<'a> {
         Ok(None)
     }
 
-    /// Processes the record if it is a comment or an annotation.
+    /// Processes the record and returns true if it is a comment or an annotation.
     fn read_comment(&mut self) -> Result<bool, CsvError> {
         let record = &self.row.record;
         let first_cell = record.cell(0);
@@ -158,7 +158,8 @@ impl<'a> RowReader<'a> {
         Ok(())
     }
 
-    /// Processes the record if it is a header, or repeats the header or its units, as in concatenated files.
+    /// Processes the record and returns true if it is a header. A repeat of the current header or of its unit rows also
+    /// counts, since concatenated files contain such repeats.
     fn read_header(&mut self) -> Result<bool, CsvError> {
         let record = &self.row.record;
         let time_index = self
@@ -167,7 +168,7 @@ impl<'a> RowReader<'a> {
             .time_columns
             .first()
             .filter(|index| **index < self.row.table.width);
-        // The name of a column may have digits too, as in `Time (UTC+0100)` or `time|dateTime:2006-01-02`.
+        // A column name can also contain digits, as in `Time (UTC+0100)` or `time|dateTime:2006-01-02`.
         let has_time = |index: &usize| {
             let cell = record.cell(*index);
             resembles_time(cell) && !cell.contains('|') && self.state.header[*index] != cell
@@ -196,7 +197,7 @@ impl<'a> RowReader<'a> {
                 ));
             }
         }
-        // The format in `v|double:,. ` may end with a space.
+        // Do not trim a cell that declares a type: its format may end with a space, as in `v|double:,. `.
         let column_name = |cell: &str| {
             if cell.contains('|') {
                 cell.to_string()
@@ -208,7 +209,7 @@ impl<'a> RowReader<'a> {
         Ok(true)
     }
 
-    /// Returns true if a row has the name of a time column, as a header must.
+    /// Returns true if one of the record's cells is the name of a time column. Every header has such a cell.
     fn has_time_column_name(&self, record: &Record) -> bool {
         let Some(time_index) = self
             .row

@@ -1,4 +1,4 @@
-//! The measurement and tags of a row, and their notation in a single cell.
+//! The measurement and tags of a row, and how they are formatted and parsed when they share a single cell.
 
 use std::hash::BuildHasher;
 
@@ -46,8 +46,8 @@ pub(super) fn hash(value: impl std::hash::Hash) -> u64 {
 
 /// Parses tags such as `a=b,c=d` and leaves out the empty ones.
 ///
-/// InfluxDB's HTTP API escapes commas, spaces and equal signs, as in line protocol. Its command line does not, so in a
-/// text that is not valid with escapes, only a comma before the next `key=` ends a value.
+/// InfluxDB's HTTP API escapes commas, spaces and equal signs as in line protocol, but its CLI does not. If the text
+/// cannot be parsed as escaped, it is parsed as raw text, in which a comma only ends a value if `key=` follows it.
 pub(super) fn parse_tags(text: &str) -> Vec<(String, String)> {
     let mut tags = parse_escaped_tags(text).unwrap_or_else(|| parse_raw_tags(text));
     tags.retain(|(_, value)| !value.is_empty());
@@ -104,8 +104,8 @@ pub(super) fn parse_series(text: &str) -> (String, Vec<(String, String)>) {
     )
 }
 
-/// Formats a series as `measurement,key=value,…` for an import to read. Tags are only escaped if they would otherwise
-/// be misread.
+/// Formats a series as `measurement,key=value,…`, so that an import can read it back. Tags are only escaped if they
+/// would otherwise be misread.
 #[must_use]
 pub fn format_series(measurement: &str, tags: &[(String, String)]) -> String {
     let join = |escape: fn(&str) -> String| {

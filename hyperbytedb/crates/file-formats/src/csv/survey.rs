@@ -18,17 +18,19 @@ pub(super) struct FileSurvey {
     pub(super) zone: TimeZoneSpec,
     pub(super) fields: FieldProfiles,
     pub(super) has_declared_tags: bool,
-    /// True if rows of units are skipped. In a file without numbers they look like rows that lack a time.
+    /// True if rows of units are skipped. In a file without numbers, they cannot be told apart from data rows whose
+    /// time is missing.
     pub(super) skips_units: bool,
     pub(super) notes: ImportNotes,
 }
 
-/// Collects the field profiles during the survey.
+/// Collects the field profiles during the first pass.
 struct FieldSurvey<'a> {
     options: &'a CsvOptions,
     fields: FieldProfiles,
     cache: FieldCache,
-    /// Pairs of missing-value markers that may be one number with a decimal comma, such as `-999,9`.
+    /// Adjacent missing-value markers, rejoined with a comma. The user may have meant a single number with a decimal
+    /// comma, such as `-999,9`.
     split_markers: Vec<String>,
 }
 
@@ -45,7 +47,7 @@ impl FileSurvey {
             match kind {
                 RowKind::Data => {
                     has_data = true;
-                    // A row of totals must not decide the type of a field.
+                    // Ignore rows without a valid time, so that a row of totals cannot affect the field types.
                     if detector.observe(row)? {
                         field_survey.observe(row)?;
                     }

@@ -44,9 +44,9 @@ pub(super) struct CsvColumn {
     /// The type from the options.
     pub(super) field_type: Option<FieldType>,
     pub(super) time_format: Option<TimeFormat>,
-    /// The value of empty cells.
+    /// The value that empty cells get.
     pub(super) default: String,
-    /// Computes the value from other columns, as in `${date} ${time}`.
+    /// A template that computes the value from other columns, such as `${date} ${time}`.
     pub(super) template: Option<String>,
     /// A note to show the user if the column has a value.
     pub(super) note: Option<String>,
@@ -115,7 +115,7 @@ pub(super) fn plain_columns(
 }
 
 impl CsvTable {
-    /// Applies the options to the columns, of which the first `width` are in the file.
+    /// Applies the options to the columns. The first `width` columns come from the file, and the rest from annotations.
     pub(super) fn new(
         mut columns: Vec<CsvColumn>,
         width: usize,
@@ -211,7 +211,7 @@ fn assign_unique_names(columns: &mut [CsvColumn]) -> Vec<String> {
     let names = unique_names(order.iter().map(|index| columns[*index].name.as_str()));
     for (index, name) in order.into_iter().zip(names) {
         let column = &mut columns[index];
-        // A line break in a name needs no note.
+        // Add the note only if a suffix was appended, and not if a line break in the name was replaced.
         if column.role != ColumnRole::Skipped
             && !column.name.is_empty()
             && name != column.name
@@ -228,8 +228,8 @@ fn positional_name(index: usize) -> String {
     format!("column_{}", index + 1)
 }
 
-/// The names for the cells of a header. An empty cell becomes `column_3`, the second `Value` becomes `Value_2`, and line
-/// breaks, which line protocol cannot express, become spaces.
+/// Derives unique column names from the cells of a header. An empty third cell becomes `column_3`, and a second `Value`
+/// becomes `Value_2`. Line breaks become spaces, because line protocol cannot express them.
 pub(super) fn unique_names<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<String> {
     let name = |(index, cell): (usize, &str)| match cell.trim() {
         "" => positional_name(index),
@@ -257,7 +257,7 @@ pub(super) fn is_time_name(name: &str) -> bool {
         .any(|time_name| time_name.eq_ignore_ascii_case(name))
 }
 
-/// Finds the column that an option names. Letter case only matters if several columns differ in nothing else.
+/// Finds the column that an option names. The match ignores case, unless several column names differ only in case.
 pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
     let target = target.trim();
     let case_insensitive_match = || {
@@ -305,7 +305,8 @@ fn find_time_columns(
     }
 }
 
-/// Applies `tags` and `types`. Names that this table lacks may belong to another table, so the survey checks them.
+/// Applies the `tags` and `types` options. A name that this table lacks is ignored, since it may belong to another
+/// table. The first pass reports the names that no table has.
 fn apply_tags_and_types(
     columns: &mut [CsvColumn],
     names: &[String],
@@ -325,7 +326,7 @@ fn apply_tags_and_types(
         if column.role == ColumnRole::Skipped {
             column.note = None;
         }
-        // Tags are spelled as in the option, so that they are the same in all files.
+        // Name the tag as the option spells it, so that its key is the same for all files.
         (column.name, column.role) = (name.trim().to_string(), ColumnRole::Tag);
     }
     for (name, field_type) in &options.types {

@@ -60,7 +60,7 @@ fn import(text: &str, options: &CsvOptions) -> ImportResult {
     }
 }
 
-/// The lines of a file in which no row is rejected or replaced.
+/// Imports a file and returns its line protocol. Asserts that no row is rejected or replaced.
 #[track_caller]
 fn import_lines(text: &str, options: &CsvOptions) -> String {
     let import = import(text, options);
@@ -82,7 +82,8 @@ fn assert_rejected(text: &str, options: &CsvOptions, advice: &str) -> String {
     message
 }
 
-/// Parses options for a file called `m`, named as on the command line. `;` separates options and `+` list items.
+/// Parses options for a file whose default measurement is `m`. The options have their command-line names and are
+/// separated by `;`. List items are separated by `+`.
 fn options(text: &str) -> CsvOptions {
     let mut options = CsvOptions {
         default_measurement: Some("m".into()),

@@ -22,7 +22,7 @@ pub use repeated_hours::TimeOccurrence;
 pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
-/// The years 1990 to 2100. A number can fall into this range in at most one unit.
+/// The years 1990 to 2100. A given number falls into this range for at most one time unit.
 const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
 /// The serial number of 1970-01-01 in spreadsheets.
 const DAYS_BEFORE_1970: i64 = 25_569;
@@ -48,8 +48,8 @@ pub(super) enum TimeFormat {
     Date(DateOrder),
     /// `YYYYMMDDhh`, with optional minutes and seconds.
     Compact,
-    /// `YYMMDDhhmm`, with optional seconds. It is never chosen, since the day could equally come first, but it prevents
-    /// such digits from being mistaken for Unix seconds.
+    /// `YYMMDDhhmm`, with optional seconds. Detection never selects this format, since the day could just as well come
+    /// first. It is only a candidate so that such a number is not mistaken for a Unix time in seconds.
     CompactShortYear,
     /// The `dateTime` of annotated CSV: RFC 3339, or a number in this unit.
     DateOrUnix(i64),
@@ -143,8 +143,8 @@ impl TimeFormat {
         zone.resolve(local, suffix)
     }
 
-    /// Returns true if a text that this format has parsed is evidence for the format. Any number is a time in some
-    /// unit, so a number only counts if the resulting time is plausible.
+    /// Returns true if `parsed`, the result of parsing `text` in this format, is evidence that the file uses the
+    /// format. Any number can be parsed as a time in some unit, so a number only counts if the time is plausible.
     pub(super) fn is_supported_by(
         &self,
         text: &str,
@@ -165,7 +165,7 @@ impl TimeFormat {
     }
 }
 
-/// The unit coarser than nanoseconds in which a number is a plausible time, if any.
+/// Returns the unit (`s`, `ms` or `us`) in which the number is a plausible time, if there is one.
 pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
     let is_plausible =
         |unit: i64| parse_scaled(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));

@@ -17,7 +17,8 @@ pub(super) enum CellSyntax {
     LineProtocol,
     String,
     Number(FieldType, NumberFormat),
-    /// The words for true and for false. An empty list matches any other text. If both are empty, defaults apply.
+    /// The words for true and the words for false. If one list is empty, it matches any text that is not in the other.
+    /// If both are empty, the default words apply.
     Boolean(Vec<String>, Vec<String>),
     /// A duration such as `1h30m`, which is stored in nanoseconds.
     Duration,
@@ -113,7 +114,7 @@ impl NumberFormat {
         };
         let mut separators = separators.chars();
         let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
-        // With `double:,.`, dropping the dot of `21.5` would give 215.
+        // Require three digits after the last thousands separator. Otherwise, `double:,.` would read `21.5` as 215.
         let integer_part = text.split(mark).next().unwrap_or_default();
         let last_group =
             integer_part.rsplit_once(|ch| matches!(ch, '.' | ',') && ignored.contains(ch));
@@ -208,7 +209,7 @@ fn parse_declared_boolean(text: &str, truthy: &[String], falsy: &[String]) -> Op
     }
 }
 
-/// Parses the line protocol values that inference would mistake for text.
+/// Parses line protocol literals such as `5i` or `t`, which type inference would mistake for text.
 fn parse_literal(text: &str) -> Option<FieldValue<'_>> {
     match text {
         "t" | "T" => return Some(FieldValue::Boolean(true)),

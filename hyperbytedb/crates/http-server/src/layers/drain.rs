@@ -1,5 +1,5 @@
 //! Reads the rest of a request body after the response is ready. Many clients send the whole request before they read
-//! the response, and would see a connection reset instead. The response itself is not delayed.
+//! the response. If the body were left unread, they would see a connection reset. The response itself is not delayed.
 
 use std::any::Any;
 use std::pin::Pin;
@@ -23,7 +23,7 @@ use super::{FinishFuture, FinishResponse};
 /// rate by more than the stall timeout.
 const MIN_BYTES_PER_SECOND: u64 = 1024;
 
-/// Request extension that keeps the connection busy while any clone of it exists.
+/// A request extension that marks the connection as busy for as long as any clone of it exists.
 #[derive(Clone)]
 pub struct BusyGuard(
     /// Held only for its drop.
@@ -70,7 +70,7 @@ pub struct DrainLayer {
 }
 
 impl DrainLayer {
-    /// Reads the rest of each body, up to the size limit of bodies.
+    /// Creates a layer that reads the rest of each body, up to the body size limit in `limits`.
     #[must_use]
     pub fn new(limits: ReceiveLimits) -> Self {
         Self { limits }
@@ -214,7 +214,7 @@ impl<B: Body<Data = Bytes> + Unpin + Send + 'static> Drop for DrainingBody<B> {
     }
 }
 
-/// Reads a body to its end or to the limits, and discards it.
+/// Reads and discards a body until it ends, exceeds the size limit or times out.
 async fn discard<B>(mut body: B, limits: ReceiveLimits, _busy_guard: Option<BusyGuard>)
 where
     B: Body<Data = Bytes> + Unpin,

@@ -1,5 +1,5 @@
-//! Request extensions that the server derives from the head of a request: a rejection, or a query string that is too
-//! long for the HTTP library.
+//! Request extensions that the server attaches while it reads a request head. They carry either the reason why the head
+//! was rejected, or a query string that is too long for the HTTP library.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -9,7 +9,7 @@ use tower::{Layer, Service};
 
 use super::{FinishFuture, FinishResponse, RequestId};
 
-/// Clients read the version to choose a protocol; they test for the prefix `1.`.
+/// The version reported to clients. They choose a protocol by testing it for the prefix `1.`.
 pub const VERSION: &str = concat!("1.12.4-hyperbytedb.", env!("CARGO_PKG_VERSION"));
 /// The longest id that is accepted from a client.
 const MAX_ID_BYTES: usize = 128;
@@ -88,7 +88,7 @@ fn generate_request_id() -> Arc<str> {
 }
 
 fn add_headers(headers: &mut HeaderMap, id: &str) {
-    // Reserves space for all of them at once; most responses have enough already.
+    // Reserve space for all added headers at once. Most responses already have enough capacity.
     headers.reserve(ADDED_HEADER_COUNT);
     if let Ok(id) = HeaderValue::from_str(id) {
         headers.insert(REQUEST_ID, id.clone());

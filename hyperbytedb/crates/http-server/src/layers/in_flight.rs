@@ -26,7 +26,7 @@ struct RequestRegistry {
 struct RequestRecord {
     id: Arc<str>,
     method: Method,
-    /// Without the query string, which may contain passwords.
+    /// The path without the query string, which may contain passwords.
     path: String,
     started: Instant,
 }
@@ -36,7 +36,7 @@ struct RequestRecord {
 pub struct RunningRequest {
     pub id: String,
     pub method: String,
-    /// Without the query string, which may contain passwords.
+    /// The path without the query string, which may contain passwords.
     pub path: String,
     pub age: Duration,
 }

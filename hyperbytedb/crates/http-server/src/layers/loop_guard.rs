@@ -1,5 +1,5 @@
-//! Distinguishes replicated writes of peers from writes of clients. A replicated write is stored but not replicated
-//! further, so a client that forged the header could stop its points from reaching the other nodes.
+//! Distinguishes writes that a peer replicates from writes that a client sends. A replicated write is stored but not
+//! forwarded. A client that forged the replication header could therefore keep its points from the other nodes.
 
 use std::future::{Ready, ready};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use hyper::http::Extensions;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-/// Marks a replicated write, with the value `true`.
+/// The header that marks a replicated write if its value is `true`.
 pub const REPLICATED: HeaderName = HeaderName::from_static("x-hyperbytedb-replicated");
 /// Carries the secret that the nodes of a cluster share.
 pub const CLUSTER_SECRET: HeaderName = HeaderName::from_static("x-hyperbytedb-cluster-secret");
@@ -32,9 +32,9 @@ pub struct ForgedReplicationHeader;
 pub struct PeerAuth {
     /// Empty if the cluster has no secret.
     pub secret: String,
-    /// Trust connections with a client certificate.
+    /// If true, a connection with a client certificate counts as a peer.
     pub trusts_certificates: bool,
-    /// Authentication is on: without a secret or certificates, no peer is trusted.
+    /// True if authentication is enabled. A peer must then present the secret or a certificate to be trusted.
     pub auth_enabled: bool,
 }
 

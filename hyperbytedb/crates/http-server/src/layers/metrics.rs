@@ -43,8 +43,8 @@ pub struct MetricsLayer {
 }
 
 impl MetricsLayer {
-    /// `route_name` returns the route of a path. All unknown paths must share one name, so that clients cannot create
-    /// labels.
+    /// `route_name` maps a path to its route. It must map all unknown paths to the same name, so that clients cannot
+    /// create arbitrary label values.
     #[must_use]
     pub fn new(route_name: fn(&str) -> &'static str) -> Self {
         Self {
@@ -138,7 +138,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RecordResponse {
     }
 }
 
-/// Groups unknown methods, because clients can send any name.
+/// Returns the label for a method. All unknown methods share one label, because clients can send any name.
 fn method_name(method: &Method) -> &'static str {
     match *method {
         Method::GET => "GET",

@@ -13,7 +13,7 @@ use tower::{Layer, Service};
 use self::policy::OriginVerdict;
 pub use self::policy::{OriginError, OriginPolicy};
 
-/// Request extension: a browser sent this request without identifying its page, so it must be read-only.
+/// A request extension for browser requests that do not reveal which page sent them. Such a request must be read-only.
 #[derive(Debug, Clone, Copy)]
 pub struct UnknownPage;
 

@@ -17,7 +17,7 @@ use super::{Classify, PerClass};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("rate limit exceeded (rate_limit.max_requests_per_second); try again in {} s", .retry_after.as_secs())]
 pub struct RateLimited {
-    /// The time until the next request will be accepted: whole seconds, at least one.
+    /// The time until the next request will be accepted, rounded up to whole seconds. It is at least one second.
     pub retry_after: Duration,
 }
 

@@ -141,8 +141,8 @@ where
     }
 }
 
-/// The memory budget shared by the bodies of all requests. It is a request extension, so that decompressed bodies can
-/// be counted, too.
+/// The memory budget shared by the bodies of all requests. It is passed on as a request extension, so that inner
+/// services can count decompressed bodies against it as well.
 #[derive(Clone)]
 pub struct BodyMemory(Arc<BodyMemoryPool>);
 
@@ -204,7 +204,7 @@ impl BodyReservation {
         Ok(())
     }
 
-    /// Ties the reservation to `bytes`; it is released when the last reader drops them.
+    /// Ties the reservation to `bytes`, so that it is released when the last clone of the returned buffer is dropped.
     #[must_use]
     pub fn attach_to(self, bytes: Bytes) -> Bytes {
         struct ReservedBytes {

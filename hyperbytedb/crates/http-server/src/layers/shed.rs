@@ -123,7 +123,7 @@ where
     type Error = BoxError;
     type Future = Pin<Box<dyn Future<Output = Result<S::Response, BoxError>> + Send>>;
 
-    /// Always ready, because requests that waited here would not be bounded by the limits.
+    /// Always reports ready. If requests waited here, the limits on waiting would not apply to them.
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
     }

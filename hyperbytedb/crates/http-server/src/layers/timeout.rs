@@ -1,5 +1,5 @@
-//! Bounds the time that a client waits for a write. The write itself continues, because an aborted write could be half
-//! done.
+//! Bounds the time that a client waits for a write. The write itself continues after the timeout, because aborting it
+//! could leave it half done.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -83,7 +83,7 @@ where
                     }
                 })
             }
-            // The sending peer has its own timeout. A write that has started runs to completion even if that expires.
+            // The sending peer has its own timeout. Even if that expires, a write that has started runs to completion.
             (_, RequestClass::Peer) => Box::pin(DetachOnDrop::new(response.in_current_span())),
             _ => Box::pin(response),
         }

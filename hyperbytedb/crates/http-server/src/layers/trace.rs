@@ -1,10 +1,13 @@
 //! Creates a span for every request and logs a line for every response. Neither contains query text or bodies.
 //!
-//! Spans have level debug: creating one for each request would add a third to the cost of the layers even if nobody
-//! reads them. Log lines therefore identify their request themselves.
+//! Spans are at debug level, because creating one for each request would make the layers a third more expensive even if
+//! nobody reads it. Log lines therefore include the details that identify their request.
 //!
-//! These rules apply to the whole process: work that moves to a blocking thread carries its span; statement literals
-//! never appear in spans, and appear in log lines only at debug level or finer; passwords are never recorded.
+//! These rules apply to the whole process:
+//!
+//! - Work that moves to a blocking thread takes its span along.
+//! - The literals of a statement never appear in spans, and appear in log lines only at debug level or finer.
+//! - Passwords are never recorded.
 
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -92,7 +95,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
         } else {
             tracing::debug!(status, milliseconds, "request completed");
         }
-        // Recorded after the log line, which already contains the status.
+        // Record the status on the span only now, so that the log line above does not show it twice.
         Span::current().record("status", i64::from(status));
         Ok(response)
     }

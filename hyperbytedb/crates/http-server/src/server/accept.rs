@@ -45,7 +45,7 @@ const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: t
 /// The sockets on which the server listens.
 pub struct Listeners {
     pub tcp: TcpListener,
-    /// Never encrypted, because its traffic does not leave the machine.
+    /// The optional Unix socket. It is never encrypted, because its traffic does not leave the machine.
     pub unix: Option<UnixSocket>,
 }
 
@@ -167,7 +167,7 @@ impl Server {
                 () = &mut stop => break,
             };
             if let Err(error) = accepted {
-                // For instance, when the process has run out of file descriptors.
+                // This happens, for example, when the process has run out of file descriptors.
                 tracing::warn!(%error, "cannot accept connection");
                 self.limit.close_idle();
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -272,7 +272,7 @@ fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         // `ConnectionActivity` enforces this timeout, and also covers the first bytes, TLS and HTTP/2.
         .header_read_timeout(None)
-        // The head reader enforces the limit. Percent-encoding can make a head larger than that.
+        // The head reader enforces the size limit. Leave extra room, since percent-encoding can enlarge a head.
         .max_buf_size(head_bytes_max + MAX_TARGET_BYTES);
     protocol
         .http2()

@@ -34,8 +34,8 @@ pub enum TimeoutCheck {
     Close(CloseReason),
 }
 
-/// Updated by the transport and the requests of a connection. Read by the connection's task, and by the connection
-/// limit when it needs to free a connection.
+/// The activity of a connection, updated by its transport and its requests. The connection's task reads it to detect
+/// timeouts, and the connection limit reads it to choose a connection to close.
 #[derive(Debug)]
 pub struct ConnectionActivity {
     state: Mutex<ActivityState>,

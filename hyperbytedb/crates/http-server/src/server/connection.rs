@@ -84,7 +84,7 @@ impl ConnectionHandler {
                 activity.check_timeouts(&self.timeouts, Instant::now()),
                 closing_since,
             ) {
-                // On the next poll, the head reader rejects the head with an error that the client can see.
+                // Mark the head as expired. On the next poll, the head reader then sends the client a timeout error.
                 (TimeoutCheck::Close(CloseReason::Head), None) if annotations.is_in_head() => {
                     annotations.expire();
                     closing_since = Some(Instant::now());
@@ -165,8 +165,8 @@ where
         if let Some(certificate) = &self.certificate {
             request.extensions_mut().insert(certificate.clone());
         }
-        // Use the service itself if it is ready, as it usually is: cloning all layers for each request costs more than
-        // some of the layers.
+        // If the service is ready, which it usually is, call it directly. Cloning the whole stack of layers for each
+        // request would cost more than running some of those layers.
         let mut service = self.inner.lock();
         let response = match service.poll_ready(&mut Context::from_waker(Waker::noop())) {
             Poll::Ready(Ok(())) => Either::Left(service.call(request)),
@@ -176,7 +176,7 @@ where
     }
 }
 
-/// Counts a running request until its response is being sent.
+/// Counts a request as running until the guard is dropped, which is normally once its response body has been sent.
 struct RequestGuard(Arc<ConnectionActivity>);
 
 impl RequestGuard {

@@ -14,7 +14,8 @@ use super::metrics;
 
 /// The time to wait for idle connections to close before closing more of them.
 const IDLE_CLOSE_WAIT: Duration = Duration::from_millis(100);
-/// Idle connections are closed in batches of the limit divided by this, to avoid a full scan per new connection.
+/// Idle connections are closed in batches, to avoid scanning all connections for each new one. The batch size is the
+/// connection limit divided by this number.
 const IDLE_CLOSE_DIVISOR: usize = 256;
 
 /// Permits for connections.
@@ -26,7 +27,7 @@ pub struct ConnectionLimit {
     open: Mutex<HashMap<u64, Arc<ConnectionActivity>>>,
 }
 
-/// A permit for one connection. It is unused until [`ConnectionPermit::activate`], and released on drop.
+/// A permit for one connection, released on drop. [`ConnectionPermit::activate`] assigns it to an accepted connection.
 #[derive(Debug)]
 pub struct ConnectionPermit {
     limit: Arc<ConnectionLimit>,

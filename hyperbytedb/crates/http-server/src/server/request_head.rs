@@ -1,6 +1,6 @@
-//! Parses request heads before the HTTP library does. Hand-written clients send URLs that the library rejects, because
-//! they contain illegal bytes or are too long, but that InfluxDB accepts. Heads that must be rejected get a JSON error
-//! response.
+//! Parses request heads before the HTTP library does. Hand-written clients send URLs that contain illegal bytes or are
+//! very long. InfluxDB accepts such URLs, but the library would reject them. Heads that really must be rejected get a
+//! JSON error response.
 //!
 //! This parser and the library must agree on where a body ends. Otherwise a body could be taken for another request
 //! (request smuggling). Any head that is ambiguous is therefore refused and the connection closed (RFC 9112, sections

@@ -24,22 +24,23 @@ pub(crate) struct ShardArchive {
     pub bytes: u64,
     /// Groups the archives that were made with the same backup options.
     pub backup_key: String,
-    /// In nanoseconds since 1970.
+    /// When the backup was taken, in nanoseconds since 1970.
     pub taken_at: i64,
     pub is_from_newest_backup: bool,
     /// Whether its sequence number shows that the previous archive of the shard has been removed.
     pub follows_gap: bool,
     pub head: ArchiveHead,
-    /// The oldest known modification time of a file in the same backup. `-since` cannot have skipped a newer file.
+    /// The oldest known modification time of any file in the same backup. `-since` cannot have skipped a file that was
+    /// modified after this time.
     pub oldest_in_backup: Option<u64>,
 }
 
-/// The first content of an archive, whose members are sorted by name.
+/// What an archive starts with. Its members are sorted by name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ArchiveHead {
     Empty,
     Tsm(TsmIdentity),
-    /// Tombstones for a TSM file that is not in the archive, which only `-since` causes.
+    /// Tombstones for a TSM file that is not in the archive. This only happens with `-since`.
     Tombstones,
     /// The archive cannot be read; unpacking it will report the reason.
     Unreadable,
@@ -49,7 +50,7 @@ pub(crate) enum ArchiveHead {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TsmIdentity {
     pub id: TsmId,
-    /// In seconds since 1970.
+    /// The modification time, in seconds since 1970.
     pub modified: u64,
     pub bytes: u64,
 }
@@ -142,8 +143,8 @@ impl ShardArchive {
 
     /// Unpacks the files of the shard `DATABASE/POLICY/ID`.
     ///
-    /// Only the gzip checksum protects series names, so a compressed archive is used only if it is fully intact.
-    /// From an uncompressed archive, the files before the corruption are used.
+    /// A compressed archive is used only if it is fully intact, because the gzip checksum is the only thing that
+    /// protects series names. If an uncompressed archive is corrupt, the files before the corruption are used.
     pub(super) fn unpack(
         &self,
         shard: &Path,
@@ -304,8 +305,9 @@ impl TarStream {
         })
     }
 
-    /// Reads what follows the first block of zeros. The tar library stops there, before gzip has verified its checksum
-    /// and length, and it also accepts a file that is truncated between two members.
+    /// Reads and validates the rest of the stream after the first block of zeros. The tar library stops at that block,
+    /// so gzip would never verify its checksum and length. The library also accepts a file that is truncated between
+    /// two members.
     fn read_tar_end(&mut self) -> io::Result<()> {
         let start = self.position;
         for byte in BufReader::new(&mut *self).bytes() {

@@ -1,12 +1,14 @@
 //! Finds shards whose oldest archive may be incomplete.
 //!
-//! A shard's first TSM file has generation 1, and only a compaction or the deletion of all its points removes it. So an
-//! archive that is empty, or that begins with a later file which no compaction wrote, has a gap. Either points were
-//! deleted, or `-since`, `-start` or `-end` left them out, and the archive looks the same in both cases.
+//! A shard's first TSM file has generation 1, and it is only removed by a compaction or by deleting all its points. So
+//! an archive has a gap if it is empty, or if it begins with a later file that is not the output of a compaction.
+//! Either the missing points were deleted, or `-since`, `-start` or `-end` left them out. The archive looks the same in
+//! both cases.
 //!
-//! The other shards of the backup break the tie. `-since` omits the oldest files, and `-start` and `-end` omit the
-//! earliest and latest shards. A backup counts as full only if these options cannot explain any of its gaps. Otherwise
-//! all gaps are reported, because treating a partial shard as complete would delete points at the destination.
+//! The other shards of the backup help to tell the cases apart: `-since` omits the oldest files, and `-start` and
+//! `-end` omit the earliest and latest shards. A backup counts as full only if none of its gaps could be due to these
+//! options. Otherwise all its gaps are reported, because treating a partial shard as complete would delete points at
+//! the destination.
 
 use std::collections::{HashMap, HashSet};
 

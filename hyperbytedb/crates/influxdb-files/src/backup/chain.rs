@@ -1,15 +1,15 @@
 //! Rebuilds the files of a shard from its archives in several backups.
 //!
 //! `-since` copies the files that were modified after a given time, and nothing records which files were removed.
-//! Keeping an obsolete file resurrects deleted points, since a compaction drops the tombstones with the points. So a
-//! file that is absent from the next archive is dropped if
+//! Keeping an obsolete file would resurrect deleted points, because a compaction discards the tombstones along with the
+//! points that they delete. So a file that is absent from the next archive is dropped in any of these cases:
 //!
-//! - that backup has an older file, so that `-since` would not have left it out;
-//! - a new file has the same generation, or the shard has started over with lower generations;
-//! - it was compacted into a later generation, which only the points can show ([`infer_fate`]).
+//! - The next backup contains an older file, so `-since` would not have left this one out.
+//! - A new file has the same generation, or the shard has started over with lower generations.
+//! - The file was compacted into a later generation. This can only be detected by comparing points ([`infer_fate`]).
 //!
-//! If the points are inconclusive, the file is kept and reported. A file whose points were all deleted leaves no trace,
-//! so a directory with several backups always causes a warning.
+//! If the comparison is inconclusive, the file is kept and reported. The removal of a file whose points were all
+//! deleted cannot be detected, so a directory with several backups always causes a warning.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ impl ArchiveChain {
             .rposition(|archive| has_first_file(archive.head));
         archives.drain(..last_full_index.unwrap_or(0));
         let lacks_base = lacks_base || archives.iter().any(lacks_predecessor);
-        // Daily full backups contain the same single file for each cold shard.
+        // Daily full backups all contain the same single file for a cold shard. Only the last copy is needed.
         let is_duplicate =
             |pair: &&[ShardArchive]| pair[0].has_one_file() && pair[0].head == pair[1].head;
         let duplicate_count = archives.windows(2).take_while(is_duplicate).count();
@@ -137,7 +137,8 @@ impl ShardState {
         }
     }
 
-    /// Drops the files that were removed, judging by names and modification times, and those that `next` also contains.
+    /// Drops the files that `next` contains again, and the files whose names or modification times show that InfluxDB
+    /// has removed them.
     fn drop_replaced(
         &mut self,
         next: &UnpackedArchive,
@@ -151,15 +152,15 @@ impl ShardState {
                 new_id.generation == id.generation
                     || !new_id.is_compacted() && new_id.generation < id.generation
             };
-            // Times are rounded to seconds, so an equal one proves nothing.
+            // Modification times are rounded to seconds, so equal times prove nothing.
             let is_removed = oldest.is_some_and(|oldest| member.identity.modified > oldest)
                 || new_ids.iter().any(replaces);
             !next.tsm.contains_key(id) && (next.tombstones.contains_key(id) || !is_removed)
         });
     }
 
-    /// Drops the files that were compacted into `generation`. The inputs of a compaction are consecutive generations,
-    /// ending with that one.
+    /// Drops the files that were compacted into `generation`. The inputs of a compaction are a run of consecutive
+    /// generations that ends with `generation`.
     fn drop_compacted(&mut self, next: &UnpackedArchive, generation: u64) {
         let outputs = next
             .tsm
@@ -198,21 +199,23 @@ impl ShardState {
     }
 }
 
-/// The effect on a file of a compaction into a later generation.
+/// What happened to a file when a compaction produced a later generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CompactionFate {
     /// The file was not an input.
     Untouched,
     /// The output has a value for each of the file's points, so the file is not needed either way.
     Redundant,
-    /// It was an input, and so were all files after it. Points that the output lacks were deleted.
+    /// The file was an input, and so were all files after it. Any of its points that the output lacks were deleted.
     Compacted,
-    /// Either some of its points were rewritten, or it was an input and its other points were deleted.
+    /// Inconclusive. Either the file was not an input and some of its points were written again, or it was an input and
+    /// the points that the output lacks were deleted.
     Unknown,
 }
 
-/// `previous_fate` is the fate of the preceding file. InfluxDB compacts lower levels first, so a file with a lower
-/// level than the output survives the compaction only while another compaction is running.
+/// Infers what a compaction did to a file, from how its points overlap with the output. `previous_fate` is the result
+/// for the preceding file. InfluxDB compacts lower levels first. A file with a lower level than the output is therefore
+/// an input, unless another compaction was running at the time.
 fn infer_fate(
     overlap: Option<Overlap>,
     is_lower_level: bool,

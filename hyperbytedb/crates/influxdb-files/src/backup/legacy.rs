@@ -1,5 +1,6 @@
-//! `influxd backup` without `-portable`: `meta.NN`, and `DATABASE.POLICY.SHARD.NN` for each shard, where NN counts the
-//! backups of that file in the directory. Only modification times show which files were made together, and when.
+//! Reads backups made by `influxd backup` without `-portable`. They consist of `meta.NN` and one file named
+//! `DATABASE.POLICY.SHARD.NN` per shard, where NN numbers the backups of that file in the directory. Modification times
+//! are the only record of when the files were made and which of them belong together.
 
 use std::collections::HashMap;
 use std::fs;

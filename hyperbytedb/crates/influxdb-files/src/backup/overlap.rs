@@ -16,7 +16,8 @@ pub(super) struct Overlap {
     pub absent: u64,
 }
 
-/// `None` if a file cannot be opened. Corruption within files is reported when the shard is read.
+/// Compares the points of `input` with those of `outputs`. Returns `None` if a file cannot be opened. Corruption within
+/// a file is reported later, when the shard is read.
 pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<Overlap> {
     let (mut old_files, mut new_files) = (open(&[input])?, open(outputs)?);
     let mut overlap = Overlap::default();
@@ -74,7 +75,7 @@ fn open(members: &[&UnpackedTsm]) -> Option<ShardFiles> {
     ))
 }
 
-/// The values of a key, which has one type within a generation.
+/// Returns a cursor over the values of a key. Within one generation, a key has only one type.
 fn take_field(files: &mut ShardFiles, key: &[u8]) -> FieldCursor {
     let origins = files.take(key, None);
     let field_type = origins

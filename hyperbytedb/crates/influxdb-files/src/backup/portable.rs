@@ -1,4 +1,5 @@
-//! `influxd backup -portable`: files whose names start with the time of the backup. `*.manifest` lists the others.
+//! Reads backups made by `influxd backup -portable`. Each file name starts with the time of its backup, and a
+//! `*.manifest` file lists the other files.
 
 use std::collections::{HashMap, HashSet};
 use std::fs;
@@ -20,7 +21,7 @@ const MANIFEST_SUFFIX: &str = ".manifest";
 #[derive(Debug, Deserialize)]
 struct Manifest {
     meta: MetaFile,
-    /// Go writes `null` for an empty list. The attribute still requires the member to be present.
+    /// Go writes `null` for an empty list. `deserialize_with` makes the member required even though it is an `Option`.
     #[serde(deserialize_with = "Option::deserialize")]
     files: Option<Vec<ShardFile>>,
 }

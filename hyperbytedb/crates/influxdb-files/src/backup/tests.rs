@@ -17,7 +17,8 @@ fn file(shard: u64, name: &str, values: &[i64]) -> TarMember {
     (format!("{name}.tsm"), LATE_MTIME, tsm(shard, values))
 }
 
-/// A tombstone file that deletes the value in shard 1 whose last digit is `digit`.
+/// Builds a tombstone file that deletes the point at `digit` nanoseconds into shard 1. The test fixture stores each
+/// value at the time given by its last digit.
 fn tombstone(name: &str, digit: i64) -> TarMember {
     let content = encode::tombstones(&[("m#!~#v", DAY + digit, DAY + digit)]);
     (format!("{name}.tombstone"), LATE_MTIME, content)
@@ -38,7 +39,7 @@ fn tar(shard: u64, members: &[TarMember]) -> Vec<u8> {
     archive.into_inner().unwrap()
 }
 
-/// Adds a portable backup that was made on a day of January 1970.
+/// Adds a portable backup that was taken on the given day of January 1970.
 fn add_portable(
     directory: &TestDirectory,
     day: u32,
@@ -124,7 +125,7 @@ fn writes_deletes_and_compactions_in_incremental_backups_are_applied() {
             vec![tombstone("1-1", 1), file(1, "2-2", &[5])],
             vec![2, 3, 5],
         ),
-        // Everything was deleted, and after a restart the generations begin again.
+        // All points were deleted, so the generation numbers start over after InfluxDB restarts.
         (vec![file(1, "1-1", &[7])], vec![7]),
     ] {
         assert_eq!(read_chain(&[base.clone(), increment]), (expected, vec![]));
@@ -268,7 +269,7 @@ fn backups_of_two_servers_are_rejected() {
 #[test]
 fn truncated_plain_archive_yields_complete_files() {
     let archive = tar(1, &[file(1, "1-1", &[1]), file(1, "2-1", &[2])]);
-    // Truncated between two members, and inside the second.
+    // Truncate the archive between two members, and then inside the second member.
     for length in [1024, 1024 + 512 + 20] {
         let directory = legacy_backup();
         directory.write("my.db.autogen.00001.00", &archive[..length]);

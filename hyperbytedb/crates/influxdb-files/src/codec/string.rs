@@ -6,7 +6,8 @@ use super::{strip_header, take_varint};
 use crate::utf8::lossy_utf8;
 use crate::{CorruptionKind, StringValues};
 
-/// The maximum total size of a block's strings: half the range of an offset, so that two blocks fit together.
+/// The maximum total size of a block's strings. It is half of what a string offset can address, so that two blocks can
+/// be concatenated.
 pub(crate) const MAX_BLOCK_BYTES: usize = StringValues::MAX_BYTES / 2;
 
 /// Decodes `count` strings, using `buffer` as scratch space. Returns the number of invalid UTF-8 strings.
@@ -38,15 +39,14 @@ pub(crate) fn decode(
     }
 }
 
-/// Appends a string, replacing invalid UTF-8, which can triple its size. Returns true if it was valid.
+/// Appends a string and returns true if it was valid UTF-8. Invalid bytes are replaced, which can triple its size.
 pub(crate) fn push(values: &mut StringValues, value: &[u8]) -> bool {
     let text = lossy_utf8(value);
     values.push(&text);
     matches!(text, Cow::Borrowed(_))
 }
 
-/// Decompresses raw Snappy. The declared size is trusted only up to the format's maximum ratio: three bytes expand to
-/// at most 64.
+/// Decompresses raw Snappy. A declared size beyond the format's maximum expansion (3 bytes to 64) is rejected.
 pub(crate) fn decompress<'a>(
     bytes: &[u8],
     buffer: &'a mut Vec<u8>,

@@ -1,18 +1,18 @@
 //! Finds a running InfluxDB by its open files. InfluxDB takes no lock, but keeps its TSM files, WAL segments and
-//! series files open. Only Linux exposes them, and only to the server's user and to root.
+//! series files open. This only works on Linux, and only if we run as the server's user or as root.
 
 use std::collections::HashMap;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// A device and an inode. Paths would differ if the server runs in a container.
+/// Identifies a file by device and inode. Paths would differ if the server runs in a container.
 type FileId = (u64, u64);
 
 /// Files are at `DATABASE/POLICY/SHARD/FILE` and `DATABASE/_series/PARTITION/FILE`.
 const FILE_DEPTH: usize = 4;
 
-/// The process ID of an `influxd` that has a file below one of `directories` open.
+/// Returns the process ID of an `influxd` that has an open file under one of `directories`.
 pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
     let open_files_by_id = open_files();
     if open_files_by_id.is_empty() {

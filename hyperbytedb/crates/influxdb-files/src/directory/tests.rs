@@ -114,10 +114,10 @@ fn missing_shard_is_empty_only_if_precreated() {
     for (shards, meta_time, parent_time, is_empty) in [
         ([1, 2], precreated_at, DAY, true),
         ([1, 2], 9 * DAY, DAY, true),
-        // Directories were added or removed after the group began, or after it was created.
+        // Not precreated: a shard directory was added or removed after the group's start time, or after its creation.
         ([1, 2], 9 * DAY, 2 * DAY, false),
         ([1, 2], precreated_at, precreated_at + 1, false),
-        // Only a write creates a group so early, or after a gap.
+        // Not precreated: only a write can create a group this far in advance, or one that follows a gap.
         ([1, 2], DAY + 1, DAY, false),
         ([1, 3], 9 * DAY, DAY, false),
     ] {

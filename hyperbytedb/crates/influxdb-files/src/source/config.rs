@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{Error, FindOptions, InfluxSource};
 
-/// Anything larger is another kind of file, such as an archive.
+/// A larger file is assumed not to be a configuration file. It might be an archive, for example.
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]

@@ -48,12 +48,15 @@ pub(crate) struct IndexCursor {
     start: u64,
     next: u64,
     end: u64,
-    /// The [`weight`] of the blocks that no entry has claimed yet.
+    /// A checksum of the byte ranges that no index entry has referenced yet (see [`weight`]). It must end at zero.
     unindexed_weight: u64,
 }
 
-/// The index has no checksum, but blocks fill the file without gaps. The weights of adjacent ranges add up to that of
-/// their union, in any order, so an entry that is lost or points at another block leaves a remainder.
+/// Returns an additive checksum of a byte range, `end² - start²`, which is used to validate the index.
+///
+/// The index has no checksum of its own, but its entries must cover the block area without gaps. The values for
+/// adjacent ranges add up to the value for their union, in any order. So if an entry is lost or points at the wrong
+/// block, the sum over all entries differs from the value for the whole area.
 fn weight(start: u64, length: u64) -> u64 {
     let end = start.wrapping_add(length);
     end.wrapping_mul(end)
@@ -89,7 +92,7 @@ impl IndexCursor {
     pub fn advance(&mut self, file: &File) -> Result<(), CorruptionKind> {
         self.field_type = None;
         self.start = std::mem::replace(&mut self.next, self.end);
-        // Reset it, so that an index that ends with an error is not reported again.
+        // Reset the checksum, so that an error below is not followed by an `IndexMismatch` on the next call.
         let unindexed_weight = std::mem::take(&mut self.unindexed_weight);
         if self.start == self.end {
             return if unindexed_weight == 0 {

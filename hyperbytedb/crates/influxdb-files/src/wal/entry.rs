@@ -35,7 +35,8 @@ impl WalReader {
         result.map(|()| header.len() + length)
     }
 
-    /// Layout for each key: type, key length, key, value count, then pairs of timestamp and value.
+    /// Reads a write entry. For each key, it holds the type, the key length, the key, the value count, and then pairs
+    /// of timestamp and value.
     fn read_write_entry(&mut self, mut data: &[u8]) -> Result<(), CorruptionKind> {
         let original_len = self.values.len();
         while !data.is_empty() {
@@ -83,7 +84,7 @@ impl WalReader {
         Ok(())
     }
 
-    /// One key per line, each deleted for all time.
+    /// Reads a delete entry. It lists one key per line, and each key is deleted for all time.
     fn delete_keys(&mut self, data: &[u8]) -> Result<(), CorruptionKind> {
         for key in data.split(|byte| *byte == b'\n') {
             self.delete_key(key, i64::MIN, i64::MAX)?;
@@ -91,7 +92,7 @@ impl WalReader {
         Ok(())
     }
 
-    /// Layout: the first and last timestamp, then the length and bytes of each key.
+    /// Reads a range delete entry. It holds the first and last timestamp, then the length and bytes of each key.
     fn delete_range(&mut self, mut data: &[u8]) -> Result<(), CorruptionKind> {
         let min = i64::from_be_bytes(*take(&mut data)?);
         let max = i64::from_be_bytes(*take(&mut data)?);

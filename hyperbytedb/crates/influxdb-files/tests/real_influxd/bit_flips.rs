@@ -60,7 +60,8 @@ fn flipped_bit_in_backup_is_reported_or_harmless() {
     assert!(reported_count > FLIPS_PER_FILE, "{reported_count}");
 }
 
-/// The offsets to flip. Skips most of the padding, and the key text in a plain archive, which has no checksum.
+/// Returns the offsets at which bits may be flipped. Skips most of the padding. Also skips the text of keys in an
+/// uncompressed archive, because no checksum covers it.
 fn positions_to_flip(file: &[u8]) -> Vec<usize> {
     let key_length = "cpu,host=h0#!~#f".len();
     let is_in_key = |position: usize| {

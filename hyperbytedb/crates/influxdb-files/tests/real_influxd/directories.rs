@@ -1,4 +1,4 @@
-//! Metadata in the directories of a server: fingerprints, warnings and precreated shards.
+//! Tests the metadata that is read from a server's directories: fingerprints, warnings and precreated shards.
 
 use std::path::Path;
 
@@ -48,7 +48,7 @@ fn backup_fingerprint_matches_directory_until_write() {
 #[test]
 fn precreated_shard_reads_as_empty() {
     let server = InfluxServer::start();
-    // Groups are aligned to the year 1. With this duration the current one ends in 10 to 20 minutes.
+    // Shard groups are aligned to the year 1. Choose a duration so that the current group ends in 10 to 20 minutes.
     let now = Utc::now().timestamp() + 62_135_596_800;
     let ends_soon = |seconds: &i64| (600..1200).contains(&(seconds - now % seconds));
     let seconds = (3600..).find(ends_soon).expect("a duration");
@@ -57,7 +57,7 @@ fn precreated_shard_reads_as_empty() {
     ));
     server.write("plant", "autogen", "m v=1");
     wait_until(|| server.shards().len() == 2);
-    // The server may have precreated the group before creating the directories of the first shard.
+    // Touch `meta.db`: the server may have precreated the second group before it created the first shard's directories.
     server.query("CREATE DATABASE later");
     let expected = query_all_points(&server);
     for path in [

@@ -25,7 +25,8 @@ fn full_and_incremental_backups_together_contain_the_same_data_as_the_server() {
             if round == 0 || rng.random_bool(0.7) {
                 let first = rng.random_range(0..150);
                 let point = |row| format!("m,h={} v={round}.{row} {}\n", row % 3, start + row);
-                // Backups cannot record that all points of a file were deleted, so each file has one that stays.
+                // Backups cannot record that all points of a file were deleted, so give each file a point that is never
+                // deleted.
                 let undeleted_point = format!("kept v=1 {}\n", start + round);
                 server.write(
                     "plant",
@@ -116,7 +117,7 @@ fn partial_backup_is_reported_as_incomplete() {
     }
 }
 
-/// The latest modification time of a TSM file or of tombstones, for `-since`.
+/// Returns the latest modification time of any TSM or tombstone file, formatted for `-since`.
 fn last_modified(directory: &Path) -> String {
     let files = files_below(directory);
     let is_backed_up = |file: &&std::path::PathBuf| {

@@ -53,7 +53,7 @@ fn all_values_match_real_influxdb() {
     let legacy = server.backup("legacy", &["-database", "latin"]);
     assert_same_points(&read(&legacy).0, &expected);
 
-    // This stays in the WAL.
+    // The following writes and deletes are not flushed and stay in the WAL.
     server.write("plant", "autogen", dense_lines(3_000..4_000, 10, 3));
     delete(&server, 3_100);
     server.write("plant", "autogen", dense_lines(3_190..3_210, 10, 4));
@@ -65,7 +65,8 @@ fn all_values_match_real_influxdb() {
     assert_eq!(invalid_utf8_count, 3);
 }
 
-/// Points of four series, `seconds` apart, starting on a Monday. Each round has different values and an extra field.
+/// Generates points for four series, `seconds` apart and starting on a Monday. Each `round` produces different values
+/// and its own extra field.
 fn dense_lines(rows: Range<i64>, seconds: i64, round: i64) -> String {
     let lines = rows.flat_map(|row| {
         let time = MONDAY + row * seconds * SECOND;
@@ -108,8 +109,8 @@ fn edge_case_lines() -> String {
     lines
 }
 
-/// Deletes 100 points of one series starting at `row`, the first points of another series, a whole series, and a
-/// measurement, which is then recreated with another field type.
+/// Performs four kinds of delete: 100 points of one series starting at `row`, the first points of another series, a
+/// whole series, and a whole measurement. The measurement is then recreated with another field type.
 fn delete(server: &InfluxServer, row: i64) {
     let start = MONDAY + row * 10 * SECOND;
     let end = start + 1_000 * SECOND;

@@ -20,7 +20,8 @@ fn random_names_are_unescaped_as_in_influxdb() {
             .map(|_| parts[rng.random_range(..parts.len())])
             .collect::<String>()
     };
-    // InfluxDB refuses most of these in field names, and cannot query a measurement that contains one.
+    // These double-backslash sequences are only used in tags. InfluxDB refuses most of them in field names, and cannot
+    // query a measurement whose name contains one.
     let doubled = [r"\\,", r"\\ ", r"\\=", r#"\\""#];
     for index in 0..150 {
         let (measurement, field) = (name(&["="]), name(&[]));

@@ -122,8 +122,8 @@ impl InfluxServer {
         shards.flatten().map(parse_shard).collect()
     }
 
-    /// Returns all points of a shard, by series. A field has a single type only within a shard, so a statement that
-    /// spanned several shards would convert its values.
+    /// Returns all points of a shard, grouped by series. Shards are queried one at a time because a field may have a
+    /// different type in each, and a statement that spans several would convert its values.
     pub fn points(&self, database: &str, policy: &str, condition: &str) -> Vec<Value> {
         let measurements = self.query(&format!("SHOW MEASUREMENTS ON {database}"));
         let names = measurements
@@ -136,7 +136,8 @@ impl InfluxServer {
             format!("SELECT *::field FROM {source} WHERE {condition} GROUP BY *;")
         };
         let statements: String = names.flatten().map(select).collect();
-        // MessagePack keeps integers and floats apart, and JSON replaces bytes that are not UTF-8.
+        // Prefer MessagePack, which distinguishes integers from floats. The database `latin` needs JSON, which replaces
+        // bytes that are not UTF-8.
         let format = match database {
             "latin" => "application/json",
             _ => "application/x-msgpack",

@@ -90,7 +90,7 @@ impl Parser<'_> {
         Ok(SortField { name, ascending })
     }
 
-    /// `LIMIT n` and similar clauses; 0 if the keyword does not follow.
+    /// Parses `LIMIT n` or a similar clause. Returns 0 if the next token is not `keyword`.
     pub(super) fn parse_optional_count(&mut self, keyword: Keyword) -> Result<u64> {
         if !self.accept(keyword) {
             return Ok(0);

@@ -32,7 +32,8 @@ impl Parser<'_> {
     }
 }
 
-/// Both statements apply to the request's database, and to all of its retention policies unless one is named.
+/// Rejects sources that name a database, because both statements apply to the request's database. A source may name a
+/// retention policy only with `allow_policy`; if it names none, the statement applies to all policies.
 fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
     let mut message = None;
     for source in sources {

@@ -301,8 +301,8 @@ impl ExprWithDepth {
     }
 }
 
-/// Puts parentheses around a product: `a / -b` means `a / (-1 * b)`, and the printed text would mean something else
-/// without them.
+/// Parenthesises a signed operand that the parser has turned into a product. `a / -b` is parsed as `a / (-1 * b)`,
+/// which would change its meaning if it were printed without the parentheses.
 fn parenthesise_product(operand: ExprWithDepth, op: BinaryOp) -> ExprWithDepth {
     if op.precedence() == BinaryOp::Mul.precedence() && matches!(operand.expr, Expr::Binary { .. })
     {
@@ -312,7 +312,7 @@ fn parenthesise_product(operand: ExprWithDepth, op: BinaryOp) -> ExprWithDepth {
     }
 }
 
-/// The error of an unbound parameter. The parser only sees parameters without a valid value.
+/// Builds the error for an unbound parameter. Parameters with a valid value have already been substituted.
 fn unbound_parameter_error(lexeme: &Lexeme) -> ParseError {
     let name = lexeme.text.strip_prefix('$').unwrap_or(&lexeme.text);
     ParseError::without_position(if name.is_empty() {

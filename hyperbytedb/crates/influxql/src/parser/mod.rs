@@ -1,8 +1,8 @@
 //! A recursive descent parser. This file contains the token cursor and the table of statements; each family of
 //! statements has its own file.
 //!
-//! The positions in error messages reveal which tokens are read in which order. The cursor therefore works like
-//! InfluxDB's: it consumes tokens and puts them back.
+//! The positions in error messages depend on the order in which tokens are read. To report the same positions as
+//! InfluxDB, the cursor works like InfluxDB's: it consumes tokens and puts them back.
 
 mod alter;
 mod clause;
@@ -47,8 +47,8 @@ pub fn parse_query(text: &str) -> Result<Query> {
 /// Positions do not count whitespace around the text, because InfluxDB's query endpoint trims it.
 ///
 /// # Errors
-/// When the text is invalid, with InfluxDB's message for the first error. `missing parameter: x` is returned for a
-/// parameter without a value where an expression is allowed.
+/// When the text is invalid, with InfluxDB's message for the first error. Using a parameter that has no value as an
+/// expression fails with `missing parameter: x`.
 pub fn parse_query_with_params(text: &str, params: &Params) -> Result<Query> {
     let mut parser = Parser::new(text.trim(), params);
     let mut query = Query::default();
@@ -94,7 +94,7 @@ struct Parser<'a> {
     latest_index: usize,
     put_back_count: usize,
     nesting_depth: usize,
-    /// True within `GROUP BY`, the only place for calendar months.
+    /// True within `GROUP BY`, the only clause that accepts calendar months.
     allow_months: bool,
 }
 

@@ -177,7 +177,8 @@ impl Parser<'_> {
     }
 }
 
-/// Finds the operator that InfluxDB's error names: the last of adjacent conditions, or the outermost of nested ones.
+/// Finds the comparison or logical operator to report in a select list. Like InfluxDB, picks the last one if several
+/// are side by side, and the outermost one if they are nested.
 fn last_condition_operator(expr: &Expr) -> Option<&'static str> {
     match expr {
         Expr::Binary { op, .. } if op.is_condition() => Some(op.symbol()),

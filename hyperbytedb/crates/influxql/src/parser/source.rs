@@ -102,7 +102,7 @@ fn regex_measurement(regex: String, qualifiers: &[String]) -> Measurement {
     qualified_measurement(qualifiers, MeasurementName::Regex(regex))
 }
 
-/// The last qualifier is the retention policy, the one before it the database.
+/// Builds a measurement from its qualifiers, which are `[]`, `[policy]` or `[database, policy]`.
 pub(super) fn qualified_measurement(qualifiers: &[String], name: MeasurementName) -> Measurement {
     let mut reversed = qualifiers.iter().rev().cloned();
     Measurement {

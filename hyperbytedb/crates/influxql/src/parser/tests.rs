@@ -378,7 +378,7 @@ fn parse_statement_ignores_trailing_text() {
     );
 }
 
-/// Less than the stack of an asynchronous runtime's worker thread.
+/// The stack size of the test thread. It is smaller than that of an async runtime's worker threads.
 const STACK_BYTES: usize = 1 << 20;
 
 fn on_small_stack(test: impl FnOnce() + Send + 'static) {

@@ -65,7 +65,7 @@ impl Printer<'_, '_> {
         })
     }
 
-    /// Prints one side of an operator. Trees from the parser contain their parentheses; others may need more.
+    /// Prints one side of an operator, adding parentheses if needed. Only trees built without the parser can lack them.
     fn operand(&mut self, expr: &Expr, needs_parens: impl Fn(BinaryOp) -> bool) -> fmt::Result {
         match expr {
             Expr::Binary { op, .. } if needs_parens(*op) => self.in_parens(expr),

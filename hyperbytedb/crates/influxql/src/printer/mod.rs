@@ -1,5 +1,5 @@
-//! Prints statements as InfluxDB does. The text appears in results and is stored for continuous queries, so it must be
-//! the same in both databases.
+//! Prints statements as InfluxDB does. The text appears in results and is stored for continuous queries, so it must
+//! match InfluxDB's.
 //!
 //! The printed text parses back to the same tree, except that passwords are never printed. Where InfluxDB's own text
 //! would lose information (quotes that a name needs, digits of a number), this printer keeps it.

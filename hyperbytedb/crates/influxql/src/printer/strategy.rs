@@ -206,7 +206,7 @@ fn fill() -> impl Strategy<Value = Fill> {
         Just(Fill::Previous),
         Just(Fill::Linear),
         any::<i64>().prop_map(|n| Fill::Number(FillNumber::Integer(n))),
-        // As in InfluxDB, a float without a fraction is printed, and parsed again, as an integer.
+        // Always include a fraction. As in InfluxDB, a whole float is printed as an integer and would not round-trip.
         (-1000i32..1000).prop_map(|n| Fill::Number(FillNumber::Float(f64::from(n) + 0.25))),
     ]
 }

@@ -8,8 +8,8 @@ pub const MATH_FUNCTIONS: &[&str] = &[
     "log10", "sqrt", "pow", "floor", "ceil", "round",
 ];
 
-/// Evaluates a function. Returns `None` if no function has this name and number of arguments, and nil if it is not
-/// defined for the values.
+/// Evaluates a function. Returns `None` if no function has this name and number of arguments, and `Nil` if the
+/// function is not defined for these values.
 pub(super) fn evaluate(name: &str, args: &[FoldedValue]) -> Option<FoldedValue> {
     if !MATH_FUNCTIONS.contains(&name) {
         return None;

@@ -48,8 +48,8 @@ pub fn reduce_field(expr: &Expr) -> Expr {
     fold(expr, context).strip_parens().into_expr()
 }
 
-/// Folds the constant parts of a `GROUP BY` term and removes redundant parentheses. Everything that interprets a term
-/// must look at this form: the tree keeps the parentheses so that a statement is printed as it was written.
+/// Folds the constant parts of a `GROUP BY` term and removes redundant parentheses. Call this before interpreting a
+/// term: the syntax tree keeps the parentheses so that a statement is printed as it was written.
 pub fn reduce_dimension(expr: &Expr) -> Expr {
     fold(expr, FoldContext::default())
         .strip_parens()
@@ -144,7 +144,7 @@ pub(crate) fn fold_binary(
     rhs: FoldedValue,
     zone: Option<Tz>,
 ) -> FoldedValue {
-    // The operand that determines the result of a logical operator on its own.
+    // The value that decides a logical operator regardless of the other operand.
     let short_circuit = match op {
         BinaryOp::And => Some(FoldedValue::Boolean(false)),
         BinaryOp::Or => Some(FoldedValue::Boolean(true)),

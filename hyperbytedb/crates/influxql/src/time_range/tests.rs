@@ -4,7 +4,7 @@ use crate::{TIME_MAX, TIME_MIN, find_zone, parse_expr};
 const SECOND: i64 = 1_000_000_000;
 const NOW: i64 = 1_000 * SECOND;
 
-/// The printed condition and the range, or the error message.
+/// Returns the remaining condition as text together with the time range, or else the error message.
 fn split(text: &str) -> Result<(String, TimeRange), String> {
     let condition = parse_expr(text).expect(text);
     let (residual, range) =

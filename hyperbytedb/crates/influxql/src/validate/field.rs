@@ -21,7 +21,7 @@ impl SelectValidator {
         )
     }
 
-    /// Checks an expression. After an operator, wildcards are invalid in the rest of the item, so `context` is mutable.
+    /// Checks an expression. `context` is mutable because an operator makes wildcards invalid for the rest of the item.
     pub(super) fn check_expr(&mut self, expr: &Expr, context: &mut ExprContext) -> Result<()> {
         match expr {
             Expr::VarRef { .. } => {

@@ -8,10 +8,10 @@ use super::field::ExprContext;
 use super::{Result, SelectValidator, ValidateError};
 use crate::ast::Expr;
 
-/// The rule for the aggregate inside a transformation.
+/// How the aggregate inside a transformation is checked.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum InnerAggregateRule {
-    /// `distinct` inside the transformation does not count as a `distinct` of the statement.
+    /// A `distinct` inside the transformation is exempt from the ban on combining it with other functions.
     DistinctAllowed,
     Plain,
 }
@@ -91,7 +91,7 @@ impl SelectValidator {
         }
     }
 
-    /// Checks the functions of a single column.
+    /// Checks an aggregate or selector whose only argument is a column.
     fn check_aggregate(&mut self, name: &str, args: &[Expr], context: ExprContext) -> Result<()> {
         match name {
             "max" | "min" | "first" | "last" => {}
@@ -145,7 +145,7 @@ impl SelectValidator {
         }
     }
 
-    /// Checks a function of successive points, or of the aggregates of successive buckets.
+    /// Checks a transformation, which operates on successive points or on the aggregates of successive buckets.
     fn check_transformation(
         &mut self,
         name: &str,

@@ -23,8 +23,8 @@ type Result<T> = std::result::Result<T, ValidateError>;
 
 /// Checks a `SELECT` and its subqueries with `now()` set to the Unix epoch.
 ///
-/// The current time matters only for conditions on times centuries away from `now()`; use [`validate_select_at`] for
-/// these.
+/// The current time affects the result only if a condition refers to a time centuries away from `now()`. Use
+/// [`validate_select_at`] for such statements.
 ///
 /// # Errors
 /// When the statement is invalid, with InfluxDB's message for the first error.
@@ -198,7 +198,8 @@ fn check_condition(expr: &Expr) -> Result<()> {
             argument::check_arg_count(name, args, expected)?;
             ensure_stack(|| args.iter().try_for_each(check_condition))
         }
-        // InfluxDB checks nothing inside parentheses, where `log()` therefore works with its two arguments.
+        // Inside parentheses, check only the function names. InfluxDB checks nothing there, so `log()` works with its
+        // two arguments.
         Expr::Paren(inner) => {
             let mut invalid_call = None;
             inner.walk(&mut |subexpr| {

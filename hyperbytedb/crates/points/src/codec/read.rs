@@ -208,7 +208,7 @@ fn read_strings(reader: &mut ByteReader<'_>, rows: usize) -> Result<Strings, Cod
     })
 }
 
-/// Moves the values of the present rows to their positions.
+/// Expands `values`, which holds only the present rows, to a full column with default values in the absent rows.
 pub(super) fn scatter_present_values(values: &Values, present: &[bool]) -> Values {
     fn scatter<T: Copy + Default>(values: &[T], present: &[bool]) -> Vec<T> {
         let mut values = values.iter();

@@ -54,7 +54,7 @@ fn column(rows: usize) -> impl Strategy<Value = FieldColumn> {
     let present = proptest::option::of(proptest::collection::vec(any::<bool>(), rows));
     let values = field_type.prop_flat_map(move |field_type| values(field_type, rows));
     (".{0,5}", values, present).prop_map(|(name, values, present)| {
-        // Absent rows get default values, as decoding returns them.
+        // Give absent rows default values, which is what decoding returns for them.
         let values = match &present {
             Some(present) => scatter_present_values(&present_values(&values, present), present),
             None => values,
@@ -271,7 +271,7 @@ fn malformed_encodings_return_specific_errors() {
         Batch::decode(&with_trailing_byte),
         Err(CodecError::TrailingBytes(1))
     );
-    // Nine bytes that claim more rows than any memory holds.
+    // Nine bytes that claim more rows than could fit in memory.
     let huge = [VERSION, 1, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
     assert_eq!(Batch::decode(&huge), Err(CodecError::Truncated));
 }

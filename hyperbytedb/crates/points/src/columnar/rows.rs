@@ -8,8 +8,8 @@ use crate::line_protocol::{
     Aliases, DecodeOptions, FieldValue, Precision, decode_with_aliases, write_line,
 };
 
-/// Decodes a body of `[{measurement, tags?: {key: str}, fields: {name: value}, timestamp?: int}…]`. A value may contain
-/// its type, as in `{"Float": 0.5}`.
+/// Decodes a body of `[{measurement, tags?: {key: str}, fields: {name: value}, timestamp?: int}…]`. A value may be
+/// tagged with its type, as in `{"Float": 0.5}`.
 ///
 /// # Errors
 /// When the body is malformed or has too many rows; the whole body is then rejected.

@@ -100,7 +100,8 @@ fn read_dictionary_tag(
     })
 }
 
-/// The maximum size of a table's tag sets in bytes: a long value that all rows share is repeated in each set.
+/// The maximum total size of a table's tag sets, in bytes. The sets can be far larger than the request, because a value
+/// shared by all rows is copied into each of them.
 const MAX_SERIES_BYTES: usize = 256 << 20;
 /// The approximate size of a tag in addition to its text.
 const TAG_BYTES: usize = 64;
@@ -119,8 +120,8 @@ pub fn build_series(tags: &[(String, TagColumn)], rows: usize) -> Result<(Vec<Ta
         })
         .sum();
     let mut remaining_bytes = MAX_SERIES_BYTES;
-    // Tags are added one at a time. Each distinct combination of the tags so far has an index; that index and the
-    // value of the next tag determine the new index.
+    // Build the sets one tag at a time. Each row holds the index of its set for the tags processed so far. Each
+    // distinct pair of that index and the next tag's value becomes a new set.
     let mut series_indexes = vec![0_u32; rows];
     let mut sets: Vec<TagSet> = vec![TagSet::default(); usize::from(rows > 0)];
     for (key, tag) in tags {

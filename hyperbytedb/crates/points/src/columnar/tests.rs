@@ -370,7 +370,7 @@ proptest! {
         prop_assert_eq!(decoded.tables, vec![table.clone(), table]);
     }
 
-    /// Bodies with one changed byte.
+    /// Changes one byte of a valid body.
     #[test]
     fn decoder_does_not_panic_when_one_byte_is_changed(offset in 0..200_usize, byte in any::<u8>()) {
         let mut body = encode_value(&MsgpackValue::Array(vec![MsgpackValue::Map(vec![

@@ -8,13 +8,12 @@ use hashbrown::HashTable;
 use super::fields::{ParsedValue, unescape_string};
 use crate::batch::{FieldColumn, FieldType, Table, TagSet, Values};
 
-/// From this many columns on, a table uses a hash index to find them; below it, a linear search.
+/// A table with at least this many columns looks them up in a hash index. Smaller tables use a linear search.
 const MIN_COLUMNS_FOR_INDEX: usize = 12;
 
-/// A table holds at most this many cells (rows times columns) and
-/// [`CELLS_PER_BYTE`] more for each byte of its lines. Rows that share few
-/// fields go to several tables instead, so that absent values cannot take up
-/// more memory than a small multiple of the text.
+/// A table may hold this many cells (rows times columns), plus [`CELLS_PER_BYTE`] for each byte of its lines. Rows
+/// with few fields in common are therefore spread over several tables, so that the memory spent on absent values stays
+/// within a small multiple of the input size.
 const BASE_CELLS: usize = 1024;
 const CELLS_PER_BYTE: usize = 2;
 
@@ -36,11 +35,11 @@ pub(super) struct TableBuilder {
 
 struct ColumnBuilder {
     name: String,
-    /// `name=`, if the name needs no escape.
+    /// The bytes `name=`, used to match the field in the next line; `None` if the name may need escaping.
     key_prefix: Option<Box<[u8]>>,
     values: Values,
     rows: usize,
-    /// As in [`FieldColumn`], for the first `rows` rows.
+    /// Which of the first `rows` rows have a value, as in [`FieldColumn`].
     present: Option<Vec<bool>>,
 }
 

@@ -76,8 +76,8 @@ impl DecodeResult {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct DroppedPoints {
     pub points: usize,
-    /// The reason that InfluxDB gives for all of them: the first tag called `time`, otherwise the first point whose
-    /// only field is `time`.
+    /// The single reason that InfluxDB reports for all dropped points. It refers to the first point with a tag named
+    /// `time` or, if there is none, to the first point whose only field is `time`.
     pub reason: Option<String>,
 }
 
@@ -92,8 +92,8 @@ pub fn decode(body: &[u8], options: &DecodeOptions) -> DecodeResult {
 /// Returns the measurement that a name stands for, if it is an alias.
 pub type Aliases<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// As [`decode`], for a body that may have several names for one measurement. They must be replaced while decoding,
-/// because a batch keeps the order of lines only within a measurement.
+/// Like [`decode`], but for a body that may use several names for one measurement. Aliases must be resolved while
+/// decoding, because a batch keeps the order of lines only within a measurement.
 pub fn decode_with_aliases(
     body: &[u8],
     options: &DecodeOptions,
@@ -125,7 +125,7 @@ pub fn decode_with_aliases(
     decoder.finish()
 }
 
-/// The table and series for the rows of a key, valid for one generation of the table.
+/// The table and series that a series key maps to. Valid only while the table is at the same generation.
 #[derive(Clone, Copy)]
 struct SeriesLocation {
     table: u32,
@@ -146,7 +146,7 @@ struct LineDecoder<'a> {
     /// The tables by measurement.
     table_index: HashTable<u32>,
     finished: Vec<Table>,
-    /// The current key, if its location is not known yet.
+    /// The parsed series key of the current line. Only set if the key was not found in `locations`.
     key: KeyParts<'a>,
     time_tag_measurement: Option<String>,
     time_field_measurement: Option<String>,
@@ -240,7 +240,7 @@ impl<'a> LineDecoder<'a> {
         if let Some(cached) = location
             && self.rotate_if_full(cached.table, fields.len(), row.bytes)
         {
-            // The columns that the fields were matched with no longer exist.
+            // The fields refer to columns of the table that was just finished, so scan them again.
             scanner.scan(std::iter::empty(), fields)?;
             split_key(key, true, &mut self.key)?;
             location = None;

@@ -48,8 +48,8 @@ impl<'a> FieldScanner<'a> {
     /// Reads the fields into `fields`. Returns their end offset and the first value error, which is reported only if
     /// the line has no other error. `key_prefixes` are the `key=` prefixes of the previous row, in order.
     ///
-    /// Fields without escapes or stray quotes are read in one pass. All others are read in two passes like in InfluxDB,
-    /// which may pair quotes differently in each pass.
+    /// Fields without escapes or stray quotes are read in one pass. All others go through InfluxDB's two passes, which
+    /// may pair up the quotes differently.
     pub(super) fn scan<'l>(
         &self,
         key_prefixes: impl Iterator<Item = (u32, Option<&'l [u8]>)>,
@@ -206,8 +206,8 @@ impl<'a> FieldScanner<'a> {
     fn parse_value(&self, text: &'a [u8]) -> Result<ParsedValue<'a>, LineErrorKind> {
         match text {
             [b'"'] => Err(LineErrorKind::UnbalancedQuotes),
-            // The last byte counts as the closing quote, whatever it is. If it is part of a character, the remaining
-            // text is invalid.
+            // The last byte is taken as the closing quote, whatever it is. If it belongs to a multi-byte character,
+            // removing it leaves invalid UTF-8.
             [b'"', .., 0x80..=0xff] => Err(LineErrorKind::InvalidUtf8),
             [b'"', inner @ .., _] => Ok(ParsedValue::String(inner)),
             [

@@ -6,8 +6,8 @@ use memchr::{memchr, memchr_iter};
 
 use super::LineErrorKind;
 
-/// The end (exclusive) of measurement and tags by InfluxDB's rule: the first space without a backslash before it.
-/// `None` if the line has none.
+/// Returns the exclusive end of the measurement and tags. As in InfluxDB, that is the first space not preceded by a
+/// backslash. Returns `None` if the line has no such space.
 pub(super) fn key_end(line: &[u8]) -> Option<usize> {
     memchr_iter(b' ', line).find(|&index| index == 0 || line[index - 1] != b'\\')
 }

@@ -26,8 +26,9 @@ pub fn is_complete_line(text: &[u8]) -> bool {
     line_end(text, 0) < text.len()
 }
 
-/// Follows quotes and escapes like InfluxDB does before it parses a line. Here the first space and the numbers of `=`
-/// and `,` decide where a field value is, which may differ from the later parse.
+/// Finds the end of a line that contains quotes or escapes, as InfluxDB does before parsing it. A quote counts only
+/// inside a field value, which is detected by counting the `=` and `,` after the first space. The parser may later
+/// disagree about where the values are.
 fn quoted_line_end(body: &[u8], start: usize) -> usize {
     let mut position = start;
     let mut quoted = false;

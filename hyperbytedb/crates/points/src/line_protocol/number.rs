@@ -5,7 +5,7 @@ use super::fields::ParsedValue;
 
 /// The integer with the given `digits`, which must contain only digits.
 pub(super) fn parse_integer(negative: bool, digits: &[u8]) -> Option<i64> {
-    // Eighteen digits, enough for nearly every number, cannot overflow.
+    // Fast path: up to 18 digits cannot overflow, and nearly every number is that short.
     if digits.len() <= 18 {
         let magnitude = digits
             .iter()
@@ -96,7 +96,7 @@ fn parse_typed_number(
     let non_digit_count = usize::from(negative) + usize::from(syntax.has_decimal_point);
     let magnitude = &number[usize::from(negative)..];
     match (syntax.suffix, magnitude) {
-        // A suffix in the middle (`9i10`) was counted but does not end the number.
+        // The suffix must be the last byte. The scan also records one in the middle, as in `9i10`.
         (Some(b'i'), [digits @ .., b'i']) if !digits.is_empty() => parse_integer(negative, digits)
             .map(ParsedValue::Integer)
             .ok_or_else(|| {

@@ -50,8 +50,8 @@ pub enum PrintError {
 /// Appends a point as one line without a newline at its end. Names and tags are escaped like InfluxDB's clients do,
 /// tags are in the order of the set, and the time is in nanoseconds. Decoding the line returns the same point.
 ///
-/// On an error `out` is unchanged. Some names cannot be written: those that end in a backslash, contain a newline,
-/// begin like a comment or with a blank, or are empty, and some with backslashes before escaped characters.
+/// On an error, `out` is unchanged. A name cannot be written if it is empty, ends in a backslash, contains a newline,
+/// or starts like a comment or with a blank. Some names with a backslash before an escaped character fail too.
 pub fn write_line<'a>(
     out: &mut Vec<u8>,
     measurement: &str,
@@ -68,8 +68,8 @@ pub fn write_line<'a>(
     result
 }
 
-/// Backslashes and quotes in names can mislead the search for the end of a line, which has different rules than the
-/// rest of the decoder.
+/// Checks that the decoder would find the end of the line just written. Its search for line ends follows different
+/// rules than its parser, and backslashes or quotes in names can mislead it.
 fn check_line_end(out: &mut Vec<u8>, start: usize) -> Result<(), PrintError> {
     out.push(b'\n');
     let ends_correctly = line_end(out, start) == out.len() - 1;
@@ -143,8 +143,8 @@ fn check_name(role: &'static str, name: &str) -> Result<(), PrintError> {
     Ok(())
 }
 
-/// In a field key, InfluxDB first reads backslashes in pairs, so that a backslash before an escaped character cancels
-/// its escape.
+/// Checks that a field key can be written. InfluxDB's first pass consumes each backslash together with the next byte,
+/// so a literal backslash before a character that needs escaping would cancel the escape.
 fn check_field_key(key: &str, is_first: bool) -> Result<(), PrintError> {
     check_name("field key", key)?;
     let starts_with_blank = is_first && key.starts_with(['\t', '\0']);
@@ -155,7 +155,7 @@ fn check_field_key(key: &str, is_first: bool) -> Result<(), PrintError> {
     Ok(())
 }
 
-/// Appends measurement and tags. For all series that line protocol can express, equal texts mean equal series.
+/// Appends the measurement and tags. Distinct series yield distinct text, provided line protocol can express them.
 pub(super) fn push_series(out: &mut Vec<u8>, measurement: &str, tags: &[(String, String)]) {
     push_escaped(out, measurement, b", ", b"=\"");
     for (key, value) in tags {
@@ -166,9 +166,8 @@ pub(super) fn push_series(out: &mut Vec<u8>, measurement: &str, tags: &[(String,
     }
 }
 
-/// Appends `text` with a backslash before each byte of `always`, and before
-/// each of `after_backslash` that follows a backslash, which would otherwise be
-/// read as its escape.
+/// Appends `text`, escaping every byte that is in `always`. A byte in `after_backslash` is escaped only if it follows a
+/// literal backslash, which would otherwise be read as an escape.
 fn push_escaped(out: &mut Vec<u8>, text: &str, always: &[u8], after_backslash: &[u8]) {
     let mut previous = 0;
     for &byte in text.as_bytes() {
@@ -185,8 +184,7 @@ fn push_value(out: &mut Vec<u8>, key: &str, value: FieldValue<'_>) -> Result<(),
         FieldValue::Float(value) if !value.is_finite() => {
             return Err(PrintError::NotFinite(key.to_owned()));
         }
-        // Rust prints the shortest digits that read back as the same number,
-        // without an exponent.
+        // Rust prints the shortest decimal that parses back to the same number, and never uses an exponent.
         FieldValue::Float(value) => push_display(out, format_args!("{value}")),
         FieldValue::Integer(value) => push_display(out, format_args!("{value}i")),
         FieldValue::Unsigned(value) => push_display(out, format_args!("{value}u")),

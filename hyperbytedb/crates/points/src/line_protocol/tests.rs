@@ -45,7 +45,7 @@ fn value(column: &FieldColumn, row: usize) -> Value {
     }
 }
 
-/// The rows of a batch, tables one after another.
+/// Converts the rows of a batch to points, table by table.
 fn points(batch: &Batch) -> Vec<Point> {
     let mut points = Vec::new();
     for table in &batch.tables {

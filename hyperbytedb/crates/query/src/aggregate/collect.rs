@@ -137,7 +137,7 @@ fn stddev<E: Element>(entries: &[CollectedRow<E::Item>]) -> f64 {
     (squares / (entries.len() - 1) as f64).sqrt()
 }
 
-/// The most frequent value. Ties go to the value seen first, for booleans to true.
+/// Returns the most frequent value. On a tie, the value seen first wins; for booleans, `true` wins.
 fn mode<E: Element>(sorted: &[CollectedRow<E::Item>]) -> Value {
     if let Value::Boolean(_) = E::value(&sorted[0].item) {
         let true_count = sorted
@@ -150,7 +150,7 @@ fn mode<E: Element>(sorted: &[CollectedRow<E::Item>]) -> Value {
     let mut run: (usize, i64, &E::Item) = best;
     for entry in sorted {
         if entry.item != *run.2 {
-            // A run counts only from its second value on, as in InfluxDB.
+            // As in InfluxDB, a run of equal values can become the best only once it has a second value.
             run = (1, entry.time, &entry.item);
             continue;
         }

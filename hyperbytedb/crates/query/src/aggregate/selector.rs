@@ -15,9 +15,9 @@ pub(super) enum SelectorRule {
     Min,
     /// The largest value; the earliest of equal values.
     Max,
-    /// The earliest row; of several at the same time, the largest value (for booleans: false).
+    /// The earliest row. Ties go to the largest value, except that `false` wins for booleans.
     First,
-    /// The latest row; of several at the same time, the largest value.
+    /// The latest row. Ties go to the largest value.
     Last,
 }
 

@@ -23,7 +23,7 @@ pub(super) struct TopReducer<E: Element> {
     bottom: bool,
     by_columns: Option<Vec<usize>>,
     selected: Vec<SelectedRow<E::Item>>,
-    /// With `by_columns`: the best row of each combination.
+    /// The best row for each combination of values in `by_columns`, if that is set.
     groups: HashMap<Vec<String>, SelectedRow<E::Item>>,
 }
 
@@ -38,7 +38,8 @@ impl<E: Element> TopReducer<E> {
         }
     }
 
-    /// Returns `Less` if the first row ranks higher: by value, then by earlier time.
+    /// Ranks two rows, given how their values and times compare. Returns `Less` if the first row ranks higher. Equal
+    /// values are ranked by time, earliest first.
     fn rank(&self, value: Ordering, time: Ordering) -> Ordering {
         let value = if self.bottom { value } else { value.reverse() };
         value.then(time)

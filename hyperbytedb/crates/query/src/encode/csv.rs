@@ -10,7 +10,7 @@ use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::output::SeriesChunk;
 
-/// Writes results as CSV. Statements without rows and errors of single statements produce no output, as in InfluxDB.
+/// Writes results as CSV. As in InfluxDB, nothing is written for a statement without rows or for a statement's error.
 #[derive(Debug)]
 pub struct CsvEncoder {
     options: EncodeOptions,

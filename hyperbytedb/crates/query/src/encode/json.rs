@@ -20,7 +20,7 @@ pub struct JsonEncoder {
     messages: Vec<ResultMessage>,
     /// The number of statements in the open document.
     statement_count: usize,
-    /// The series whose rows are being written, as an empty slice.
+    /// The series whose rows are being written, stored as a chunk without rows.
     open_series: Option<SeriesChunk>,
     /// True if the open series has rows already.
     has_rows: bool,
@@ -177,7 +177,7 @@ impl JsonEncoder {
             let mut first = true;
             if let Some(times) = &chunk.times {
                 let start = out.len();
-                // Points of many series share their times.
+                // Points of many series often have the same time, so reuse the text of the previous row's time.
                 if row > 0 && times[row] == times[row - 1] {
                     out.extend_from_within(last_time_range);
                 } else {

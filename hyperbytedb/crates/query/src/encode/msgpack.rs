@@ -1,5 +1,5 @@
-//! MessagePack. Arrays start with their length, so a document is written once it is complete. Lengths take four bytes
-//! and are filled in at the end.
+//! Encodes results as MessagePack. An array starts with its length, so a document is buffered until it is complete.
+//! Each length takes four bytes and is filled in at the end.
 
 use arrow_array::Array;
 use chrono_tz::Tz;

@@ -1,6 +1,7 @@
 //! Formats numbers as Go does.
 
-/// The digits of each number below 1,000, padded to three, and their count.
+/// A lookup table for the numbers below 1,000. Each entry holds up to three ASCII digits, left-aligned, followed by the
+/// number of digits.
 static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
     let (mut table, mut value) = ([[0; 4]; 1_000], 0);
     while value < table.len() {
@@ -19,7 +20,8 @@ static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
     table
 };
 
-/// Small values such as percentages are common. A table lookup avoids an unpredictable branch on their length.
+/// Appends an integer. Small values such as percentages are common, so they come from a table, which avoids an
+/// unpredictable branch on the number of digits.
 #[inline]
 pub(super) fn write_integer(value: i64, out: &mut Vec<u8>) {
     match SMALL_INTEGERS.get(value as usize) {
@@ -39,8 +41,8 @@ pub(super) fn write_unsigned(value: u64, out: &mut Vec<u8>) {
 /// Below this value, a float without a fraction is printed like an integer.
 const MAX_INTEGRAL_FLOAT: f64 = 1e15;
 
-/// Appends the shortest decimal that parses back to a finite float. With `allow_exponent`, values below 1e-6 and from 1e21
-/// on are printed with an exponent, as in JSON.
+/// Appends a finite float as the shortest decimal that parses back to it. With `allow_exponent`, magnitudes below 1e-6
+/// or of at least 1e21 are printed with an exponent, as in JSON.
 pub(super) fn write_float(value: f64, allow_exponent: bool, out: &mut Vec<u8>) {
     if value.abs() < MAX_INTEGRAL_FLOAT && value.fract() == 0.0 {
         if value == 0.0 && value.is_sign_negative() {
@@ -61,7 +63,7 @@ pub(super) fn write_float(value: f64, allow_exponent: bool, out: &mut Vec<u8>) {
     write_decimal(&Decimal::parse(text), allow_exponent, out);
 }
 
-/// `0.digits × 10^point`.
+/// A decimal number with the value `0.digits × 10^point`.
 struct Decimal {
     negative: bool,
     digits: Vec<u8>,

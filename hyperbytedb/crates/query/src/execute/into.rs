@@ -1,9 +1,9 @@
 //! Computes the rows of `SELECT … INTO`.
 //!
-//! A plain `SELECT` gives each field one type over all its sources: values of other types are cast or left out. People
-//! copy whole databases with `INTO …:MEASUREMENT` and drop the original, so that would lose values. Where types differ,
-//! such a statement is therefore planned per measurement. A copy of raw points is also planned per period in
-//! which the measurement's types stay the same.
+//! A plain `SELECT` gives each field a single type across all its sources, and casts or omits values of other types.
+//! That would lose data here, because people copy whole databases with `INTO …:MEASUREMENT` and then drop the original.
+//! If types differ, such a statement is therefore planned separately for each measurement. A copy of raw points is
+//! further split into periods within which the measurement's field types do not change.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -20,8 +20,9 @@ use crate::schema::SchemaView;
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
 pub struct SelectIntoPart<'a> {
     pub output: SelectOutput<'a>,
-    /// Integers are to be stored as floats where the target has floats. InfluxDB and earlier versions computed these
-    /// aggregates as floats, and the targets of continuous queries must continue to accept them.
+    /// True if integers should be stored as floats where the target field is a float. InfluxDB and earlier releases
+    /// computed these aggregates as floats, so the existing targets of continuous queries hold floats and must keep
+    /// accepting the results.
     pub widens_integers: bool,
 }
 
@@ -88,7 +89,7 @@ fn has_conflicting_types<'a>(
     })
 }
 
-/// For each measurement that a statement reads, the statement with no other sources.
+/// Splits a statement into one statement for each measurement that it reads, keyed by measurement name.
 fn split_by_measurement(
     statement: &SelectStatement,
     schema: &dyn SchemaView,
@@ -163,7 +164,7 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds>
     periods.filter(is_selected).collect()
 }
 
-/// The starts of the shard groups in which a field has a different type than in the previous period.
+/// Returns the start time of each shard group in which a field's type differs from its type since the last change.
 fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
     let mut changes = Vec::new();
     let mut period_types: HashMap<String, FieldType> = HashMap::new();

@@ -192,7 +192,8 @@ fn compare<T: ArrowPrimitiveType>(
     len: usize,
     f: impl Fn(T::Native, T::Native) -> bool,
 ) -> Column {
-    // Most comparisons are between a column and a constant. A loop for that case alone is several times as fast.
+    // Most comparisons are between a column and a constant. A dedicated loop for that case is several times faster than
+    // the general one.
     let values = match (l, r) {
         (Numbers::Array(column), Numbers::Scalar(number)) if column.len() == len => {
             let number = *number;
@@ -333,8 +334,8 @@ fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer
     }
 }
 
-/// Applies `op` to booleans. A null counts as false if the other side has a value. `=` and `!=` are both false for a
-/// null.
+/// Applies `op` to booleans. A null counts as false if the other side has a value. However, `=` and `!=` both yield
+/// false if either side is null.
 fn boolean_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
     let ((a, has_a), (b, has_b)) = (boolean_masks(lhs, len), boolean_masks(rhs, len));
     let values = match op {
@@ -403,7 +404,8 @@ mod tests {
             }
             _ => String::new(),
         };
-        // The left side is null, false and true.
+        // Each string covers nine rows. The left side is null, false, then true, for three rows each; within those, the
+        // right side is null, false, true. `-` is a null result.
         assert_eq!(truth_table(BinaryOp::And), "fffffffft");
         assert_eq!(truth_table(BinaryOp::Or), "fftfftttt");
         assert_eq!(truth_table(BinaryOp::BitAnd), "-ffffffft");

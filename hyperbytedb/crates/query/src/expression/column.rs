@@ -26,8 +26,8 @@ pub enum Column {
     Unsigned(UInt64Array),
     String(StringArray),
     Boolean(BooleanArray),
-    /// Values of several types, which occur only in results: a string or boolean column whose gaps `fill(n)` filled
-    /// with a number, as in InfluxDB; values from several subqueries; or lists.
+    /// Values of several types. This occurs only in results: when `fill(n)` fills the gaps in a string or boolean
+    /// column with a number (as in InfluxDB), when the values come from several subqueries, or when they are lists.
     Mixed(Arc<[Value]>),
     /// This many nulls of unknown type.
     Null(usize),
@@ -289,7 +289,7 @@ impl Column {
         Column::from_array(&joined)
     }
 
-    /// Returns true if [`Column::cast`] yields values for this type.
+    /// Returns true if [`Column::cast`] can convert this column to `to` without turning its values into nulls.
     #[must_use]
     pub fn can_cast_to(&self, to: DataType) -> bool {
         let is_number = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
@@ -322,7 +322,7 @@ impl Column {
         }
     }
 
-    /// The memory that the rows occupy, in bytes. Shared buffers count only for the slice.
+    /// The memory that the rows occupy, in bytes. Only this column's slice of a shared buffer is counted.
     #[must_use]
     pub fn bytes(&self) -> usize {
         match self {

@@ -65,7 +65,7 @@ impl MathFunction {
         )
     }
 
-    /// Applies the function. Results that are not a number become null.
+    /// Applies the function. An undefined result is NaN, which the encoders write as null.
     pub(super) fn evaluate(self, args: &[Operand], len: usize) -> Operand {
         let first = match args.first() {
             Some(operand) => operand.clone().into_column(len),

@@ -13,8 +13,8 @@ use crate::error::QueryError;
 /// The maximum size of a compiled pattern, in bytes.
 const MAX_COMPILED_BYTES: usize = 8 << 20;
 
-/// The number of cached patterns. Dashboards send the same patterns again and again, and compiling one takes longer
-/// than a small query.
+/// The number of cached patterns. Dashboards send the same patterns repeatedly, and compiling one takes longer than
+/// running a small query.
 const MAX_CACHED_PATTERNS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 /// The maximum size of a cached pattern, and of its DFA cache, in bytes.
 const MAX_CACHED_PATTERN_BYTES: usize = 256 << 10;

@@ -142,8 +142,8 @@ fn is_literal(expr: &Expr) -> bool {
     )
 }
 
-/// The type of a binary expression. The quotient of two integers has the type integer although its values are floats,
-/// so an outer query truncates it, as in InfluxDB.
+/// Returns the type of a binary expression. As in InfluxDB, the quotient of two integers is typed as an integer even
+/// though its values are floats, so an outer query truncates them.
 pub fn binary_type(
     expr: &Expr,
     op: BinaryOp,

@@ -16,8 +16,8 @@ pub enum Value {
 }
 
 impl Value {
-    /// Converts the value to another type. Numbers convert into each other; floats truncate towards zero, as in
-    /// InfluxDB. Any other value must already have the type.
+    /// Converts the value to another type. Numeric types convert into each other, and floats truncate towards zero, as
+    /// in InfluxDB. Any other value becomes null unless it already has the type.
     #[must_use]
     pub fn cast(&self, to: DataType) -> Value {
         match (to, self) {

@@ -45,8 +45,8 @@ impl TableBuilder {
         self.rows.is_empty()
     }
 
-    /// Returns the table as a chunk. A table without rows has no value columns either, which is how encoders know to
-    /// write its header anyway.
+    /// Returns the table as a chunk. If the table has no rows, the chunk has no value columns. Encoders take that as
+    /// the signal to write the header even though there are no rows.
     #[must_use]
     pub fn finish(self) -> SeriesChunk {
         let width = if self.rows.is_empty() {
@@ -172,7 +172,7 @@ mod tests {
             let markers = bytes.windows(9).filter(|part| part == b"\xa7partial\xc3");
             markers.count()
         };
-        // The first two of three documents are partial, which marks both their series and their result.
+        // Two of the three documents are partial. Each has two markers: one on its series and one on its result.
         assert_eq!(count_partial(false), 4);
         assert_eq!(count_partial(true), 0);
     }

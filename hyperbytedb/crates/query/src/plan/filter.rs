@@ -8,12 +8,12 @@ use crate::expression::column_type;
 use crate::expression::{Expression, compile_regex};
 use crate::schema::TableInfo;
 
-/// The remaining condition for a table.
+/// What remains of a condition after it has been simplified for one table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableFilter {
     MatchAll,
     MatchNone,
-    /// Every reference is either a field of the table, with its type as cast, or one of its tags, with a cast to tag.
+    /// Every reference names either a field of the table and is cast to its type, or a tag and is cast to `tag`.
     Where(Expr),
 }
 
@@ -187,7 +187,7 @@ fn is_tag(expr: &Expr) -> bool {
     )
 }
 
-/// Two tags are only equal if both exist.
+/// Builds the comparison of two tags. They are equal only if both are present.
 fn compare_tags(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
     let binary = |op, lhs: &Expr, rhs: Expr| Expr::Binary {
         op,

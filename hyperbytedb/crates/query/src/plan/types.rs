@@ -10,7 +10,7 @@ use crate::expression::column_type;
 
 /// The fields and tags of all sources of a statement.
 pub(super) struct SourceColumns {
-    /// A field with several types gets the first one by [`precedence`].
+    /// If a field has several types, the type with the lowest [`precedence`] value is used.
     pub fields: BTreeMap<String, DataType>,
     pub tags: BTreeSet<String>,
     /// The extra columns of `top()` and `bottom()` in subqueries. As in InfluxDB, they can be referenced by name, but
@@ -18,7 +18,7 @@ pub(super) struct SourceColumns {
     companions: BTreeMap<String, DataType>,
 }
 
-/// The type with the smallest value wins.
+/// Ranks the types of a field that has several. The type with the lowest rank is used.
 fn precedence(data_type: DataType) -> u8 {
     match data_type {
         DataType::Float => 0,
@@ -75,7 +75,7 @@ impl SourceColumns {
         }
     }
 
-    /// The type of a name. Fields shadow companions, and companions shadow tags.
+    /// Resolves the type of a name. Fields shadow the extra columns of `top()` and `bottom()`, which shadow tags.
     fn data_type(&self, name: &str) -> Option<DataType> {
         let companion = || self.companions.get(name);
         let column_type = self.fields.get(name).or_else(companion).copied();
@@ -83,7 +83,7 @@ impl SourceColumns {
         column_type.or_else(tag)
     }
 
-    /// Assigns each reference without a cast its type.
+    /// Sets the type of each reference that has no explicit cast.
     pub(super) fn resolve(&self, expr: &mut Expr) {
         match expr {
             Expr::VarRef { name, cast } => match (*cast, self.data_type(name)) {

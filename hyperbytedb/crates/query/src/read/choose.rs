@@ -1,7 +1,8 @@
 //! Chooses the executor of each scan.
 //!
 //! The direct reader is the default. A scan goes to ClickHouse if it returns raw points, covers more than
-//! `MIN_CLICKHOUSE_FILTER_ROWS` rows and has a condition on fields, because ClickHouse can skip pages by their bounds.
+//! `MIN_CLICKHOUSE_FILTER_ROWS` rows and has a condition on fields, because ClickHouse can use min/max statistics to
+//! skip pages.
 
 use super::clickhouse::ClickHouseReader;
 use super::clickhouse::filter::{fits_sql_limits, is_translatable};

@@ -9,7 +9,7 @@ pub const SERIES_PER_COST_UNIT: u64 = 16;
 /// The cost of opening a file that was not opened recently.
 pub const FILE_OPEN_COST: u64 = 100;
 
-/// The cost of reading a single row, relative to a row that is read with many others: its whole page must be decoded.
+/// The cost of reading one isolated row, relative to a row in a bulk read. Its whole page must be decoded.
 pub const SINGLE_ROW_COST: u64 = 256;
 
 /// The approximate number of a file's rows in one scan unit.
@@ -28,14 +28,16 @@ pub const COUNT_UNIT_ROWS: u64 = 1_048_576;
 /// The number of values that justifies starting a second thread.
 pub const MIN_PARALLEL_VALUES: u64 = 150_000;
 
-/// The approximate number of rows that are sorted and returned at once. Larger scans are read range by range.
+/// The approximate number of rows that are sorted and returned at once. Larger scans are split into several ranges.
 pub const RANGE_ROWS: u64 = 1_000_000;
 
-/// The number of rows above which scans with a field filter go to ClickHouse, which skips pages by their bounds and
-/// sorts only the remaining rows. With 4,300,000 rows, it took 1.8 times as long as the direct reader.
+/// Scans with a field filter go to ClickHouse if they cover more rows than this. ClickHouse uses min/max statistics to
+/// skip pages, and sorts only the remaining rows. At 4,300,000 rows it still took 1.8 times as long as the direct
+/// reader.
 pub const MIN_CLICKHOUSE_FILTER_ROWS: u64 = 64_000_000;
 
-/// Up to this many selected rows in a file, streaming them to ClickHouse is faster than letting it scan the file.
+/// If at most this many rows of a file are selected, streaming them to ClickHouse is faster than letting it scan the
+/// file.
 pub const MAX_STREAMED_FILE_ROWS: u64 = 200_000;
 
 /// The number of rows up to which ClickHouse is faster with one thread than with several.

@@ -8,8 +8,8 @@ use storage::{Rows, arrow_type, coalesce, convert};
 
 use super::layout::FieldColumn;
 
-/// The values of a field in its own type, row by row. Each value comes from the field's own column, or else from a
-/// column that is converted; it is null if no column has one.
+/// Returns the values of a field, one per row. A value is taken from the column of the field's type if possible, and
+/// is otherwise converted from a column of another type. It is null if no column has one.
 ///
 /// # Errors
 /// When values cannot be converted.

@@ -17,8 +17,8 @@ pub struct ColumnLayout {
     pub fields: DistinctList<FieldColumn>,
 }
 
-/// A field and the columns with its values. The first column has the type to read, the others are converted (such as an
-/// integer read as a float).
+/// A field and the columns that store its values. The column of the requested type comes first. Values from the other
+/// columns are converted, for example from integer to float.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldColumn {
     pub name: String,
@@ -66,7 +66,7 @@ impl ColumnLayout {
         Ok(layout)
     }
 
-    /// Adds all remaining tags, which distinguish points with equal times.
+    /// Adds all remaining tags. They are needed to order points with equal times.
     #[must_use]
     pub fn with_all_tags(mut self, view: &ReadView) -> Self {
         for key in &view.tag_keys {

@@ -10,12 +10,12 @@ use crate::expression::compile_regex;
 use crate::scan::Scan;
 use crate::scan_budget::ScanBudget;
 
-/// The maximum nesting depth of `AND` and `OR` that is used to select series. Rows are always checked against the
-/// whole condition.
+/// The maximum nesting depth of `AND` and `OR` that is used to select series. If a condition is nested more deeply,
+/// each row is also checked against the whole condition.
 const MAX_DEPTH: usize = 200;
 
-/// The part of the filter that applies to series; `None` if the filter does not restrict tags alone. It may match more
-/// series than the filter does, but never fewer.
+/// Extracts the part of the filter that can be evaluated on tags alone; `None` if there is no such part. The result may
+/// match more series than the filter does, but never fewer.
 #[must_use]
 pub fn tag_filter(filter: &Expr) -> Option<SeriesFilter> {
     tag_filter_within(filter, MAX_DEPTH)

@@ -196,7 +196,7 @@ impl SchemaView for EngineSchema {
             only.visit(limit, visit);
             return Ok(());
         }
-        // The first keys overall are among the first keys of each table.
+        // The first `limit` keys overall must be among the first `limit` keys of their own tables.
         let mut keys: BTreeSet<Vec<u8>> = BTreeSet::new();
         for table_series in selected {
             let ids = table_series.first_ids(limit);
@@ -219,7 +219,8 @@ impl SchemaView for EngineSchema {
         selection: SeriesSelection<'_>,
     ) -> Result<usize, QueryError> {
         let mut selected = self.select_series(database, measurement, selection)?;
-        // Each table counts the keys that no later table has. The largest table is last, so none of its keys are read.
+        // To count shared keys once, a key is counted only if no later table has it. The largest table is sorted last,
+        // so its keys never need to be read.
         selected.sort_by_key(TableSeries::len);
         let mut count = 0;
         for (index, table_series) in selected.iter().enumerate() {
@@ -344,7 +345,7 @@ fn visit_values(
             .visit_tag_values(key, series, &mut visit_matching);
         return;
     }
-    // The first values overall are among the first values of each table.
+    // The first `max_values` values overall must be among the first `max_values` values of their own tables.
     let max_values = request.limit.saturating_add(request.offset);
     let mut values: BTreeSet<String> = BTreeSet::new();
     for table_series in selected {
@@ -371,7 +372,7 @@ struct TableSeries {
     series: Option<SeriesSet>,
 }
 
-/// The number of series whose tags are read under one lock.
+/// The number of series whose tags are read each time the lock is taken.
 const SERIES_PER_LOCK: usize = 1024;
 
 impl TableSeries {
@@ -394,12 +395,12 @@ impl TableSeries {
         id.is_some_and(|id| self.series.as_ref().is_none_or(|set| set.contains(id)))
     }
 
-    /// The first series in key order.
+    /// The first `limit` series in key order.
     fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
         self.table.first_series(self.series.as_ref(), limit)
     }
 
-    /// Calls `visit` for the first series, until it returns false.
+    /// Calls `visit` for the first `limit` series, until it returns false.
     fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
         for chunk in self.first_ids(limit).chunks(SERIES_PER_LOCK) {
             // Copies the keys into one buffer, so that the lock is not held during the visits.

@@ -23,7 +23,7 @@ use crate::scan::TimeBounds;
 use crate::transform::Transform;
 use crate::window::TimeBuckets;
 
-/// A function applied to rows.
+/// A function that is applied directly to scanned rows. It is a leaf of the call tree.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LeafCall {
     pub function: ReduceFunction,
@@ -108,7 +108,7 @@ impl CallNode {
                     let series = input.evaluate_transform_input(leaves, input_rows, budget)?;
                     let is_exhausted = series.times.len() < input_rows;
                     let transformed = transform.apply(&series, buckets, budget)?;
-                    // Later rows may still change the last one.
+                    // More input could still change the last output row, so one extra row is required.
                     if is_exhausted || transformed.times.len() > max_rows {
                         return Ok(transformed);
                     }
@@ -118,8 +118,8 @@ impl CallNode {
         }
     }
 
-    /// As [`CallNode::evaluate`], without the rows that have no value. Transformations skip nulls, so filling buckets
-    /// with them would be wasted work.
+    /// Like [`CallNode::evaluate`], but does not add null rows for empty buckets. Transformations skip nulls, so that
+    /// would be wasted work.
     fn evaluate_transform_input(
         &self,
         leaves: &[GroupSeries],
@@ -171,7 +171,7 @@ pub struct GroupValues {
 /// Groups in order.
 pub type GroupStream<'a> = Box<dyn Iterator<Item = Result<GroupValues, QueryError>> + Send + 'a>;
 
-/// The values of some leaves: the indices of the leaves, and a stream with one series for each.
+/// The results of a subset of the leaves. Each group in `groups` has one series for each entry of `leaf_indices`.
 struct LeafStream<'a> {
     leaf_indices: Vec<usize>,
     groups: GroupStream<'a>,
@@ -190,8 +190,8 @@ pub struct Grouping {
 
 /// Reads the sources and computes all leaves, group by group.
 ///
-/// The reader computes the leaves that it supports; the others share one scan for each time range. `aux` contains the
-/// auxiliary columns of the selector, which is then the only leaf.
+/// Leaves are pushed down to the reader if it supports them. The other leaves share one scan per time range. `aux`
+/// holds the auxiliary columns of a selector; if it is not empty, that selector is the only leaf.
 pub fn evaluate_leaves<'a>(
     select: &SelectPlan,
     leaves: &[LeafCall],

@@ -35,8 +35,8 @@ fn cast_fill_value(value: &Value, data_type: Option<DataType>) -> Value {
     }
 }
 
-/// Adds rows for missing buckets to the values of one group, whose times are bucket starts. Returns the first
-/// `max_rows` rows and does not create any after these. A group without values stays empty.
+/// Adds rows for the missing buckets of one group. The times in `series` must be bucket starts. Stops after `max_rows`
+/// rows. A group without values stays empty.
 ///
 /// # Errors
 /// [`QueryError::MemoryLimit`] when there are too many buckets.
@@ -108,7 +108,7 @@ pub fn fill(
 #[derive(Default)]
 struct FillPlan {
     times: Vec<i64>,
-    /// The input row, or for a gap the next input row.
+    /// The index of each row in the input. For a gap, this is the index of the next input row.
     rows: Vec<usize>,
     gaps: Vec<bool>,
 }
@@ -173,9 +173,10 @@ impl FillPlan {
 
     fn interpolate_linear(&self, series: &GroupSeries, buckets: &TimeBuckets) -> Column {
         let mut out = ColumnBuilder::new(series.values.data_type());
-        // Rows without a value count as gaps, but are not filled.
+        // Input rows with a null value stay null, and are skipped when looking for values to interpolate between.
         let has_value = |row: &usize| !series.values.is_null(*row);
-        // The last value before the gap, the first row not yet searched for it, and the next value.
+        // `before` and `after` are the rows of the nearest values on each side of the gap. The search for `before`
+        // resumes at `search_start`.
         let (mut before, mut search_start, mut after) = (None, 0, 0);
         for ((time, row), gap) in self.times.iter().zip(&self.rows).zip(&self.gaps) {
             if !gap {
@@ -206,7 +207,7 @@ impl FillPlan {
     }
 }
 
-/// Times as a number of buckets since 1970.
+/// The position of a gap and of the values on each side of it, counted in buckets since 1970.
 struct GapPosition {
     current: i64,
     before: i64,
@@ -247,8 +248,8 @@ pub fn replace_nulls(column: &Column, value: &Value) -> Column {
     out.finish()
 }
 
-/// Fills the nulls in the columns of a result: with the number of `fill(n)`, or with `fill(previous)` the value of the
-/// previous row. Otherwise they stay null.
+/// Fills the nulls in a result column. `fill(n)` replaces them with `n`, and `fill(previous)` with the value of the
+/// previous row. Other fill modes leave them null.
 pub fn fill_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
     if column.null_count() == 0 {
         return Ok(column);

@@ -17,11 +17,11 @@ const MAX_BUCKETS: u64 = 1_000;
 /// The whole range must be this many times longer than the buckets shown; otherwise all rows are read at once.
 const MIN_RANGE_RATIO: i128 = 4;
 
-/// The values of the buckets shown; `None` if they cannot be computed without reading all rows.
+/// Computes only the buckets that the statement returns. Returns `None` if that requires reading all rows.
 ///
-/// The values in a bucket must not depend on other buckets. One such dependency is whether a function has any value at
-/// all, because InfluxDB does not fill empty buckets if it has none. Each function must therefore have a value in the
-/// rows read here.
+/// This works only if the values in a bucket do not depend on other buckets. Filling is one such dependency: InfluxDB
+/// fills empty buckets only if the function has a value somewhere in the time range. Each function must therefore have
+/// a value in the rows read here.
 ///
 /// # Errors
 /// Fails if a scan fails.
@@ -64,7 +64,8 @@ pub fn compute_groups(
     let groups = groups.collect::<Result<Vec<GroupValues>, _>>()?;
     let min_values = match scope.fill {
         Fill::Null | Fill::Number(_) if has_start => 1,
-        // Empty buckets are shown from the first point on, which may precede the time range read here.
+        // Without a lower bound, filling starts at the first point, which may be outside the range read here. With
+        // `fill(none)`, empty buckets do not count towards the limit. In both cases every bucket needs a value.
         _ => usize::try_from(bucket_count).unwrap_or(usize::MAX),
     };
     let is_complete = |group: &GroupValues| {

@@ -139,7 +139,8 @@ impl CallBuilder {
         }
     }
 
-    /// Wraps the input in a bucket step. A selector on its own keeps the times of its points unless there are buckets.
+    /// Wraps the input in a bucket step. Without `GROUP BY time`, a lone selector is left unwrapped, so that it keeps
+    /// the time of its point.
     fn wrap_aggregate(&self, input: CallNode, fill: Fill, time: TimeBounds) -> CallNode {
         if self.is_lone_selector && self.interval.is_none() {
             return input;

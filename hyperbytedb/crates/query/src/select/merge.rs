@@ -9,8 +9,8 @@ use crate::blocks::apply_direction;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 
-/// Returns one row for each time at which any function has a value; the others are null in that row. The columns are
-/// the functions' values, followed by the auxiliary columns if there is only one function.
+/// Returns one row for each time at which any function has a value. Functions without a value at that time are null.
+/// The columns are the functions' values, followed by the auxiliary columns if there is only one function.
 pub(super) fn join_by_time(
     mut series: Vec<GroupSeries>,
     ascending: bool,

@@ -12,12 +12,12 @@ use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{AggregateCall, AggregateFunction, FieldRef, Scan, ScanOutput};
 use crate::shard::shard_range;
 
-/// The groups that remain after `SLIMIT` and `SOFFSET`; `None` if all remain, or if the groups of a subquery are
-/// unknown until it runs.
+/// Returns the groups that remain after `SLIMIT` and `SOFFSET`. Returns `None` if neither is set, or if a source is a
+/// subquery, whose groups are unknown until it runs.
 ///
-/// InfluxDB counts the groups in its index before it reads any point. It counts each group that has a series in the
-/// shard groups of the range and whose tags match the condition, in the order of their encoded tags. Groups without
-/// values count too.
+/// InfluxDB applies these limits to its index, before it reads any point. A group counts if its tags match the
+/// condition and it has a series in a shard group that overlaps the time range, even if the group returns no values.
+/// Groups are counted in the order of their encoded tags.
 pub(super) fn limited_groups(
     select: &SelectPlan,
     scope: &SelectScope,
@@ -54,7 +54,7 @@ pub(super) fn limited_groups(
     Ok(Some(selected.collect()))
 }
 
-/// Keeps the blocks of the given groups, or of the groups that remain after `SLIMIT` and `SOFFSET`.
+/// Keeps only the blocks of `groups`. If `groups` is `None`, applies `SLIMIT` and `SOFFSET` to the stream instead.
 pub(super) fn limit_groups<'a>(
     select: &SelectPlan,
     groups: Option<Arc<BTreeSet<GroupKey>>>,
@@ -69,7 +69,7 @@ pub(super) fn limit_groups<'a>(
     }
 }
 
-/// The groups of a table that have a point in the shard groups of the range.
+/// The groups of a table that have a point in a shard group that overlaps the time range.
 fn table_groups(
     table: &SourceTable,
     select: &SelectPlan,

@@ -37,7 +37,7 @@ pub struct ColumnRequest {
     pub name: String,
     /// `None` if no source has the column.
     pub data_type: Option<DataType>,
-    /// True for a tag by which subqueries are also grouped, although their results do not show it.
+    /// True for a tag that subqueries must group by but do not return.
     pub hidden: bool,
 }
 
@@ -70,14 +70,15 @@ pub struct RowRequest {
     pub limit: Option<u64>,
     /// The `GROUP BY time` interval for a subquery that has none of its own.
     pub interval: Option<Interval>,
-    /// Keeps values that cannot be converted to the requested type. Rows that are returned as they are may mix several
-    /// types in one column.
+    /// If true, values that cannot be converted to the requested type are kept. Raw queries allow this, so one of their
+    /// columns may mix several types.
     pub allow_mixed_types: bool,
     /// True if the rows of each group must be sorted by time even if a subquery orders them otherwise.
     pub sorted_by_time: bool,
-    /// Indices of columns that are truncated, in all groups, at the first value that a subquery returns outside `time`.
+    /// Indices of the columns to truncate. Once a subquery returns a value outside `time` in such a column, that value
+    /// and all later ones become null, including those of later groups.
     pub bounded_columns: Vec<usize>,
-    /// Allows tables to return only these rows. The field is an index into `columns`.
+    /// If set, tables may omit rows that are not in the top or bottom N. Its `field` is an index into `columns`.
     pub top_n: Option<TopN>,
 }
 
@@ -159,8 +160,8 @@ fn table_rows<'a>(
     Box::new(tables.into_iter().flat_map(scan_measurement))
 }
 
-/// The field to read from a table for a requested type. The values may still need a cast: floats, for example, are
-/// always read as floats.
+/// Chooses the field to read from a table for a requested type. The caller may still have to cast the values. For
+/// example, a float field is read as a float even if an integer is requested.
 pub fn readable_field(
     table: &SourceTable,
     name: &str,
@@ -339,8 +340,8 @@ fn empty_to_null(column: &Column) -> Column {
     }
 }
 
-/// Runs a scan. The blocks have the columns after `time`. The groups of a descending scan are returned in descending
-/// order.
+/// Runs a scan. The columns of each block are the scan's columns after `time`. A descending scan also returns its
+/// groups in descending order.
 pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<BlockStream<'a>, QueryError> {
     if scan.time.min > scan.time.max {
         return Ok(Box::new(std::iter::empty()));
@@ -413,7 +414,7 @@ fn split_by_group(
     Ok(blocks)
 }
 
-/// Finds the end of a group's rows with an exponential search, because they are adjacent.
+/// Finds the end of the group that begins at `start`. Its rows are adjacent, so an exponential search works.
 fn end_of_run(start: usize, rows: usize, is_same_group: &impl Fn(usize, usize) -> bool) -> usize {
     let (mut low, mut step) = (start, 1);
     while low + step < rows && is_same_group(start, low + step) {

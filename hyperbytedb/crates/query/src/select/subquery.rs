@@ -135,7 +135,8 @@ fn filter_blocks<'a>(
     })))
 }
 
-/// Maps the names of a subquery's select items, before deduplication, to their column indices.
+/// Maps the names of a subquery's select items to their column indices. Uses the names from before duplicates were
+/// renamed; if a name repeats, its first column wins.
 fn column_indices(inner: &SelectPlan) -> HashMap<&str, usize> {
     let names = inner.fields.iter().flat_map(|item| {
         let aux_names = companion_args(&item.expr).iter().map(|aux| match aux {
@@ -288,7 +289,7 @@ fn regroup<'a>(
         parts.push((Arc::new(key), block));
     }
     let ascending = regrouping.ascending;
-    // The sort is stable, because the subquery's groups are already in order.
+    // The sort must be stable, to preserve the order of the subquery's groups.
     parts.sort_by(|a, b| apply_direction(a.0.cmp(&b.0), ascending));
     let by_series = regrouping.by_series;
     let mut parts = parts.into_iter().peekable();

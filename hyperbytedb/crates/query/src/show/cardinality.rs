@@ -55,7 +55,7 @@ enum CountTarget<'t> {
 }
 
 impl CountTarget<'_> {
-    /// The objects of this kind in one series.
+    /// Returns the items that one series contributes to the count.
     fn items(&self, tags: &[TagPair<'_>]) -> Vec<String> {
         match self {
             CountTarget::Series => vec![points::series_key("", tags)],
@@ -275,7 +275,7 @@ impl ShowContext<'_> {
         Ok(groups)
     }
 
-    /// Counts the measurements of each group of series.
+    /// Groups the series by `keys` and counts the measurements in each group.
     fn measurements_by_group(
         &self,
         (database, policy): &(String, String),

@@ -18,12 +18,12 @@ pub(super) fn names_cast_to_tag(condition: &Expr) -> Vec<String> {
     names
 }
 
-/// Returns true for a name with a cast that only a field can have.
+/// Returns true if the expression is a reference with a field cast, that is, any cast other than `::tag`.
 pub(super) fn is_cast_to_field(expr: &Expr) -> bool {
     matches!(expr, Expr::VarRef { cast: Some(cast), .. } if *cast != DataType::Tag)
 }
 
-/// Replaces each comparison that casts a name to a field by a constant.
+/// Replaces each comparison in which an operand has a field cast with the constant `value`.
 pub(super) fn replace_field_comparisons(condition: &Expr, value: bool) -> Expr {
     let replace_child =
         |child: &Expr| Box::new(ensure_stack(|| replace_field_comparisons(child, value)));

@@ -11,7 +11,8 @@ use crate::schema::{SeriesSelection, TagValuesRequest};
 use super::ShowContext;
 use super::casts::{names_cast_to_tag, replace_field_comparisons};
 
-/// A condition on tags. The tag `_name` is the measurement, `_tagKey` the listed key.
+/// A condition on tags. The pseudo-tag `_name` stands for the measurement name, and `_tagKey` for the tag key that is
+/// being listed.
 pub(super) struct TagPredicate {
     filter: SeriesFilter,
     /// The names cast with `::tag`, which refer to a tag even if a field has the same name.
@@ -54,8 +55,8 @@ impl TagPredicate {
         TagPredicate::build_with(condition, build)
     }
 
-    /// The condition of a statement that counts. A comparison that tags do not support matches no series instead of
-    /// failing. A comparison of two tags requires that both exist, or with `!=` that only one does.
+    /// Builds the condition of a statement that counts. A comparison that tags do not support matches no series instead
+    /// of failing. Between two tags, `=` matches if both are present and equal, and `!=` matches in all other cases.
     ///
     /// # Errors
     /// [`QueryError::Invalid`] when the expression is not a condition.
@@ -64,8 +65,8 @@ impl TagPredicate {
         TagPredicate::build_with(condition.as_ref(), build_for_count)
     }
 
-    /// Also requires that a series has every tag that is compared, even with `!=` and `!~`. No measurement has a tag
-    /// `_name`.
+    /// Additionally requires a series to have every tag that the condition compares, even with `!=` and `!~`.
+    /// Comparisons with `_name` become false, because it is not a real tag.
     pub(super) fn require_tags_present(self) -> TagPredicate {
         TagPredicate {
             filter: require_tags_present(self.filter),
@@ -73,8 +74,8 @@ impl TagPredicate {
         }
     }
 
-    /// The condition on the listed series of a measurement. Comparisons with fields match every series, as in InfluxDB,
-    /// because they restrict points.
+    /// Returns the filter that selects which series of a measurement are listed. As in InfluxDB, comparisons with
+    /// fields match every series, because they filter points and not series.
     pub(super) fn listing_filter(
         &self,
         measurement: &str,
@@ -104,7 +105,7 @@ impl TagPredicate {
         }
     }
 
-    /// Returns true if the measurement matches the comparisons with its name.
+    /// Returns true if the measurement satisfies the comparisons with `_name`.
     pub(super) fn matches_name(&self, measurement: &str) -> bool {
         let name_filter = extract_comparisons(&self.filter, &|keys| {
             keys.iter().any(|key| key == MEASUREMENT_KEY)
@@ -129,7 +130,7 @@ impl TagPredicate {
         })
     }
 
-    /// Returns true if the condition matches one tag while all others are empty.
+    /// Returns true if the condition matches a series whose only tag is `key` with the given `value`.
     pub(super) fn matches_single_tag(&self, measurement: &str, key: &str, value: &str) -> bool {
         self.filter.matches(&|tag_key| match tag_key {
             MEASUREMENT_KEY => measurement,
@@ -138,8 +139,8 @@ impl TagPredicate {
         })
     }
 
-    /// Returns true if a measurement as a whole matches: `=` requires a series with the value, `!=` requires none.
-    /// A measurement without the tag matches neither.
+    /// Returns true if a measurement as a whole matches. `=` matches if any series has the tag value, and `!=` matches
+    /// if no series has it. A measurement without the tag matches neither.
     ///
     /// # Errors
     /// When points cannot be read.
@@ -230,7 +231,7 @@ impl ShowContext<'_> {
     }
 }
 
-/// Descends one level and fails at the maximum nesting.
+/// Returns the remaining depth one level down. Fails if the nesting limit is exceeded.
 fn descend(depth_left: usize) -> Result<usize, QueryError> {
     let remaining = depth_left.checked_sub(1);
     remaining.ok_or_else(|| {
@@ -376,7 +377,7 @@ fn without_fields(filter: &SeriesFilter, is_field: &dyn Fn(&str) -> bool) -> Ser
     }
 }
 
-/// Removes the comparisons with the listed key from a condition.
+/// Replaces the comparisons with `_tagKey` by `true`.
 fn without_tag_key(filter: &SeriesFilter) -> SeriesFilter {
     let map_parts = |parts: &[SeriesFilter]| parts.iter().map(without_tag_key).collect();
     match filter {
@@ -394,7 +395,7 @@ fn without_tag_key(filter: &SeriesFilter) -> SeriesFilter {
     }
 }
 
-/// The part of a condition that consists of the comparisons with matching keys.
+/// Keeps only the comparisons whose keys satisfy `keys_match`. Returns `None` if there are none.
 fn extract_comparisons(
     filter: &SeriesFilter,
     keys_match: &dyn Fn(&[String]) -> bool,
@@ -473,7 +474,7 @@ fn invalid(message: &str) -> QueryError {
     QueryError::Invalid(message.to_owned())
 }
 
-/// Evaluates the comparisons with the measurement's name.
+/// Substitutes the measurement's name for `_name` and evaluates those comparisons.
 fn bind_measurement(filter: &SeriesFilter, measurement: &str) -> SeriesFilter {
     let map_parts = |parts: &[SeriesFilter]| -> Vec<SeriesFilter> {
         parts

@@ -117,7 +117,7 @@ impl ShowContext<'_> {
         let max_keys = page_end(statement.limit, statement.offset);
         let time = time_bounds(range);
         let named_policy = self.named_policy(&database, &statement.sources)?;
-        // A statement without a policy refers to the default policy only if it has a condition on time.
+        // If no policy is named, all policies are listed. With a condition on time, only the default policy is.
         let listed_policy = named_policy.or_else(|| time.map(|_| policy));
         let mut keys: Vec<String> = Vec::new();
         for name in self.matching_measurements(&database, listed_policy.as_deref(), &measurements) {
@@ -172,7 +172,8 @@ impl ShowContext<'_> {
         Ok(out)
     }
 
-    /// The condition on a measurement's listed series. The field names are only read if there is a condition.
+    /// Returns the filter that selects which series of a measurement are listed. Field names are loaded only if there
+    /// is a condition.
     pub(super) fn listing_filter(
         &self,
         predicate: &TagPredicate,

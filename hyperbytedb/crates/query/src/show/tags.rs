@@ -50,7 +50,7 @@ impl KeyFilter {
     }
 }
 
-/// Rejects comparisons between two tags. Usually, the second one is a string in double quotes by mistake.
+/// Rejects comparisons between two tags. These are usually a mistake: a string was put in double quotes.
 fn check_quotes(condition: Option<&Expr>) -> Result<(), QueryError> {
     match condition {
         Some(Expr::Paren(inner)) => ensure_stack(|| check_quotes(Some(inner))),
@@ -75,8 +75,8 @@ fn check_quotes(condition: Option<&Expr>) -> Result<(), QueryError> {
     }
 }
 
-/// Moves the comparisons with `value` out of the top level of a condition. Since InfluxDB 1.7, `value` refers to the
-/// listed tag values.
+/// Splits a condition at its top-level `AND`s, and returns the terms that do not refer to `value` and the terms that
+/// do. Since InfluxDB 1.7, `value` refers to the tag values being listed.
 fn split_value_conditions(condition: Option<Expr>) -> (Option<Expr>, Option<Expr>) {
     let Some(mut condition) = condition else {
         return (None, None);

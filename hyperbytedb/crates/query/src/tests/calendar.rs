@@ -29,7 +29,7 @@ fn values(db: &MemoryDatabase, query: &str) -> String {
 
 #[test]
 fn monthly_derivative_is_the_change_per_bucket() {
-    // The ends of January to March and of May, and a day of the next year.
+    // One point on the last day of January, February, March and May, and one in the next year.
     let days = [
         (30, 100.0),
         (58, 162.0),

@@ -205,7 +205,7 @@ fn times_are_rfc3339_in_every_format_when_epoch_is_text() {
     encoder.write_chunk(&chunks[0], &mut out);
     encoder.end_statement(None, &mut out);
     encoder.finish(&mut out);
-    // A string of 22 bytes.
+    // 0xb6 is the MessagePack header of a 22-byte string.
     let expected = [b"\xb6", text.as_bytes()].concat();
     assert!(
         out.windows(expected.len()).any(|window| window == expected),

@@ -16,7 +16,7 @@ fn fill_without_a_time_range_is_stopped_by_the_memory_limit() {
     );
 }
 
-/// There are more than 10^12 millisecond buckets since 1970.
+/// There are more than 10^12 millisecond buckets since 1970, far too many to create them all.
 #[test]
 fn buckets_beyond_limit_are_not_created() {
     let db = sample_database();

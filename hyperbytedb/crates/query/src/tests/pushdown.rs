@@ -6,7 +6,8 @@ use super::memory::MemoryDatabase;
 use super::{SECOND, run};
 use crate::expression::value::Value;
 
-/// Host, second, float (a multiple of 0.25, so that sums are exact in any order) and integer.
+/// A test point: host, time in seconds, float field and integer field. The float is given in units of 0.25, so that
+/// sums are exact in any order.
 type Point = (u8, i64, Option<i32>, Option<i64>);
 
 fn database_with_points(points: &[Point]) -> MemoryDatabase {

@@ -23,7 +23,8 @@ const TEMPLATES: &[&str] = &[
     "SHOW TAG VALUES WITH KEY = region WHERE {{<host>} = {'c'}} OR {{<region>} = {'x'}}",
 ];
 
-/// The replacements for a template's marks: the opening mark, the text before, and the text after.
+/// The ways to decorate a marked part of a template. Each entry holds the opening mark that it applies to, the text to
+/// insert before the part, and the text to insert after it.
 const DECORATIONS: &[(char, &str, &str)] = &[
     ('{', "(", ")"),
     ('{', "(((", ")))"),
@@ -34,7 +35,8 @@ const DECORATIONS: &[(char, &str, &str)] = &[
     ('[', "", "::float"),
 ];
 
-/// Removes the marks of a template. Those that begin at a chosen position are replaced by the decoration.
+/// Renders a template. Marked parts whose position satisfies `is_chosen` get the decoration; all other marks are
+/// removed.
 fn render(
     template: &str,
     decoration: (char, &str, &str),

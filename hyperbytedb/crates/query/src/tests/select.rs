@@ -275,7 +275,7 @@ fn wildcards_are_expanded() {
     )]);
 }
 
-/// This is an error in InfluxDB 1.6 and an offset in later versions.
+/// InfluxDB 1.6 rejects a timestamp here. Later versions use it as the offset.
 #[test]
 fn group_by_time_accepts_timestamp_as_offset() {
     let db = sample_database();

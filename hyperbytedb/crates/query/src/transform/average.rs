@@ -149,7 +149,7 @@ impl ExponentialAverage {
 /// Kaufman's efficiency ratio: the net change divided by the sum of all changes.
 #[derive(Debug, Clone)]
 struct EfficiencyRatio {
-    /// A ring buffer of the last prices and their changes.
+    /// A ring buffer of the most recent values, each with its change from the previous value.
     points: Vec<(f64, f64)>,
     noise: f64,
     count: usize,

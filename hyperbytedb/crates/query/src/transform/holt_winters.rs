@@ -6,7 +6,7 @@ use crate::error::QueryError;
 const MAX_ITERATIONS: usize = 1000;
 /// A search ends when the errors at its vertices differ by less than this.
 const EPSILON: f64 = 1.0e-4;
-/// The initial values of the searches: each combination for the four parameters is tried.
+/// The starting values for the smoothing factors. A search is run for each way to assign them to the four factors.
 const INITIAL_FACTORS: [f64; 2] = [0.3, 0.7];
 /// The maximum number of values between the first and the last one, including gaps.
 const MAX_VALUES: i64 = 1 << 20;
@@ -30,7 +30,8 @@ fn round_to(time: i64, every: i64) -> i64 {
 /// first.
 ///
 /// # Errors
-/// When `check` fails. It is called before each pass over the values, of which there may be tens of thousands.
+/// When `check` fails. `check` is called before each pass over the values, and fitting can take tens of thousands of
+/// passes.
 pub(super) fn forecast(
     points: &[(i64, f64)],
     horizon: usize,
@@ -93,7 +94,8 @@ fn resample(points: &[(i64, f64)], every: i64) -> Vec<f64> {
 }
 
 impl HoltWintersModel {
-    /// Initial estimates of the level, the trend and the seasons, after four slots for the smoothing factors.
+    /// Returns the initial parameters: four placeholders for the smoothing factors, followed by estimates of the level,
+    /// the trend and the seasonal components.
     fn initial_parameters(&self) -> Vec<f64> {
         let observed = &self.observed;
         let m = self.season;
@@ -129,7 +131,7 @@ impl HoltWintersModel {
         let mut start = self.initial_parameters();
         let mut best: Option<(f64, Vec<f64>)> = None;
         let mut check_result = Ok(());
-        // After a failed check, every error is infinite, which ends the search soon.
+        // Once `check` has failed, the objective always returns infinity, so that the search ends quickly.
         let mut objective = |parameters: &mut [f64]| {
             if check_result.is_ok() {
                 check_result = check();
@@ -159,8 +161,8 @@ impl HoltWintersModel {
         Ok(best.map_or(start, |(_, parameters)| parameters))
     }
 
-    /// The values of the observed steps and of `horizon` more. Clamps the smoothing factors to between 0 and 1, and
-    /// advances the seasons.
+    /// Runs the model over the observed steps and `horizon` more, and returns its values. Modifies `parameters`: clamps
+    /// the smoothing factors to between 0 and 1, and updates the seasonal components.
     fn run(&self, horizon: usize, parameters: &mut [f64]) -> Vec<f64> {
         for factor in &mut parameters[..4] {
             *factor = factor.clamp(0.0, 1.0);
@@ -241,7 +243,7 @@ fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f6
         }
     }
     let best = best_index(&values, |a, b| a < b);
-    // The last evaluation advances the seasons, so the point is copied first.
+    // Evaluating `f` modifies the seasonal components of the point, so copy the point first.
     let point = vertices[best].clone();
     (f(&mut vertices[best]), point)
 }
@@ -257,8 +259,9 @@ fn best_index(values: &[f64], is_better: impl Fn(f64, f64) -> bool) -> usize {
     best
 }
 
-/// One iteration: reflects the worst vertex through the centroid of the others. Expands if that is an improvement,
-/// contracts if it is not, and otherwise shrinks all vertices towards the best.
+/// Runs one iteration. Reflects the worst vertex through the centroid of the others. Expands if the reflected point is
+/// the new best, and contracts if it would still be the worst. If contracting does not help, shrinks all vertices
+/// towards the best.
 fn simplex_step(
     f: &mut dyn FnMut(&mut [f64]) -> f64,
     vertices: &mut [Vec<f64>],

@@ -16,7 +16,7 @@ impl MonthBuckets {
     /// The index of the bucket that contains a time.
     pub fn index(&self, time: i64) -> i64 {
         let local = i128::from(time) + i128::from(self.zone.map_or(0, |zone| zone.offset(time)));
-        // The number of days in 64 bits of nanoseconds always fits.
+        // An i64 of nanoseconds always converts to a number of days that fits in an i64.
         let day = local.div_euclid(i128::from(DAY_NS)) as i64;
         let mut index = month_from_days(day).div_euclid(self.length);
         // If clocks are set back across midnight, the last day of the month occurs again.

@@ -53,7 +53,7 @@ fn day_with_clock_change_has_23_or_25_hours() {
         bucket_hours(&from_eight, OCTOBER_21 + 2 * DAY + 6 * HOUR, 4),
         [24, 25, 24, 24]
     );
-    // Days that begin with the repeated hour, and with the skipped one.
+    // Days that begin at 02:00, the hour that is skipped in March and repeated in October.
     let from_two = buckets(DAY, 2 * HOUR, rome, true);
     assert_eq!(
         bucket_hours(&from_two, MARCH_25 + 3 * DAY + HOUR, 3),

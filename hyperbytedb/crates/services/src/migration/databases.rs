@@ -1,7 +1,7 @@
 //! Plans the changes that sync databases, policies and subscriptions with the old server. Does no I/O.
 //!
-//! Only objects that the migration has created are changed or dropped. A plan covers what can be decided from the
-//! current schema: the policies of a new database are created by the next plan.
+//! Only objects that the migration has created are changed or dropped. A plan contains only the changes that can be
+//! decided from the current schema. For example, the policies of a new database are created by the next plan.
 
 use migration_protocol::{SourceDatabase, SyncRequest, describe_duration};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
@@ -142,7 +142,8 @@ impl DatabasePlanner<'_> {
         self.sync_subscriptions(plan);
     }
 
-    /// Client tombstones would be dropped with the database, but are needed if the old server creates it again.
+    /// Returns true if clients have deleted data from the database. Dropping it would discard their tombstones, which
+    /// are still needed if the old server recreates the database.
     fn has_client_deletes(&self) -> bool {
         let mut tombstones = self.schema.tombstones(self.database.stored_name()).iter();
         tombstones.any(|record| record.tombstone.floor == Version::ZERO)
@@ -170,7 +171,7 @@ impl DatabasePlanner<'_> {
         let (record, database) = (self.policy_record(name), self.database.name.clone());
         let mut policy = record.edits.with_defaults(source);
         if let Some(duration) = policy.duration_ns.filter(|duration| *duration > 0) {
-            // One of the two durations may come from a client and the other from the old server.
+            // The shard duration may exceed the policy's duration if a client set one and the old server the other.
             policy.shard_duration_ns = policy.shard_duration_ns.map(|shard| shard.min(duration));
         }
         let desired = Policy::new(name, &policy, Version::ZERO)?;
@@ -185,7 +186,7 @@ impl DatabasePlanner<'_> {
             (None, _) => plan.changes.push(SchemaChange::CreatePolicy { database, name, policy }),
             (Some(existing), _) if existing.has_same_options(&desired) => {}
             (Some(_), Ownership::Migration) => {
-                // Without a value, ALTER would leave a limit in place.
+                // Set these explicitly, because ALTER leaves an option unchanged if it has no value.
                 policy.future_limit_ns = Some(desired.future_limit_ns);
                 policy.past_limit_ns = Some(desired.past_limit_ns);
                 policy.shard_duration_ns = Some(desired.shard_duration_ns);
@@ -258,8 +259,9 @@ impl DatabasePlanner<'_> {
         }
     }
 
-    /// Subscriptions are created at the start, because InfluxDB's subscribers do not see the writes of clients that
-    /// have switched over. They do not receive migrated points, which InfluxDB has already delivered.
+    /// Subscriptions are created at the start of the migration, because clients that have switched to this node no
+    /// longer reach subscribers through InfluxDB. Migrated points are not forwarded, since InfluxDB has already
+    /// delivered them.
     fn sync_subscriptions(&self, plan: &mut SchemaPlan) {
         if !self.request.includes_subscriptions {
             return;

@@ -101,7 +101,9 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     Ok(())
 }
 
-/// Files contain the server's ID. A URL does not reveal it, so any shared fingerprint, such as a shard, is a match.
+/// Returns true if two sets of fingerprints come from the same InfluxDB server. If both contain a server ID, the IDs
+/// decide. The ID can only be read from files and not over HTTP, so otherwise any shared fingerprint, such as a shard,
+/// counts as a match.
 fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> bool {
     let has_kind = |fingerprints: &BTreeSet<String>, kind: &str| {
         fingerprints
@@ -112,7 +114,7 @@ fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> boo
     if has_kind(recorded, "cluster:") && has_kind(actual, "cluster:") {
         return shared.any(|fingerprint| fingerprint.starts_with("cluster:"));
     }
-    // A server without shards had nothing that could be lost.
+    // If the recorded server had no shards, no copied data can be lost, so any server is accepted.
     shared.next().is_some() || !has_kind(recorded, "shard:")
 }
 

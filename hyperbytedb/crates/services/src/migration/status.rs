@@ -4,7 +4,7 @@ use migration_protocol::{DatabaseStatus, MigrationStatus, PolicyStatus};
 use storage::Schema;
 use storage::migration::Ownership;
 
-/// `as_of_ns` is the time of the source that the caller wants to compare with.
+/// Describes the migration relative to a source that was captured at `as_of_ns`.
 pub fn describe(schema: &Schema, as_of_ns: i64) -> MigrationStatus {
     let mut status = MigrationStatus::default();
     for database in schema.databases.values() {

@@ -1,4 +1,5 @@
-//! Plans the changes that sync users with the old server, with the changes of clients applied on top. Does no I/O.
+//! Plans the changes that sync users with the old server. Changes that clients made on this node take precedence. Does
+//! no I/O.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
@@ -158,7 +159,8 @@ fn sync_privileges(
             .map(|edit| edit.apply(base.unwrap_or(Privilege::None)))
             .or(base);
         let current = user.privileges.get(database).copied();
-        // InfluxDB lists a revoked privilege, but an entry here can only be emptied, not removed.
+        // A privilege entry can be emptied but not removed, so an empty entry is treated as equal to a missing one.
+        // InfluxDB also keeps listing revoked privileges.
         if current == desired || (current, desired) == (Some(Privilege::None), None) {
             continue;
         }

@@ -1,8 +1,9 @@
 //! Metrics for Prometheus. Each name is defined next to the code that updates it. [`table`] lists all of them and is
 //! also the source of `docs/metrics.md`.
 //!
-//! Labels have few values, and none that a client chooses. A scrape must work on an overloaded node, so it takes no
-//! query permit and no thread, and waits only milliseconds for the locks that writes and queries hold.
+//! Labels have low cardinality, and their values never come from clients. A scrape must work on an overloaded node, so
+//! it needs neither a query permit nor an extra thread. It waits at most a few milliseconds for locks held by writes
+//! and queries.
 
 mod scrape;
 pub mod table;

@@ -6,8 +6,8 @@ use storage::Engine;
 use super::diagnostics::Diagnostics;
 use super::statistics::{Statistics, collect, resident_bytes};
 
-/// The whole document: `system`, `cmdline`, `memstats`, and each group of counters under its name, with the name of its
-/// database if it has one.
+/// Builds the whole document: `system`, `cmdline`, `memstats`, and one member for each group of counters. A group's key
+/// is its name, followed by the value of its first tag if it has one, as in `database:telegraf`.
 #[must_use]
 pub fn debug_vars(statistics: &Statistics, engine: &Engine, diagnostics: &Diagnostics) -> Value {
     let mut document = Map::new();

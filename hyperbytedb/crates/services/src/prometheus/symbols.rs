@@ -8,7 +8,7 @@ use prost::Message;
 use super::messages::{Label, Sample, TimeSeries, WriteRequest};
 use super::{NAME_LABEL, PrometheusError, decompress};
 
-/// The bytes that version 1 needs for a label besides its name and value: three field numbers and three lengths.
+/// The encoding overhead of a label in version 1: three field numbers and three lengths.
 const LABEL_OVERHEAD_BYTES: usize = 6;
 
 /// A remote write of version 2.
@@ -32,7 +32,7 @@ struct WireRequest {
 /// `io.prometheus.write.v2.TimeSeries`.
 #[derive(Message)]
 struct WireSeries {
-    /// Symbol indices, in pairs of a label's name and its value.
+    /// Indices into the symbol table. Each label uses two: one for its name and one for its value.
     #[prost(uint64, repeated, tag = "1")]
     label_refs: Vec<u64>,
     #[prost(message, repeated, tag = "2")]
@@ -98,7 +98,8 @@ impl SymbolRequest {
 mod tests {
     use super::*;
 
-    /// Appends a short field, independently of the field numbers that the messages declare.
+    /// Appends a short length-delimited field. It is encoded by hand, so that the test does not depend on the field
+    /// numbers declared in the message structs.
     fn put_bytes(number: u8, bytes: &[u8], out: &mut Vec<u8>) {
         out.extend([number << 3 | 2, u8::try_from(bytes.len()).unwrap()]);
         out.extend(bytes);

@@ -10,8 +10,8 @@ use super::{NAME_LABEL, VALUE_FIELD};
 /// The measurement of series without a name, as in InfluxDB.
 const UNNAMED_MEASUREMENT: &str = "prom_metric_not_specified";
 
-/// Converts the samples to points with times in nanoseconds, and returns the number of dropped samples. InfluxDB does
-/// not support NaN, infinity, or times after the year 2262.
+/// Converts the samples to points with times in nanoseconds. Also returns the number of samples that were dropped
+/// because InfluxDB does not support them: NaN, infinity, and times after the year 2262.
 #[must_use]
 pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
     let mut tables: BTreeMap<String, MeasurementRows> = BTreeMap::new();

@@ -50,7 +50,7 @@ pub struct ExecutionOutcome<'a> {
     pub error: Option<&'a str>,
 }
 
-/// The digests of the statement and of its database.
+/// The digest of the statement and the digest of the database name.
 type SummaryKey = (StatementDigest, StatementDigest);
 
 /// All entries of the process.

@@ -181,8 +181,8 @@ impl<'a> StatementTracker<'a> {
     }
 }
 
-/// The statement with its literals, unless they may contain credentials. Passwords are never printed, but the address
-/// of a subscription may hold one, too.
+/// Returns the sample text of a statement, which normally includes its literals. Formatting always hides user
+/// passwords, but a subscription's URL may also contain one, so subscriptions use the normalised text.
 fn sample(statement: &Statement, normalised: &str) -> String {
     match statement {
         Statement::CreateSubscription(_) => normalised.to_string(),

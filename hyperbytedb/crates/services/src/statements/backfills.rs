@@ -1,4 +1,4 @@
-//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`; the crate `continuous-queries` computes them.
+//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`. The crate `continuous-queries` does the work.
 
 use std::collections::{HashMap, HashSet};
 
@@ -38,7 +38,7 @@ pub fn start(
 /// Cancels the backfill of a continuous query.
 ///
 /// # Errors
-/// When there is no such query, the user lacks one of its privileges, or no backfill of it is running.
+/// When there is no such query, the user lacks a privilege that the query needs, or it has no running backfill.
 pub fn kill(
     (database, name): (&str, &str),
     identity: &Identity,
@@ -48,8 +48,8 @@ pub fn kill(
     apply_step(database, name, BackfillStep::Cancel, schema_changer)
 }
 
-/// A stored query that the user could execute as a `SELECT … INTO`. A backfill runs with the privileges of the query's
-/// owner, and must not lend them to whoever starts it.
+/// Returns a stored continuous query if the user would be allowed to run its `SELECT … INTO` directly. A backfill runs
+/// with the privileges of the query's owner, so without this check anyone who starts one could use those privileges.
 ///
 /// # Errors
 /// When there is no such query, or the user lacks a privilege. The error does not reveal the text of the query.
@@ -165,7 +165,7 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
         "points_written",
         "error",
     ];
-    // Checking privileges parses every query, so the schema is not locked meanwhile.
+    // Checking privileges parses every query, so work on a copy to avoid holding the schema lock.
     let databases: Vec<_> =
         engine.with_schema(|schema| schema.databases.values().cloned().collect());
     let tables = databases.iter().filter_map(|database| {

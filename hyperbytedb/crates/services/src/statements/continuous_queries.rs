@@ -1,4 +1,4 @@
-//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`; the crate `continuous-queries` runs them.
+//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`. The crate `continuous-queries` runs the queries.
 
 use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};
@@ -12,12 +12,12 @@ use storage::{BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaCha
 use super::backfills;
 use super::names::{check_policies, check_target, qualify_names};
 
-/// The maximum number of continuous queries across all databases. It equals the number of last runs that the nodes of a
-/// cluster can exchange.
+/// The maximum number of continuous queries across all databases. It equals the number of queries whose last run the
+/// nodes of a cluster can report to each other.
 const MAX_QUERIES: usize = proto::limits::MAX_LAST_RUNS;
 
-/// Stores a continuous query with fully qualified names, and starts its backfill if it has that clause. It runs with the
-/// privileges of its owner.
+/// Stores a continuous query with fully qualified names, and starts a backfill if the statement has a `BACKFILL`
+/// clause. The query runs with the privileges of its owner.
 ///
 /// # Errors
 /// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
@@ -65,7 +65,8 @@ pub fn create(
     let Some(range) = backfill else {
         return Ok(());
     };
-    // The query may have existed already, with names that differ in case and therefore refer to other databases.
+    // An existing query may have been kept because its text differs only in case. Its names could then refer to other
+    // databases, so authorize the stored query too.
     backfills::authorized_query((&database, &name), identity, schema_changer)?;
     // Repeating the same statement has no effect.
     let step = BackfillStep::Start {
@@ -75,7 +76,8 @@ pub fn create(
     backfills::apply_step(&database, &name, step, schema_changer)
 }
 
-/// Recreating an identical query is a no-op, so a query whose owner was dropped would keep failing.
+/// Fails if the query already exists and its owner has been dropped. Recreating an identical query is a no-op, so the
+/// statement would otherwise succeed while the query keeps failing.
 fn check_owner_exists(
     schema: &Schema,
     database: &str,
@@ -115,7 +117,7 @@ fn check_count(schema: &Schema, database: &str, name: &str) -> Result<(), QueryE
 /// One table for each database that `identity` may read, even if it has no queries. Queries that also refer to
 /// databases that the user cannot read are omitted.
 pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
-    // Checking privileges parses every query, so the schema is not locked meanwhile.
+    // Checking privileges parses every query, so work on a copy to avoid holding the schema lock.
     let databases: Vec<Database> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
         databases

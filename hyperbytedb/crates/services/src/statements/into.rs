@@ -46,7 +46,7 @@ pub struct IntoWriter<'a> {
     runtime: &'a Handle,
     /// `None` for statements that the server runs itself.
     permit: Option<&'a Permit>,
-    /// Pinned by the first statement, so that all points reach the same database.
+    /// Set by the first statement and pinned to its database, so that all points go to the same one.
     destination: Option<WriteDestination>,
     pending: Batch,
     pending_rows: usize,
@@ -213,8 +213,8 @@ fn chunk_to_table(target: &Measurement, chunk: &SeriesChunk, written_tags: &[Str
     }
 }
 
-/// The distinct tag sets of the rows, and the tag set of each row. Tags come from the result's key and from tag
-/// columns.
+/// Returns the distinct tag sets of the rows, and for each row the index of its tag set. Tags come from the result's
+/// key and from tag columns.
 fn build_series(
     key: &SeriesKey,
     names: &[String],

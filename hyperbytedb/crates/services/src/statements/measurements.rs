@@ -55,7 +55,7 @@ pub fn alter(
 /// Checks that clients can write values of the field type that the statement declares.
 ///
 /// # Errors
-/// When the type is `unsigned`, and such values are refused.
+/// When the type is `unsigned` and the server rejects unsigned integers.
 pub fn check_writable_type(
     alter: &AlterMeasurement,
     accepts_unsigned: bool,

@@ -58,8 +58,8 @@ pub fn check_not_old_database(name: &str, schema: &Schema, now_ns: i64) -> Resul
     }
 }
 
-/// Like [`check_not_old_database`], for a delete from a measurement. A migration may have stored points under the old
-/// name, which can be deleted.
+/// Like [`check_not_old_database`], but for a delete from a measurement. If a migration has stored points under the old
+/// name, the delete is allowed.
 ///
 /// # Errors
 /// When writes to the name are forwarded, and it has no points of its own.
@@ -124,8 +124,8 @@ pub fn check_policies(select: &mut SelectStatement, schema: &Schema) -> Result<(
     error.map_or(Ok(()), Err)
 }
 
-/// Checks that a fully qualified `SELECT … INTO` does not write to an old name. Otherwise, renaming a measurement and
-/// then refilling its old name would overwrite the original.
+/// Checks that a fully qualified `SELECT … INTO` does not write to the old name of a renamed measurement. Such writes
+/// are forwarded to the new name, so an attempt to refill the old name would overwrite the original points.
 ///
 /// # Errors
 /// When writes to the target are forwarded.

@@ -14,8 +14,8 @@ const NICE: i32 = 5;
 /// Runs a query on a dedicated low-priority thread, where it may block. Runtime threads are unsuitable because an
 /// unprivileged thread can never raise its priority again. Threads that the query spawns inherit the priority.
 ///
-/// One of the runtime's blocking threads waits for the query, so the limit of blocking threads bounds the query
-/// threads, too.
+/// One of the runtime's blocking threads waits for each query, so the size of the blocking pool also limits the number
+/// of query threads.
 pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> task::JoinHandle<T> {
     let runtime = Handle::current();
     let run = move || {

@@ -125,7 +125,7 @@ fn check_back_reference(
     }
 }
 
-/// The new texts of the continuous queries that `edit` changes, in all databases.
+/// Applies `edit` to the continuous queries of all databases. Returns the old and new text of each query it changes.
 fn edit_queries(
     schema: &Schema,
     edit: impl Fn(&mut CreateContinuousQuery) -> Result<(), QueryError>,

@@ -1,8 +1,9 @@
 //! The execution of one request: runs its statements in order and encodes each result as it arrives.
 //!
-//! Waking another thread can take as long as a short query. A read-only request is therefore tried inline first: for a
-//! millisecond or two on the runtime thread that received it, then for about twenty after that thread has handed off
-//! its other tasks. A request that exceeds both budgets starts again on a query thread.
+//! Waking another thread can take as long as a short query, so a read-only request is first tried inline, on the
+//! runtime thread that received it. The first attempt may take a millisecond or two. Before the second attempt, which
+//! may take about 20 ms, the thread hands off its other tasks. A request that exceeds both budgets is restarted on a
+//! query thread.
 //!
 //! As in InfluxDB, the error of a statement is part of a response with status 200. A client that disconnects cancels
 //! its request.
@@ -137,7 +138,7 @@ pub fn run_inline(
     running: &RunningQuery,
     budget: InlineBudget,
 ) -> Option<Option<Bytes>> {
-    // Statements that are abandoned get their own span in a trace.
+    // A separate span sets the statements of an abandoned attempt apart in a trace.
     let _inline = tracing::debug_span!("short").entered();
     let stream = ResultStream::buffered(budget.max_bytes, running.cancelled.clone());
     let mut execution =
@@ -216,7 +217,7 @@ impl<'a> RequestExecution<'a> {
             let result = tracker
                 .span()
                 .in_scope(|| self.execute(id, statement, &context));
-            // An error may describe another database that has taken the name.
+            // Verify the permit first: if the database name was reused, the error may describe the new database.
             result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
         });
         let mut outcome = std::mem::take(&mut self.outcome);
@@ -240,8 +241,8 @@ impl<'a> RequestExecution<'a> {
         Ok(result.is_ok())
     }
 
-    /// Authorizes a statement that is about to run. Admins, and the client that creates the first one, are checked only
-    /// once: as in InfluxDB, a request may drop its own user and recreate it.
+    /// Authorizes a statement that is about to run. Admins, and a client that creates the first admin, are checked only
+    /// once per request. As in InfluxDB, a request may therefore drop its own user and recreate it.
     fn authorize(&mut self, id: usize, statement: &Statement) -> Result<(), QueryError> {
         let identity = &self.permit.identity;
         if id == 0 {

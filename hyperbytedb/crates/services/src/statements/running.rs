@@ -83,7 +83,7 @@ impl RunningQueries {
         true
     }
 
-    /// `SHOW QUERIES`: the requests that refer only to databases which `identity` may read.
+    /// Executes `SHOW QUERIES`. A request is listed only if `identity` may read every database that it refers to.
     pub fn show(&self, identity: &Identity) -> Vec<SeriesChunk> {
         const COLUMNS: [&str; 6] = ["qid", "query", "database", "duration", "status", "user"];
         let mut table = TableBuilder::new("", &COLUMNS);
@@ -107,7 +107,8 @@ impl RunningQueries {
     }
 }
 
-/// Formats a duration like Go, truncated to seconds or, below a second, to its largest unit: `1h2m3s`, `14µs`.
+/// Formats a duration like Go: `1h2m3s`, `14µs`. It is truncated to whole seconds, or to its largest unit if it is
+/// shorter than a second.
 fn format_elapsed(duration: Duration) -> String {
     let seconds = duration.as_secs();
     match seconds {

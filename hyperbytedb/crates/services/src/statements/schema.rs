@@ -261,7 +261,7 @@ fn delete_series(
     Ok(())
 }
 
-/// The scope of a `FROM` clause: a policy, or all policies if it names none, and the measurements in it.
+/// The policy and the measurements that a `FROM` clause selects. A policy of `None` means all policies.
 type DeleteScope = (Option<String>, MeasurementScope);
 
 fn delete_scopes(sources: &[Source]) -> Result<Vec<DeleteScope>, QueryError> {

@@ -43,8 +43,8 @@ use crate::monitor::{Diagnostics, Statistics, collect};
 use crate::statement_summary::StatementRecorder;
 use crate::write::WriteService;
 
-/// A client that reads no pending chunk for this long is treated as disconnected. Stalled connections are closed
-/// earlier, but this is the only limit for an HTTP/2 stream.
+/// A client that leaves its pending chunks unread for this long is treated as disconnected. A stalled connection is
+/// closed sooner than this, but a stalled HTTP/2 stream has no other timeout.
 const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits of one statement.
@@ -196,9 +196,11 @@ impl QueryService {
         })
     }
 
-    /// Executes the `SELECT … INTO` of a continuous query on the calling thread, which must be allowed to block, and
-    /// returns the number of points written. The statements share write batches, so their writes are unordered. They
-    /// can still read points that have just expired for other queries, and they stop when `cancelled` is set.
+    /// Executes the `SELECT … INTO` statements of a continuous query and returns the number of points written. Runs on
+    /// the calling thread, which must be allowed to block, and stops when `cancelled` is set.
+    ///
+    /// The statements share write batches, so their writes are unordered. Unlike other queries, they can still read
+    /// points that have only just expired.
     ///
     /// # Errors
     /// When the statement fails.
@@ -248,8 +250,8 @@ impl QueryService {
         self.apply(statement, &permit, &context).map(drop)
     }
 
-    /// Catches up with the cluster before a user's statements change it. A lagging node may authorize reads with stale
-    /// privileges, but must not let a dropped user make cluster-wide changes.
+    /// Catches up with the cluster if a user's statements include a change. A lagging node may authorize reads with
+    /// stale privileges, but it must not let a dropped user make cluster-wide changes.
     pub(super) fn refresh_privileges(
         &self,
         identity: &Identity,
@@ -389,7 +391,7 @@ impl QueryService {
     }
 }
 
-/// Returns true if a runtime thread may block after it has handed over its tasks.
+/// Returns true if the runtime supports `block_in_place`, which hands a thread's other tasks to another thread.
 fn threads_may_block() -> bool {
     Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
 }
@@ -423,8 +425,8 @@ impl Service<QueryRequest> for QueryService {
             service.statistics.queries_executed.add(1);
             let (sender, receiver) = mpsc::channel(MAX_PENDING_CHUNKS);
             if may_run_inline(&running.request.query) && threads_may_block() {
-                // Waking another thread, for the query or for the other tasks of this thread, can take as long as the
-                // query itself.
+                // Waking another thread can take as long as the query itself, whether that thread then runs the query
+                // or takes over this thread's other tasks.
                 let mut response = None;
                 if may_run_non_blocking(&running.request.query) {
                     response = run_inline(&service, &running, InlineBudget::NON_BLOCKING);

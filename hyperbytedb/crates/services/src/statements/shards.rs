@@ -25,7 +25,7 @@ pub struct Shard {
     pub expiry: i64,
 }
 
-/// Assigns ids to shards, which stay the same while the process runs.
+/// Assigns ids to shards. An id is stable for the lifetime of the process.
 #[derive(Debug, Default)]
 pub struct ShardIds(Mutex<BTreeMap<(String, String, i64), u64>>);
 

@@ -68,7 +68,8 @@ pub fn set_password(
     })?)
 }
 
-/// Grants a user a privilege on a database, replacing the previous one, or all privileges.
+/// Grants a user either all privileges or a privilege on one database. The latter replaces any previous privilege on
+/// that database.
 ///
 /// # Errors
 /// When the user or database does not exist.
@@ -92,7 +93,7 @@ pub fn revoke(revoke: &Grant, changes: &SchemaChanger) -> Result<(), QueryError>
     })?)
 }
 
-/// The warning that dropping a user stops the continuous queries that run with the user's privileges, if there are any.
+/// Returns a warning if any continuous queries run as `user`, because they will fail once the user is dropped.
 pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
     let queries: Vec<String> = engine.with_schema(|schema| {
         let queries = schema.databases.values().flat_map(|database| {

@@ -5,7 +5,7 @@
 //! when the backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
 //!
 //! Each request carries the unsent part of one page. Sealed pages are shared without copying. The last page is still
-//! growing, so a cursor copies from it up to [`MAX_COPY_BYTES`]; for more than that, it seals the page.
+//! growing, so a cursor copies its unsent part. If that part exceeds [`MAX_COPY_BYTES`], the cursor seals the page.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use tokio::sync::Notify;
 const MAX_PAGE_BYTES: usize = 1 << 20;
 /// A full backlog has at least this many pages, so that it does not drop too much at once.
 const MIN_PAGES: usize = 8;
-/// A page accepts writes for this long. It is the precision of the age limit.
+/// A page accepts writes for this long, which sets the granularity of the age limit.
 const PAGE_SPAN: Duration = Duration::from_secs(1);
-/// The memory of a page besides its lines, which counts towards the limit.
+/// The memory that a page uses in addition to its lines. It counts towards the size limit of the backlog.
 const PAGE_OVERHEAD_BYTES: usize = 256;
 const MAX_COPY_BYTES: usize = 32 << 10;
 
@@ -285,7 +285,7 @@ mod tests {
     }
 
     proptest! {
-        /// A step is an action, a cursor or header, and the length of a line.
+        /// Each step consists of an action, an index that selects the cursor or the header value, and a line length.
         #[test]
         fn every_point_is_delivered_in_order_or_counted_as_lost(
             steps in prop::collection::vec((0..8, 0..3_usize, 0..40_000_usize), 0..200),

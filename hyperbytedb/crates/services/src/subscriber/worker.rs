@@ -159,7 +159,8 @@ impl Worker for DeliveryWorker {
     }
 }
 
-/// Delivers the points after a cursor in order. After a failure, the next destination takes over if there are several.
+/// Delivers the points after the cursor, in order. If there are several destinations, a temporary failure switches to
+/// the next one.
 async fn deliver(
     state: Arc<SubscriberState>,
     (target, mut cursor): (SubscriptionTarget, BacklogCursor),

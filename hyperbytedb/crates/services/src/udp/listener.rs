@@ -118,7 +118,7 @@ impl UdpListener {
                     .or_else(|| Some(Instant::now() + receiver.listener.settings.batch_timeout)),
             };
         }
-        // Datagrams in the socket's buffer were sent before the stop.
+        // Drain the socket's buffer, since those datagrams were sent before the stop.
         while let Ok(length) = receiver.listener.socket.try_recv(&mut datagram) {
             receiver.add_datagram(&datagram[..length]);
         }
@@ -176,8 +176,8 @@ impl DatagramReceiver {
         }
     }
 
-    /// Passes the batch to the writer, or drops it if too many are waiting, because the socket must not wait for the
-    /// disk.
+    /// Passes the batch to the writer. If too many batches are already waiting, drops it instead, because reading from
+    /// the socket must never wait for the disk.
     fn flush(&mut self) {
         self.batch_bytes = 0;
         let batch = self.builder.take();

@@ -27,7 +27,7 @@ impl WriteDestination {
         }
     }
 
-    /// The target of `SELECT … INTO`: exactly one database, and no forwarding.
+    /// A destination for `SELECT … INTO`. It is pinned to one database, and old names are rejected, not forwarded.
     #[must_use]
     pub fn pinned(pin: DatabasePin, policy: Option<String>) -> Self {
         let mut destination = Self::new(pin.name.clone(), policy, OldNamePolicy::Reject);
@@ -53,7 +53,7 @@ impl WriteDestination {
         let target = schema.write_target(&self.database, now_ns);
         let current_name = target.map_or(self.database.as_str(), |database| &database.name);
         if !identity.can_write(current_name) {
-            // The error must not reveal the new name.
+            // Check the requested name first, so that the error does not reveal the new one.
             may_write(&identity, &self.database)?;
             may_write(&identity, current_name)?;
         }
@@ -79,10 +79,10 @@ impl WriteDestination {
     }
 }
 
-/// Checks that a request has named a database by its current name.
+/// Checks that a request refers to a database by its current name.
 ///
 /// # Errors
-/// When it has used an old one.
+/// When the request uses an old name.
 pub fn check_current_name(requested: &str, current: &str) -> Result<(), WriteError> {
     if requested == current {
         return Ok(());

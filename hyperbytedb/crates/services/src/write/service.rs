@@ -29,7 +29,7 @@ const LARGE_BODY_BYTES: usize = 64 << 10;
 #[derive(Debug, Clone)]
 pub struct WriteRequest {
     pub identity: Identity,
-    /// The origin of the points. Those that an authenticated peer has already accepted are not replicated further.
+    /// Where the points come from. Points that an authenticated peer has already accepted are not replicated further.
     pub origin: WriteOrigin,
     /// The [`DELIVERED_BY_HEADER`](crate::subscriber::DELIVERED_BY_HEADER) header: the servers that have already
     /// delivered this write to subscribers.
@@ -96,7 +96,7 @@ struct WriteState {
     accepts_unsigned: bool,
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
-    /// Looked up by the first write, when a recorder is installed.
+    /// Registered by the first write, by which time the metrics recorder is installed.
     write_metrics: OnceLock<metrics::WriteMetrics>,
 }
 
@@ -221,7 +221,8 @@ impl WriteState {
             policy,
             options,
         } = destination;
-        // Only the node that accepted a point delivers it. For migrated points, that was the source server.
+        // Only the node that accepted a point delivers it to subscribers. For migrated points, that was the source
+        // server.
         let subscribed = match origin {
             WriteOrigin::Local if options.migrated.is_none() => {
                 self.subscriber
@@ -344,8 +345,8 @@ fn is_new_to_cluster(origin: WriteOrigin) -> bool {
     matches!(origin, WriteOrigin::Local | WriteOrigin::Imported)
 }
 
-/// InfluxDB's result for a write that was not refused as a whole. Points that could not be stored take precedence over
-/// lines that could not be parsed.
+/// Returns the result that InfluxDB gives for a write that was not rejected entirely. An error about points that could
+/// not be stored takes precedence over one about lines that could not be parsed.
 fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<(), WriteError> {
     let undecoded = decoded.failed_lines + decoded.dropped.points;
     let rejected = undecoded + stored.map_or(0, |report| report.rejected.total());
@@ -370,7 +371,7 @@ fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<
     Ok(())
 }
 
-/// The result for points that the engine dropped. `undecoded` counts the lines that never reached the engine.
+/// Returns a partial write error if the engine dropped points. `undecoded` counts the lines that never reached it.
 fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteError> {
     match report.rejected.client_report() {
         None => Ok(()),

@@ -16,7 +16,8 @@ use crate::files::FileHandle;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// The number of most recent hours whose digests are cached one by one, since their files still change.
+/// Digests are cached per hour for this many of the most recent hours, because their files still change. Older spans
+/// cache only their total.
 const RECENT_HOURS_CACHED: i64 = 48;
 /// The maximum number of busy hours (hours with unflushed rows) to list. With more, all hours count as busy.
 const MAX_BUSY_HOURS: usize = 64;
@@ -35,7 +36,7 @@ pub struct DigestQuery {
 /// A time range of a measurement, with its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DigestCell {
-    /// The first hour of the cell, or of the query if there is a single cell.
+    /// The first hour of the cell. If `cell_hours` is 0, the first hour of the query.
     pub hour: i64,
     pub digest: Digest,
 }
@@ -86,7 +87,7 @@ pub(crate) fn digest_cells(
         .collect())
 }
 
-/// The digests of some hours of a span, from the cache or from the files.
+/// Returns the digests for the range `hours` within `span`. Reads the files if the digests are not cached.
 fn span_digests(
     snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
@@ -110,7 +111,8 @@ fn span_digests(
     let stored = sole_file
         .map(|file| snapshot.load_digests(file))
         .transpose()?;
-    // Stored digests do not reveal later corruption on disk; S3 verifies its own data.
+    // Verify local files even if their digests are stored, since they may have been corrupted later. Evicted files
+    // need no check, because S3 verifies its own data.
     let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data_files.is_evicted(file);
     if stored.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_evicted) {
         snapshot.verify(&files)?;
@@ -182,7 +184,7 @@ fn compute_digests(
     Ok(digests)
 }
 
-/// The digests of each series in some hours (both ends included), by the hash of the series.
+/// Computes the digest of each series over an inclusive range of hours. The result is keyed by series hash.
 pub(crate) fn series_digests(
     snapshot: &TableSnapshot<'_>,
     hours: (i64, i64),

@@ -1,4 +1,4 @@
-//! Rows for a node that lacks them, encoded as WAL entries.
+//! Reads the rows that another node is missing and encodes them as WAL entries.
 
 use std::collections::HashSet;
 
@@ -21,8 +21,8 @@ use crate::wal::{RowVersions, encode_rows};
 use crate::write::admit::policy_creation_version;
 use crate::write::dropped_fields::remove_empty_rows;
 
-/// Passes the rows of some hours (both ends included) with their versions to `visit`, until it returns false. Selects
-/// the series with the given hashes, or all if there are none.
+/// Passes the rows in an inclusive range of hours to `visit`, with their versions, until it returns false. `series`
+/// holds the hashes of the series to read; an empty set selects all series.
 pub(crate) fn visit_rows(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,
@@ -51,8 +51,8 @@ pub(crate) fn visit_rows(
     Ok(())
 }
 
-/// Passes the points of a time range (nanoseconds, both ends included) to `visit`, sorted by tags, then by time,
-/// until it returns false.
+/// Passes the points in an inclusive time range to `visit` until it returns false. The points are sorted by tags, then
+/// by time.
 pub(crate) fn visit_points(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,

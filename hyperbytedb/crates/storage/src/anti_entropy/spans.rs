@@ -9,7 +9,7 @@ pub struct HourSpan {
     pub files: Vec<usize>,
 }
 
-/// Splits the hours of files (both ends included) wherever a file begins or ends.
+/// Splits time into spans wherever a file begins or ends. `files` holds each file's inclusive range of hours.
 pub fn split_into_spans(files: &[(i64, i64)]) -> Vec<HourSpan> {
     let mut by_start: Vec<usize> = (0..files.len()).collect();
     by_start.sort_unstable_by_key(|file| files[*file]);

@@ -1,4 +1,4 @@
-//! Stores the digests of files in the catalog. Without them, a restart would have to read ten years of values again.
+//! Stores the digests of files in the catalog. Otherwise, years of values would have to be reread after a restart.
 //!
 //! Digests are computed when replicas compare, not when a file is written: most files are compacted before their
 //! digests are needed.
@@ -12,8 +12,8 @@ use crate::digest::Digest;
 use crate::error::Result;
 use crate::files::FileHandle;
 
-/// The minimum number of rows per hour of a file whose digests are stored. With fewer, reading the file takes no longer
-/// than reading its digests.
+/// A file's digests are stored only if it has at least this many rows per hour. With fewer rows, reading the file takes
+/// no longer than reading its digests.
 const MIN_ROWS_PER_HOUR: u64 = 16;
 
 impl TableSnapshot<'_> {

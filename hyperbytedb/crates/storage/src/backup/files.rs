@@ -83,12 +83,13 @@ impl Manifest {
     }
 }
 
-/// The databases and policies with points in a WAL: replay skips entries whose policy does not exist.
+/// Returns the (database, policy) pairs that have points in the WAL. They must be recreated, because replay skips
+/// entries whose policy does not exist.
 fn policies_in_wal(wal_dir: &Path) -> Result<BTreeSet<(String, String)>> {
     let wal = Wal::open(wal_dir, Arc::new(NoFaults))?;
     let mut policies = BTreeSet::new();
     wal.scan(0, |_, bytes| {
-        // Markers have no names, and the next start reports corrupt entries.
+        // Skip marker entries, which have no names, and corrupt entries, which the next startup reports.
         let names = decode_names(bytes).filter(|(database, _)| !database.is_empty());
         policies.extend(names.map(|(database, policy)| (database.to_owned(), policy.to_owned())));
         Ok(true)

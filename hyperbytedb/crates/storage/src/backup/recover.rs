@@ -35,8 +35,8 @@ pub struct RecoveryReport {
 }
 
 /// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept next to the new
-/// one and supplies the information that files lack. Without it, policies keep points forever, there are no users,
-/// and points that were deleted but not yet removed from files are visible again.
+/// one and supplies the information that the files lack. If there is no old catalog, policies keep points forever,
+/// there are no users, and deleted points that were not yet removed from files become visible again.
 ///
 /// # Errors
 /// When the existing catalog is intact, or a directory cannot be used.
@@ -77,7 +77,7 @@ pub fn recover(config: &EngineConfig) -> Result<RecoveryReport> {
     })
 }
 
-/// Reads all records of a catalog; returns false if there is none.
+/// Checks that all records of the catalog are readable. Returns false if the catalog has no databases.
 fn check_catalog(config: &EngineConfig) -> Result<bool> {
     let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?;
@@ -86,7 +86,7 @@ fn check_catalog(config: &EngineConfig) -> Result<bool> {
     Ok(!catalog.databases()?.is_empty())
 }
 
-/// Undoes the renaming of orphans at startup: a catalog that lost records treats valid files as orphans.
+/// Gives orphans their original names back. If the catalog lost records, startup has renamed valid files as orphans.
 fn restore_orphans(data_dir: &Path) -> Result<()> {
     let store = LocalStore::open_read_only(data_dir)?;
     for path in store.list()? {
@@ -117,7 +117,7 @@ fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
     Ok(target)
 }
 
-/// Records salvaged from a corrupt catalog that data files cannot supply.
+/// The records salvaged from a corrupt catalog. They hold what cannot be derived from data files.
 #[derive(Default)]
 struct SalvagedCatalog {
     databases: Vec<Database>,
@@ -173,7 +173,8 @@ impl SalvagedCatalog {
     /// Replaces the defaults inferred from data files with the salvaged records.
     fn add_to(self, manifest: &mut Manifest) {
         for database in self.databases {
-            // Files without a record may be in a directory whose name another database has taken since.
+            // A database inferred from files is named after their directory, but the salvaged database may have taken
+            // that name since. Give the inferred one an unused name.
             let others = manifest.databases.iter_mut();
             for other in others.filter(|other| other.name == database.name) {
                 other.set_name(&unused_name(&database.name, database.created));

@@ -22,8 +22,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// The number of footers that are read concurrently, to hide the latency of S3.
 const CONCURRENT_FOOTER_READS: usize = 16;
 
-/// An id at least as high as that of any known file, and of any file written after the manifest, which may be in other
-/// backups or in S3. File ids must never be reused.
+/// Returns an upper bound for the file ids used so far, since ids must never be reused. The bound also covers files
+/// written after the manifest, which may exist in other backups or in S3.
 fn last_file_id(manifest: &Manifest) -> u64 {
     let files = manifest.files();
     let ids = files.flat_map(|file| [file.id, parse_file_id(&file.path).unwrap_or(0)]);
@@ -31,7 +31,8 @@ fn last_file_id(manifest: &Manifest) -> u64 {
     ids.fold(now, u64::max)
 }
 
-/// The id of the catalog that a restore would replace, unless it is missing or corrupt. The catalog is not changed.
+/// Returns the id of the catalog that a restore would replace, or `None` if that catalog is missing or corrupt. The
+/// catalog is not changed.
 /// `scratch` is an empty directory for temporary files.
 #[must_use]
 pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {

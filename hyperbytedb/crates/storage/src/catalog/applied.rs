@@ -25,8 +25,8 @@ pub struct LastApplied {
     pub leader: u64,
     /// The version of the last change.
     pub version: Version,
-    /// Tombstones older than this version are purged: no node has points that they hide, and older points can only
-    /// arrive in files.
+    /// Tombstones older than this version are purged, because no node still has points that they hide. From then on,
+    /// points older than this version can only arrive in files.
     #[serde(default)]
     pub purged_below: Version,
     /// The members at that time, in the encoding of the consensus layer.
@@ -144,8 +144,8 @@ impl AppliedState {
             .retain(|_, result| result.index + MAX_RETAINED_RESULTS > index);
     }
 
-    /// Wakes tasks that wait for a Raft index. Changes must be in the schema before this call: otherwise those tasks
-    /// would permanently skip entries for a database that appears to be missing.
+    /// Wakes the tasks that wait for a Raft index. Call this only after the changes are in the schema. Otherwise a task
+    /// could find a database missing and skip its entries for good.
     pub fn notify_waiters(&self) {
         let index = self.index();
         self.index.send_replace(index);

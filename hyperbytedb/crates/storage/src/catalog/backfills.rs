@@ -1,8 +1,8 @@
 //! The records of backfills.
 //!
-//! A backfill changes after every step. Writing the record of its database each time, with all queries and all other
-//! backfills, would make many backfills cost quadratic time. So each change goes to a record of its own. The record of
-//! the database still contains the backfills as of its last write, as in catalogs of earlier versions, but a
+//! A backfill changes after every step. The record of its database contains all queries and all other backfills, so
+//! rewriting it each time would take time quadratic in the number of backfills. Each backfill therefore has its own
+//! record. As in older releases, the database's record also contains the backfills as of its last write, but a
 //! backfill's own record takes precedence.
 
 use std::collections::{HashMap, HashSet};
@@ -40,7 +40,7 @@ impl Catalog {
         self.kv
             .scan_prefix(&database_key(BACKFILL, &database.name), |_, value| {
                 let backfill: Backfill = decode("a backfill", value)?;
-                // An earlier version drops a query without removing this record.
+                // Ignore the records of dropped queries, which older releases leave behind.
                 if queries.contains(&backfill.query) {
                     latest.insert(backfill.query.clone(), backfill);
                 }

@@ -53,7 +53,7 @@ pub enum SchemaChange {
         database: String,
         name: String,
     },
-    /// Hides all older values of some fields, in all policies, and frees their types.
+    /// Hides all existing values of the given fields in all policies, so that the fields may be reused with any type.
     DropFields {
         database: String,
         measurement: String,
@@ -116,7 +116,7 @@ pub enum SchemaChange {
 }
 
 impl SchemaChange {
-    /// Returns false if writes and comparisons of data between nodes do not depend on the change.
+    /// Returns true if the change can affect writes, or the comparison of data between nodes.
     #[must_use]
     pub fn affects_points(&self) -> bool {
         !matches!(self, SchemaChange::Backfill { .. })
@@ -148,8 +148,8 @@ pub struct NameChange {
 pub struct MeasurementRename {
     pub database: String,
     pub name: NameChange,
-    /// The number of renames in the database when the names were checked. The change is rejected if a later one has
-    /// affected them.
+    /// The number of renames the database had when the names were checked. The change is rejected if a later rename has
+    /// affected either name.
     pub renames_seen: u64,
 }
 

@@ -1,5 +1,5 @@
-//! Counts the catalog's transactions. The WAL records the count too, to detect lost ones: if RocksDB's own log is
-//! corrupt, RocksDB opens with the records before the corruption and does not report the missing ones.
+//! Counts the catalog's transactions. The count is also recorded in the WAL, so that lost transactions can be detected.
+//! If RocksDB's own log is corrupt, RocksDB opens with the records before the corruption and does not report the loss.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -41,8 +41,8 @@ impl CommitCounter {
         })
     }
 
-    /// Returns true if the WAL confirms that no transaction is missing. It cannot do so if it recorded another catalog
-    /// or none.
+    /// Returns true if the WAL confirms that no transaction is missing. Returns false if the WAL has no count for this
+    /// catalog.
     ///
     /// # Errors
     /// When transactions are missing.
@@ -73,8 +73,8 @@ impl CommitCounter {
         self.is_complete
     }
 
-    /// Assigns the number of the next transaction, which may change the catalog's id. The count advances even if the
-    /// transaction fails, since it may still have reached the disk.
+    /// Returns the number of the next transaction. `identity` is set if that transaction changes the catalog's id. The
+    /// count advances even if the transaction fails, since it may still have reached the disk.
     pub fn next_number(&mut self, identity: Option<CatalogIdentity>) -> u64 {
         self.db_id = identity.map(|identity| identity.db_id).or(self.db_id);
         self.count += 1;
@@ -91,7 +91,7 @@ impl CommitCounter {
             commit_count: self.count,
         };
         if let Err(error) = wal.set_catalog_checkpoint(checkpoint) {
-            // The transaction itself has succeeded; the next one records both.
+            // The transaction itself has succeeded, and the count written by the next one will include it.
             tracing::warn!(%error, "cannot record a catalog transaction in the WAL");
         }
     }

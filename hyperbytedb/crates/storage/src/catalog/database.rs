@@ -29,11 +29,11 @@ pub struct Policy {
     #[serde(default)]
     pub past_limit_ns: i64,
     pub replication: u64,
-    /// The cutoff at the time when the policy was last lengthened: earlier points may have expired, although it would
-    /// keep them now. Nanoseconds since 1970.
+    /// The cutoff that applied just before the policy was last lengthened, in nanoseconds since 1970. Earlier points
+    /// may have expired already, even though the new duration would keep them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_before_ns: Option<i64>,
-    /// WAL entries with lower versions belong to a dropped predecessor.
+    /// The version at which the policy was created. Older WAL entries belong to a dropped policy of the same name.
     pub created: Version,
 }
 
@@ -57,17 +57,17 @@ pub struct Database {
     /// See [`Database::stored_name`]; `None` if that is `name`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_as: Option<String>,
-    /// Earlier names, each with the time until which its writes are forwarded, in nanoseconds since 1970.
+    /// Maps each former name to the time until which writes to it are forwarded, in nanoseconds since 1970.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub old_names: BTreeMap<String, i64>,
     #[serde(default, skip_serializing_if = "MeasurementNames::is_empty")]
     pub measurement_names: MeasurementNames,
-    /// By the stored name of the measurement, then by field.
+    /// The types set by `ALTER FIELD`, keyed by the measurement's stored name and then by field.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub declared_types: BTreeMap<String, BTreeMap<String, DeclaredType>>,
 }
 
-/// The options that a statement gives for a policy; `None` for each one that it leaves out.
+/// The policy options of a statement. An omitted option is `None`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PolicyChange {
     pub new_name: Option<String>,
@@ -79,8 +79,8 @@ pub struct PolicyChange {
     pub default: bool,
 }
 
-/// The shard group duration that InfluxDB gives a policy: 1 h below two days, 1 d up to
-/// half a year, else 7 d.
+/// Returns InfluxDB's default shard group duration for a policy: one hour if the policy is shorter than two days, one
+/// day if it is at most half a year, and seven days otherwise.
 #[must_use]
 pub fn shard_duration_for(duration_ns: i64) -> i64 {
     match duration_ns {
@@ -91,12 +91,13 @@ pub fn shard_duration_for(duration_ns: i64) -> i64 {
     }
 }
 
-/// The shard group of `duration` nanoseconds that contains a time; both ends included. As in InfluxDB, groups are
-/// counted from Go's zero time, the year 1, which began on a Monday.
+/// Returns the inclusive time range of the shard group that contains `time`. Groups are `duration` nanoseconds long. As
+/// in InfluxDB, they are aligned to Go's zero time, the start of year 1, which was a Monday.
 #[must_use]
 pub fn shard_group(time: i64, duration: i64) -> TimeSpan {
     const DAYS_TO_1970: i128 = 719_162;
-    // A whole number of weeks after Go's zero time: suits most durations, and is much faster.
+    // This Monday is a whole number of weeks after Go's zero time. Most durations divide a week evenly, so they can be
+    // aligned to it, which is much faster than the 128-bit arithmetic below.
     const MONDAY_NS: i64 = -3 * DAY_NS;
     let duration = duration.max(1);
     let offset = match 7 * DAY_NS % duration {
@@ -201,8 +202,8 @@ impl Policy {
         }
     }
 
-    /// The nanoseconds that a file of several partitions may span. Such a file is removed as a whole once its last
-    /// point has expired.
+    /// The longest time range, in nanoseconds, that a file spanning several partitions may cover. Such a file is only
+    /// removed once its last point has expired.
     #[must_use]
     pub fn max_file_span_ns(&self) -> i64 {
         match self.duration_ns {
@@ -211,8 +212,8 @@ impl Policy {
         }
     }
 
-    /// The earliest time of points on disk: a partition with expired points stays until all of it has expired. Readers
-    /// do not see its expired points.
+    /// The earliest time for which points are kept on disk. A partition stays on disk until all its points have
+    /// expired, although readers do not see the expired ones.
     #[must_use]
     pub fn retained_since(&self, now_ns: i64, max_partition_ns: i64) -> i64 {
         let cutoff = self.cutoff(now_ns);
@@ -263,7 +264,7 @@ fn check_shard_duration(duration_ns: i64, shard_ns: i64) -> Result<()> {
 }
 
 impl Database {
-    /// The name in the WAL, in the keys of tables, in paths, and between nodes. A rename does not change it.
+    /// The name used in the WAL, in table keys, in paths, and between nodes. A rename does not change it.
     #[must_use]
     pub fn stored_name(&self) -> &str {
         self.stored_as.as_deref().unwrap_or(&self.name)
@@ -275,7 +276,7 @@ impl Database {
         self.name = name.to_string();
     }
 
-    /// The name by which users know one of its tables.
+    /// Translates the stored name of a table to the name that users see.
     #[must_use]
     pub fn current_table_name(&self, stored: &TableName) -> TableName {
         TableName {

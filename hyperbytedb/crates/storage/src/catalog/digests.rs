@@ -6,7 +6,7 @@ use super::{Catalog, CatalogTransaction, DIGESTS, decode, encode, table_key, wit
 use crate::catalog::record::TableName;
 use crate::error::Result;
 
-/// A sum of values that does not depend on their order.
+/// An order-independent hash of a set of values.
 ///
 /// Each value is hashed with its series, field, type, time and version. The hashes are added modulo 2^128: with XOR,
 /// two missing values with the same hash would cancel each other out.

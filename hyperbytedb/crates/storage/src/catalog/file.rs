@@ -27,20 +27,20 @@ pub struct FileEntry {
     pub has_versions: bool,
     /// The field columns that have a value in the file.
     pub columns: Vec<ColumnDef>,
-    /// The inclusive time ranges in which a column has values, by physical name. Lists only columns that have no values
-    /// in some of the file's partitions.
+    /// Maps a column's physical name to the inclusive time ranges in which it has values. A column is listed only if
+    /// one of the file's partitions has no values for it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub column_spans: BTreeMap<String, Vec<TimeSpan>>,
-    /// The inclusive time ranges in which the file has rows. Empty unless some of its partitions have none.
+    /// The inclusive time ranges in which the file has rows. Empty if the file has rows in all its partitions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub row_spans: Vec<TimeSpan>,
     /// Tag columns of the file.
     pub tag_keys: Vec<String>,
-    /// The columns of tags that are not named by [`tag_column`], by tag key.
+    /// Maps a tag key to its column name, if that differs from the default given by [`tag_column`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tag_columns: BTreeMap<String, String>,
     pub series: u64,
-    /// Tombstones up to this number hide nothing in the file.
+    /// Tombstones up to this sequence number hide nothing in the file.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub clean_seq: u64,
     /// Checksums (CRC-32C) of each MiB; empty for files of earlier versions.
@@ -58,7 +58,7 @@ pub const VERSION_COLUMN: &str = "_version";
 /// The prefix of a tag's column if the tag key clashes with another column name.
 pub const TAG_PREFIX: &str = "__tag__";
 
-/// The column with the versions of a field's values that are older than their rows.
+/// Returns the name of the column that stores a version for each value of a field that is older than its row.
 #[must_use]
 pub fn value_version_column(physical_name: &str) -> String {
     format!("{VERSION_COLUMN}:{physical_name}")
@@ -104,7 +104,7 @@ impl FileEntry {
             && self.column_spans_overlap(physical_name, time_range)
     }
 
-    /// Like [`FileEntry::has_values`], for a column that the file has and a range in which it has rows.
+    /// Like [`FileEntry::has_values`], but assumes that the file has the column and has rows in the time range.
     #[must_use]
     pub fn column_spans_overlap(&self, physical_name: &str, time_range: TimeSpan) -> bool {
         let overlaps = |span: &TimeSpan| span.overlaps(time_range);
@@ -112,7 +112,7 @@ impl FileEntry {
         spans.is_none_or(|spans| spans.iter().any(overlaps))
     }
 
-    /// Returns a predicate for whether the file has a physical column, optimised for the expected number of calls.
+    /// Returns a predicate that tests whether the file has a physical column. It is optimised for `calls` lookups.
     pub fn column_lookup(&self, calls: usize) -> impl Fn(&str) -> bool {
         /// For fewer calls, a linear search is faster than building a set.
         const MIN_CALLS_FOR_SET: usize = 32;
@@ -132,8 +132,8 @@ impl FileEntry {
     }
 }
 
-/// The columns of tags whose name is taken by a field's column, by tag key. A field that existed before a tag of the
-/// same name keeps its column in all files of the table.
+/// Finds the tags whose key clashes with a field's column name, and maps each key to a prefixed column name. If a field
+/// existed before a tag of the same name, the field keeps its column name in all files of the table.
 #[must_use]
 pub fn renamed_tags(tag_keys: &[String], fields: &[ColumnDef]) -> BTreeMap<String, String> {
     let fields: BTreeSet<&str> = fields.iter().map(|field| field.physical.as_str()).collect();
@@ -143,7 +143,8 @@ pub fn renamed_tags(tag_keys: &[String], fields: &[ColumnDef]) -> BTreeMap<Strin
         .collect()
 }
 
-/// The column of a tag: its key, unless that is the name of the time column or of an internal column.
+/// Returns the default column name of a tag. This is the tag key, prefixed if it could clash with the time column or an
+/// internal column.
 #[must_use]
 pub fn tag_column(key: &str) -> String {
     if key == "time" || key.starts_with(VERSION_COLUMN) || key.starts_with(TAG_PREFIX) {

@@ -1,10 +1,10 @@
 //! The record of a migration from another server.
 //!
 //! The result of a migration is the source server's final state, with all changes by local clients applied on top.
-//! For points, versions ensure that (`clock/migrated.rs`). For the schema, this record does: while a migration is open,
-//! every change is stored here by the transaction that makes it. The record thus tracks which objects the migration has
-//! created and may update or drop, and how clients have changed them. It is part of the cluster's schema, so it is the
-//! same on all nodes and does not depend on any file that the `migrate` command keeps.
+//! For points, this follows from their versions (`clock/migrated.rs`). For the schema, it relies on this record. While
+//! a migration is open, each schema change updates the record in the same transaction. The record thus tracks which
+//! objects the migration has created and may update or drop, and how clients have changed them. It is part of the
+//! cluster's schema, so it is the same on all nodes and does not depend on any file that the `migrate` command keeps.
 
 mod changes;
 
@@ -78,11 +78,11 @@ pub struct SourceLink {
     pub source_name: String,
     /// The time of the source snapshot that the schema was last copied from, in nanoseconds since 1970.
     pub schema_as_of_ns: i64,
-    /// The statements that create its continuous queries when the migration is finished.
+    /// The statements that will create the database's continuous queries when the migration is finished.
     pub queries: Vec<String>,
     /// The source server has dropped the database.
     pub is_removed: bool,
-    /// Some step has selected all its policies and times.
+    /// True if any step of the migration has selected the whole database: all policies and all times.
     #[serde(rename = "was_selected_whole")]
     pub was_fully_selected: bool,
     pub run: Option<RunRecord>,
@@ -94,7 +94,7 @@ pub struct RunRecord {
     pub version: Version,
     /// The time of its source snapshot, in nanoseconds since 1970.
     pub as_of_ns: i64,
-    /// The run has read its entire source and found all of that data here.
+    /// The run has read its entire source and confirmed that all of that data is stored locally.
     pub is_verified: bool,
     /// The run selected only some policies or times.
     pub is_partial: bool,
@@ -177,7 +177,8 @@ pub enum MigrationStep {
     },
 }
 
-/// A time range that a run has copied and verified on this node. It only saves work, so each node keeps its own.
+/// A time range that a run has copied and verified on this node. The record only avoids repeated work, so it is not
+/// replicated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VerifiedRange {
     /// Nanoseconds, both ends included.
@@ -200,7 +201,8 @@ impl Migration {
         MigrationVersions::new(self.number, self.opened)
     }
 
-    /// Returns true if its data may still arrive: it is open, or some node may still lack data from before it closed.
+    /// Returns true if migrated data may still arrive, because the migration is open or because a node may still be
+    /// missing data from before it was closed.
     pub(crate) fn needs_tombstones(&self, purged_below: Version) -> bool {
         self.closed.is_none_or(|closed| closed >= purged_below)
     }
@@ -223,7 +225,7 @@ impl Migration {
         })
     }
 
-    /// The link by which points are copied into a policy.
+    /// Returns the link to the source database for copying points into a policy.
     pub(crate) fn source_link(&self, database: &str, policy: &str) -> Result<&SourceLink> {
         if self.is_dropped(database, policy) {
             return Err(MigrationError::DroppedByClient(format!("{database:?}.{policy:?}")).into());
@@ -232,7 +234,7 @@ impl Migration {
         link.ok_or_else(|| MigrationError::NotLinked(database.to_string()).into())
     }
 
-    /// Checks that a run is the latest one of a database.
+    /// Checks that `run` is the latest run that has copied into the database.
     pub(crate) fn check_run(&self, database: &str, run: Version) -> Result<()> {
         let latest = self.live_link(database).and_then(|link| link.run);
         if latest.is_some_and(|latest| latest.version == run) {
@@ -256,7 +258,7 @@ impl CatalogTransaction {
         self.format = self.format.max(FORMAT_MIGRATION);
     }
 
-    /// `created` is the version of the policy, which distinguishes it from a dropped predecessor.
+    /// `created` is the policy's creation version, which distinguishes it from a dropped policy of the same name.
     pub fn put_verified_range(
         &mut self,
         names: (&str, &str),
@@ -284,7 +286,7 @@ impl Catalog {
             .transpose()
     }
 
-    /// The verified range of a policy that starts at a time.
+    /// Returns the policy's verified range that begins at `start`, if there is one.
     ///
     /// # Errors
     /// When the record cannot be read.

@@ -4,8 +4,8 @@
 //! catalog keys, in paths, and between nodes. Entries that were written before a rename therefore need no translation,
 //! whenever and wherever they arrive.
 //!
-//! The keys of tables, tombstones and anti-entropy use stored names too, while everything that users see has current
-//! names. `table::schema` and `write::target` translate between the two.
+//! Table keys, tombstones and anti-entropy also use stored names, while users only ever see current names.
+//! `table::schema` and `write::target` translate between the two.
 
 use std::sync::Arc;
 
@@ -35,11 +35,11 @@ pub struct MeasurementNames(Arc<NameMapping>);
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct NameMapping {
     renames: VectorSync<Rename>,
-    /// Stored names by current name. All other names map to themselves.
+    /// Maps current names to stored names. A name without an entry maps to itself.
     stored: RedBlackTreeMapSync<String, String>,
     /// The inverse of `stored`.
     current: RedBlackTreeMapSync<String, String>,
-    /// By old name: the stored name of the measurement that had it, and the index of its rename.
+    /// Maps an old name to the stored name of the measurement that had it, and to the index of the rename.
     old_names: RedBlackTreeMapSync<String, (String, usize)>,
     /// Maps a measurement to the one that took over its name in a rename. Both are stored names.
     successors: RedBlackTreeMapSync<String, String>,
@@ -92,8 +92,8 @@ impl MeasurementNames {
         self.0.old_names.contains_key(name)
     }
 
-    /// The measurement that receives writes to an old name. If the renamed measurement was dropped and another has
-    /// taken its name, that one receives them.
+    /// Returns the current name of the measurement that receives writes to the old name `name`. If the renamed
+    /// measurement was dropped and another one took over its name, the writes go to that other measurement.
     #[must_use]
     pub fn forwarded(&self, name: &str, now_ns: i64) -> Option<&str> {
         let (renamed, index) = self.0.old_names.get(name)?;
@@ -114,7 +114,7 @@ impl MeasurementNames {
         names.flatten().map(|name| self.stored(&name).to_string())
     }
 
-    /// Ends the forwarding of an old name. Returns the index of the rename that this has changed.
+    /// Stops forwarding writes to an old name. Returns the index of the rename that was modified.
     pub(crate) fn stop_forwarding(&mut self, name: &str) -> Option<usize> {
         let (_, index) = *self.0.old_names.get(name)?;
         let rename = Arc::make_mut(&mut self.0).renames.get_mut(index)?;
@@ -129,10 +129,10 @@ impl MeasurementNames {
         // A node that has not applied the rename yet may accept points under the new name. They must stay readable.
         self.swap(to, &unused_name(to, rename.version));
         self.swap(from, to);
-        // A later measurement with the old name gets a directory that begins with that name.
+        // If the old name is used again, the new measurement gets a fresh directory whose name starts with the old one.
         self.swap(from, &unused_name(from, rename.version));
         let mapping = Arc::make_mut(&mut self.0);
-        // In this order, the renamed measurement ends every chain that leads to it, so there is no cycle.
+        // Remove after inserting. The renamed measurement then has no successor, so the chains cannot form a cycle.
         mapping.successors.insert_mut(displaced, renamed.clone());
         mapping.successors.remove_mut(&renamed);
         mapping.old_names.remove_mut(to);

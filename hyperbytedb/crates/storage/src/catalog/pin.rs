@@ -1,5 +1,5 @@
-//! Pins: privileges are checked by the name of a database, and the name may pass to another database before the request
-//! uses it. A request therefore pins the names when it is authorized, and fails if a pin no longer holds.
+//! Database pins. Privileges are checked by database name, but another database may take that name before the request
+//! uses it. A request therefore pins its names when it is authorized, and fails if one later denotes another database.
 
 use crate::catalog::database::Database;
 use crate::clock::Version;

@@ -26,7 +26,7 @@ pub struct ColumnDef {
     pub name: String,
     #[serde(with = "field_type")]
     pub field_type: FieldType,
-    /// The column's name in files: the name of the field, unless a tag or a field of another type already had it.
+    /// The column's name in files. This is the field's name, unless a tag or a field of another type already used it.
     pub physical: String,
 }
 
@@ -41,7 +41,7 @@ pub enum MeasurementScope {
     One(String),
     /// Measurements whose name contains a match of the regular expression.
     Match(String),
-    /// Some fields of one measurement, in all series and at all times. The other fields of the same points stay.
+    /// The listed fields of one measurement, in all series and at all times. Other fields of the same points are kept.
     Fields(String, Vec<String>),
 }
 
@@ -55,8 +55,8 @@ impl MeasurementScope {
         }
     }
 
-    /// Returns true if a later delete with this scope makes one with the scope `other` redundant, judging by names.
-    /// Only a delete of fields frees their types, so no other one replaces it.
+    /// Returns true if a later delete with this scope makes an earlier one with the scope `other` redundant. Only names
+    /// are compared. A field delete also resets the types of its fields, so only another field delete can cover it.
     #[must_use]
     pub fn covers(&self, other: &Self) -> bool {
         match (self, other) {
@@ -121,19 +121,20 @@ impl SeriesPredicate {
     }
 }
 
-/// A delete. It hides every value of a matching series in the time range that has a lower version, in all tables that
-/// it applies to, including later ones.
+/// The record of a delete. It hides the values of matching series in its time range if their version is lower than its
+/// own. It also applies to matching tables that are created later.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tombstone {
     pub version: Version,
-    /// Migrated values below this version stay: they belong to a migration that was opened after the delete.
+    /// Migrated values below this version are not hidden, because their migration was opened after the delete.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub floor: Version,
     /// `None`: all retention policies of the database.
     pub policy: Option<String>,
-    /// By the names that measurements had at the time of the delete.
+    /// Refers to measurements by the names they had at the time of the delete.
     pub measurements: MeasurementScope,
-    /// Maps stored names to those names, where the difference affects whether the delete applies.
+    /// Maps a measurement's stored name to its name at the time of the delete. A measurement is listed only if one of
+    /// the two names matches `measurements` and the other does not.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<String, String>,
     pub series: SeriesPredicate,
@@ -143,7 +144,7 @@ pub struct Tombstone {
     pub max_time: i64,
     /// Increases with each tombstone that this node receives.
     pub seq: u64,
-    /// The last WAL entry when this node received it.
+    /// The position of the last WAL entry at the time this node received the tombstone.
     #[serde(rename = "log_position")]
     pub wal_position: u64,
 }
@@ -188,7 +189,7 @@ impl Tombstone {
         self.series == SeriesPredicate::All && self.hides_all_older()
     }
 
-    /// Returns true if it hides all older points of its series: at all times, and with all their fields.
+    /// Returns true if it hides every older point of the matching series, whatever its time, and with all its fields.
     #[must_use]
     pub fn hides_all_older(&self) -> bool {
         self.floor == Version::ZERO
@@ -253,7 +254,7 @@ pub struct BackfillProgress {
     pub points: u64,
     /// The error of the latest attempt, if it failed.
     pub error: Option<String>,
-    /// The first error that rejected points; those points are missing.
+    /// The first error that caused points to be rejected. Those points are missing from the result.
     #[serde(rename = "refused")]
     pub rejection: Option<String>,
 }
@@ -361,7 +362,7 @@ mod tests {
         assert!(fields(&["f", "g"]).covers(&fields(&["g"])));
         assert!(!fields(&["f"]).covers(&fields(&["f", "g"])));
         assert!(!fields(&["f"]).covers(&single));
-        // Only a field delete frees the fields' types, so no other delete covers it.
+        // Only a field delete resets the fields' types, so no other delete covers it.
         assert!(!single.covers(&fields(&["f"])));
         assert!(!MeasurementScope::All.covers(&fields(&["f"])));
     }

@@ -7,7 +7,7 @@ use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
 use crate::catalog::record::{Tombstone, User};
 
-/// Everything that the Raft log determines: equal on all nodes at the same position.
+/// All state that is derived from the Raft log. It is identical on all nodes at the same Raft index.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SchemaSnapshot {
     pub applied: LastApplied,
@@ -15,7 +15,8 @@ pub struct SchemaSnapshot {
     pub databases: Vec<Database>,
     /// In the order in which they were created.
     pub users: Vec<User>,
-    /// Each with the stored name of its database, sorted by version. Node-local numbers are 0.
+    /// Each tombstone with the stored name of its database, sorted by version. The node-local `seq` and `wal_position`
+    /// are 0.
     pub tombstones: Vec<(String, Tombstone)>,
     /// Sorted by Raft index.
     pub results: Vec<AppliedResult>,

@@ -1,6 +1,6 @@
 //! Catalog changes that are applied together, and the keys of their records.
 //!
-//! Keys of tables, tombstones and renames consist of stored names, all others of current ones.
+//! The keys of tables, tombstones and renames contain stored names. All other keys contain current names.
 
 use rocksdb::WriteBatch;
 use serde::Serialize;
@@ -137,7 +137,7 @@ impl CatalogTransaction {
         }
     }
 
-    /// Writes the rename of a measurement, by its index among those of the database.
+    /// Writes the record of the database's measurement rename at `index`.
     pub fn put_rename(&mut self, database: &Database, index: usize) {
         if let Some(rename) = database.measurement_names.renames_from(index).next() {
             let key = with_number(database_key(RENAME, database.stored_name()), index as u64);
@@ -162,7 +162,7 @@ impl CatalogTransaction {
         }
     }
 
-    /// Removes the records that a database has under its current name.
+    /// Removes the records that are keyed by the database's current name.
     pub fn remove_database_name(&mut self, name: &str) {
         self.batch.delete(database_key(DATABASE, name));
         self.remove_prefix(&database_key(LAST_RUN, name));
@@ -256,7 +256,7 @@ impl CatalogTransaction {
 
     pub(super) fn remove_prefix(&mut self, prefix: &[u8]) {
         let mut end = prefix.to_vec();
-        // The next key without the prefix; kinds are below 0xFF.
+        // Find the first key after all keys with this prefix. There always is one, because kind bytes are below 0xFF.
         while let Some(last) = end.pop() {
             if last < 0xFF {
                 end.push(last + 1);

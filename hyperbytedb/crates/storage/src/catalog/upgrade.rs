@@ -23,8 +23,8 @@ struct TombstoneV1 {
 }
 
 impl Catalog {
-    /// Converts records of an earlier version to the current format, which that version can no longer read.
-    /// `wal_position` is the last entry of the WAL.
+    /// Converts records from an older release to the current format. That release cannot read them afterwards.
+    /// `wal_position` is the position of the last WAL entry.
     ///
     /// # Errors
     /// When the records come from a later version, are corrupt or cannot be written.

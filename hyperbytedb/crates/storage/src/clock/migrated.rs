@@ -2,18 +2,19 @@
 //!
 //! Client writes and deletes must win over migrated data, whichever arrives first. Migrated data therefore gets
 //! versions below those of any client, and the ordinary rule decides: the highest version wins, and a tombstone hides
-//! lower ones. The versions come from a band that a clock would issue in 1971, a year that no machine resets to.
+//! lower ones. Migrated versions come from a reserved interval, the band. A clock would issue these versions in 1971, a
+//! year that no machine's clock resets to.
 //!
-//! Each migration has its own range in the band, below those of earlier migrations, whose data it must not replace.
-//! Within a range, versions follow the time at which the source server held the data. A backup therefore replaces the
-//! copies of writes that arrived before it was taken, and leaves later ones alone.
+//! Each migration has its own range in the band. It lies below the ranges of earlier migrations, because it must not
+//! replace their data. Within a range, versions are ordered by the time at which the source server held the data. Data
+//! from a backup therefore replaces copied writes that arrived before the backup was taken, but not later ones.
 
 use super::{COUNTER_BITS, NODE_BITS, Version};
 
 const BAND_START: u64 = 1 << 57;
 const BAND_END: u64 = 1 << 58;
 const RANGE_LENGTH: u64 = 1 << 40;
-/// Orders copies that arrive within one millisecond. The remaining bits last for two years.
+/// The low bits that order copied writes within one millisecond. The other bits of a range cover two years.
 const TICK_BITS: u32 = 4;
 /// Versions reserved at the start of a range for snapshots taken before the migration was opened, one per run.
 const RESERVED_RUN_VERSIONS: u64 = 1 << 20;
@@ -39,7 +40,7 @@ pub struct MigrationVersions {
 }
 
 impl MigrationVersions {
-    /// The number of migrations that fit in the band.
+    /// The number of migrations whose ranges fit into the versions reserved for migrated data.
     pub(crate) const MAX_MIGRATIONS: u32 = ((BAND_END - BAND_START) / RANGE_LENGTH) as u32;
 
     /// The range of a migration. The first one has the number 1.
@@ -58,7 +59,7 @@ impl MigrationVersions {
         (self.first..self.end).contains(&version)
     }
 
-    /// The version of a copied write that arrives when the clock issues `now`.
+    /// Returns the version for a write copied from the source server. `now` is the clock's version when it arrives.
     #[must_use]
     pub fn for_copy(&self, now: Version) -> Version {
         let counter = (now.0 >> NODE_BITS) & ((1 << COUNTER_BITS) - 1);
@@ -67,8 +68,8 @@ impl MigrationVersions {
         self.version_at(millis, (counter + 1).min((1 << TICK_BITS) - 1))
     }
 
-    /// The version of the source server's state at a time, in nanoseconds since 1970. It is above the copies that had
-    /// arrived by then.
+    /// Returns the version for a snapshot of the source server taken at `time_ns` (nanoseconds since 1970). It is
+    /// higher than the versions of all copied writes that had arrived by then.
     #[must_use]
     pub fn for_snapshot(&self, time_ns: i64) -> Version {
         let millis = super::millis(time_ns);
@@ -80,7 +81,7 @@ impl MigrationVersions {
 
     fn version_at(&self, millis: u64, tick: u64) -> Version {
         let offset = RESERVED_RUN_VERSIONS + ((millis - self.opened_ms) << TICK_BITS) + tick;
-        // Leave versions at the end for runs, each of which needs a higher version than the last.
+        // Leave room at the end of the range, because each run needs a higher version than the previous one.
         Version(self.first.0 + offset.min(RANGE_LENGTH - RESERVED_RUN_VERSIONS))
     }
 }

@@ -112,7 +112,7 @@ struct SuspectClock {
 /// Tracks whether the wall clock is trusted or suspect.
 #[derive(Debug, Default)]
 pub struct ClockTrust {
-    /// `None` until a node without data has seen a clock that is set.
+    /// `None` on a node without data, until its clock first shows a valid time.
     trusted: Option<ClockReference>,
     suspect: Option<SuspectClock>,
 }
@@ -122,7 +122,7 @@ impl ClockTrust {
     pub fn resume(record: ClockRecord, start: Instant) -> Self {
         let mut trusted = ClockReference::before_start(record.trusted_ns, start);
         if record.suspect.is_some() {
-            // A clock that was wrong gets no benefit of the doubt: it may only be less wrong now.
+            // Allow no downtime for a clock that was already suspect, since it may merely be less wrong now.
             trusted.tolerance_ns = MAX_DRIFT_NS;
         }
         Self {
@@ -137,7 +137,7 @@ impl ClockTrust {
     /// Updates the state from a reading. Returns true if the reading may be used to expire points.
     pub fn check(&mut self, now: ClockReading) -> bool {
         if now.wall_ns < MIN_VALID_TIME_NS {
-            // Such a time expires nothing, and setting the clock later is not a jump.
+            // The clock has not been set yet. Such an early time expires nothing, and setting it later is not a jump.
             return true;
         }
         match self.steady_time_if_suspect(now) {

@@ -20,8 +20,8 @@
 //!    about once each time its file grows fourfold, not after every flush.
 //! 3. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
 //!    overlap: one, or several consecutive ones if they would not fit into the target size.
-//! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer they are, the longer they wait, so
-//!    that one late row a day does not rewrite a large file every day.
+//! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
+//!    wait, so that one late row a day does not rewrite a large file every day.
 //! 5. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
 //!    it, a sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
 //!
@@ -35,9 +35,9 @@
 //!
 //! # Bounds
 //!
-//! A job has limits on its input files and on their series, which bound its memory. If a slot has more, the oldest
-//! files go first. The limits are exceeded only to include a pair of overlapping files, without which the job would
-//! make no progress, and to keep together files that were written together. A corrupt file is never an input.
+//! To bound its memory, a job is limited in its number of input files and series. If a slot exceeds these limits, its
+//! oldest files are compacted first. A job may exceed them for two reasons: it needs at least one pair of overlapping
+//! files to make progress, and files that were written together must stay together. A corrupt file is never an input.
 
 mod files;
 mod job;
@@ -58,17 +58,17 @@ const MAX_INPUT_FILES: usize = 64;
 const MAX_TIER_FILES: usize = 16;
 /// The maximum number of files that one compaction writes.
 const MAX_OUTPUT_FILES: u64 = 8;
-/// How long after a wide slot has ended it may be formed, in milliseconds.
+/// A wide slot is formed no sooner than this many milliseconds after its end.
 const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
-/// Late rows are compacted into a wide file immediately if there is at least one per this many rows of the file.
+/// Late rows are merged into a wide file without delay if the file has at most this many rows per late row.
 const LATE_ROW_RATIO: u64 = 16;
-/// Fewer late rows wait for this delay times (required rows / actual rows), in milliseconds.
+/// With fewer late rows, the wait is this many milliseconds multiplied by (required rows / actual rows).
 const LATE_ROW_DELAY_MS: u64 = 24 * 3_600_000;
 /// The maximum wait of late rows, in milliseconds.
 const MAX_LATE_ROW_DELAY_MS: u64 = 30 * 24 * 3_600_000;
 
-/// The next compaction of a table, if one is due. Without `keep_versions`, all rows of a file count with its latest
-/// version, so files can only be compacted if no other file comes between them.
+/// Returns the next compaction of a table, if one is due. Without `keep_versions`, every row counts as having its
+/// file's highest version, so files can only be compacted if no other file overlaps them in both time and version.
 pub(crate) fn plan(
     files: &[FileInfo],
     now_ms: u64,
@@ -90,7 +90,7 @@ pub(crate) fn plan(
         .or_else(|| picker.pick_widening(&slots))
 }
 
-/// The number of files in excess of those that each slot needs.
+/// Counts how many more files the slots have than their data requires.
 pub(crate) fn excess_files(files: &[FileInfo], limits: &CompactionLimits) -> u64 {
     let picker = CompactionPicker {
         files,
@@ -132,7 +132,7 @@ impl CompactionPicker<'_> {
             .collect()
     }
 
-    /// Milliseconds since the latest row of some files arrived.
+    /// Milliseconds since the most recent row in `files` arrived.
     fn age_ms(&self, files: &[FileInfo]) -> u64 {
         let latest = files.iter().map(|file| file.arrived_ms).max();
         self.now_ms.saturating_sub(latest.unwrap_or(0))
@@ -158,7 +158,7 @@ impl CompactionPicker<'_> {
         file.bytes > 2 * self.target_bytes() && self.can_split(file.time_range())
     }
 
-    /// Returns true if a time range is longer than a hundred-thousandth of a partition, about a second of a day.
+    /// Returns true if a time range is longer than 1/100,000 of a partition (about a second for a one-day partition).
     fn can_split(&self, time: TimeSpan) -> bool {
         let min_length = i128::from(self.limits.partition_ns / 100_000);
         i128::from(time.last) - i128::from(time.first) > min_length
@@ -175,8 +175,9 @@ impl CompactionPicker<'_> {
             && !group.files.iter().any(|file| self.is_too_large(file))
     }
 
-    /// Finds a file whose rows would wrongly lose to older ones if only `inputs` were compacted: it overlaps them in
-    /// both time and version, or was written together with one of them. `None` if rows keep their versions.
+    /// Finds a file whose rows would wrongly lose to older ones if only `inputs` were compacted. Such a file overlaps
+    /// the inputs in time, and either overlaps them in version or was written together with one of them. Always returns
+    /// `None` if rows keep their versions.
     fn find_interleaved(&self, inputs: &[FileInfo]) -> Option<&FileInfo> {
         let min_version = inputs.iter().map(|file| file.min_version).min()?;
         if self.keep_versions || min_version.is_migrated() || inputs.len() < 2 {
@@ -195,7 +196,7 @@ impl CompactionPicker<'_> {
         self.files.iter().find(is_interleaved)
     }
 
-    /// Builds a job for `files`. If too many would be open at once, takes only the oldest, but always enough of them to
+    /// Builds a job for `files`. If they exceed the limits of a job, only the oldest are used, but always enough to
     /// include an overlapping pair.
     fn build_job(
         &self,
@@ -255,8 +256,8 @@ impl CompactionPicker<'_> {
         })
     }
 
-    /// Splits a file that fits into no slot, e.g. one written when partitions were longer, at the end of its first
-    /// slot.
+    /// Splits a file that fits into no slot, such as one written when partitions were longer. The split is at the end
+    /// of the file's first slot.
     fn pick_straddling(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let partition_ns = self.limits.partition_ns;
         slots.iter().find_map(|group| {
@@ -271,7 +272,8 @@ impl CompactionPicker<'_> {
         })
     }
 
-    /// Finds the smallest size class with enough consecutive files in a slot; smaller files among them are included.
+    /// Finds the smallest size class that has enough consecutive files in a slot, and compacts them together with any
+    /// smaller files between them.
     fn pick_tiered(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let size_class_for = |file: &FileInfo| file.rows.max(1).ilog(4);
         let min_files = self.limits.min_files.max(2);
@@ -393,9 +395,10 @@ impl CompactionPicker<'_> {
         Self::split(file, layout)
     }
 
-    /// Compacts the files of a wide slot with overlapping files of narrower slots, as soon as these have many rows or
-    /// have waited long enough. This includes every file that comes between them, without which they could never be
-    /// compacted. If most of the rows are in narrower slots, the wide files are split instead.
+    /// Merges late files into the files of a wide slot. A late file belongs to a narrower slot and overlaps a wide
+    /// file. The merge is due once the late files have enough rows or have waited long enough. Interleaved files are
+    /// included, since they would otherwise block it forever. If the late files hold most of the rows, the wide files
+    /// are split instead.
     fn pick_late_rows(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let wide = slots.iter().filter(|group| group.slot.level > 0);
         wide.rev().find_map(|group| {
@@ -443,8 +446,8 @@ impl CompactionPicker<'_> {
         })
     }
 
-    /// Returns true if late files should be compacted with wide ones of `wide_rows` rows. Many late rows are compacted
-    /// at once, fewer ones later, so that one late row a day does not cause a large file to be rewritten each day.
+    /// Returns true if `late_files` should now be merged into wide files that hold `wide_rows` rows. The fewer late
+    /// rows there are, the longer they wait, so that one late row a day does not rewrite a large file every day.
     fn is_worth_compacting(&self, late_files: &[FileInfo], wide_rows: u64) -> bool {
         let rows = total_rows(late_files);
         let age = self.age_ms(late_files);

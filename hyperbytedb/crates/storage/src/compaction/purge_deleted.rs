@@ -13,12 +13,12 @@ use crate::table::tombstone::DatabaseTombstone;
 
 /// The delay after the last delete before files are checked, in milliseconds. Deletes tend to come in bursts.
 const PURGE_DELAY_MS: u64 = 600_000;
-/// The maximum delay after the first delete, even if later deletes have replaced it, in milliseconds.
+/// The maximum delay after the first delete, in milliseconds. It applies even if later deletes have replaced that one.
 const MAX_PURGE_DELAY_MS: u64 = 3_600_000;
 
 /// The next step in purging deleted points from a file.
 pub(crate) enum PurgeAction {
-    /// No delete up to this number hides anything in the file.
+    /// No tombstone up to this sequence number hides anything in the file.
     MarkClean(Arc<FileHandle>, u64),
     /// The file must be rewritten.
     Rewrite(CompactionJob),
@@ -83,7 +83,7 @@ pub(crate) fn next_action(
     })))
 }
 
-/// Returns true if a delete matches a series of the file in its time range, as far as the footer shows.
+/// Returns true if a tombstone matches one of the file's series and overlaps its time range. Reads only the footer.
 fn has_deleted_points(
     state: &EngineState,
     file: &FileHandle,
@@ -106,7 +106,7 @@ fn has_deleted_points(
     Ok(false)
 }
 
-/// Records in the catalog that deletes up to a number hide nothing in a file.
+/// Records in the catalog that tombstones up to sequence number `seq` hide nothing in the file.
 pub(crate) fn mark_clean(
     state: &EngineState,
     table: &Table,
@@ -130,8 +130,8 @@ pub(crate) fn mark_clean(
         std::iter::empty(),
         std::iter::once(&entry),
     );
-    // The tombstones are removed only by a later transaction, so this record is durable first. If a crash loses both,
-    // the file is checked again.
+    // No fsync is needed: the tombstones are removed by a later transaction, so this record becomes durable first. If a
+    // crash loses both, the file is checked again.
     state.catalog.prepare(transaction)?;
     file.raise_clean_seq(seq);
     Ok(())

@@ -67,7 +67,7 @@ struct CompactionInputs {
     retained_since: i64,
 }
 
-/// Compacts files of a table. An urgent compaction yields to other work for no longer than it has worked itself.
+/// Runs a compaction job. An urgent job limits each pause for other work to the time it has just spent working.
 pub(crate) fn run(
     state: &EngineState,
     table: &Arc<Table>,
@@ -102,7 +102,7 @@ struct PendingFiles<'a> {
 }
 
 impl PendingFiles<'_> {
-    /// Keeps the files: they are in the catalog from now on, or may be.
+    /// Prevents the removal of the files, because from now on they may be in the catalog.
     fn keep(&mut self) -> Vec<FileEntry> {
         std::mem::take(&mut self.files)
     }
@@ -142,7 +142,7 @@ fn attribute_error(
     }
 }
 
-/// The time before which rows of a table are not written again, since they have expired.
+/// Returns the time before which the table's rows have expired. Compaction drops these rows.
 fn retained_since(state: &EngineState, table: &Table) -> i64 {
     let policy = state.policy_for(&table.stored_name);
     let policy = policy.filter(|_| state.config.retention.enabled);
@@ -367,7 +367,7 @@ fn replace_inputs(
     // Under this lock no table can be dropped between the check and the commit.
     let positions = state.positions.lock();
     let inputs_exist = snapshot_inputs(table, &ids, i64::MIN).is_some();
-    // A longer policy makes rows visible again that this compaction has left out, and so does a corrected clock.
+    // If the policy was lengthened or the clock corrected, rows that this compaction dropped may be visible again.
     if table.is_dropped() || !inputs_exist || retained_since(state, table) < inputs.retained_since {
         return Err(CompactionError::InputsChanged);
     }

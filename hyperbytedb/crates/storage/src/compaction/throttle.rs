@@ -11,7 +11,7 @@ use crate::state::EngineState;
 /// The time that a compaction waits before it checks again whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Pauses a compaction for flushes, which free memory while compactions do not. Also enforces the bandwidth limit.
+/// Pauses a compaction in favour of flushes, because only flushes free memory. Also enforces the bandwidth limit.
 pub(crate) struct Throttle<'a> {
     state: &'a EngineState,
     /// The approximate bytes read and written per row.

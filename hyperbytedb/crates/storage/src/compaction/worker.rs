@@ -16,7 +16,7 @@ use crate::worker::run_isolated;
 
 /// Above this number of excess files, a table's compactions run at normal CPU priority.
 const URGENT_EXCESS_FILES: u64 = 64;
-/// The approximate memory that a series of an open file takes, in bytes: the list of series is read in steps.
+/// The approximate memory per series of an open file, in bytes. The series list is read incrementally.
 const SERIES_BYTES: usize = 32;
 /// The number of compactions of one table before the next table has its turn.
 const MAX_JOBS_PER_TURN: usize = 32;
@@ -67,7 +67,7 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
     compacted
 }
 
-/// Handles a compaction that stopped early. Returns true if another one of the table may be tried at once.
+/// Handles a compaction that stopped early. Returns true if the table's next compaction may be tried immediately.
 fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -> bool {
     let (compaction, now) = (&state.compaction, state.monotonic.now());
     let name = table.name();
@@ -100,8 +100,7 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
     }
 }
 
-/// Compacts everything within the slots of the selected tables. Unreadable files stay as they are, and the others are
-/// compacted.
+/// Fully compacts each slot of the selected tables, without widening slots. Unreadable files are skipped.
 ///
 /// # Errors
 /// When a file is corrupt, or a file or the catalog cannot be written.

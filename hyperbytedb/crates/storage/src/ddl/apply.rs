@@ -179,7 +179,7 @@ pub enum RaftEntryContent {
 /// When this node cannot apply the change now. Nothing is recorded then, and the same entry must be tried again.
 pub(crate) fn apply(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
     let rejection = apply_once(state, entry);
-    // Also after an error, since the change may have been applied and recorded before it.
+    // Notify even after an error, since the change may already have been applied and recorded.
     state.applied.notify_waiters();
     rejection
 }
@@ -250,7 +250,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         Some(Err(error)) => Some(rejection_from_error(&error).ok_or(error)?),
     };
     if state.applied.index() < entry.index {
-        // The entry changes nothing else, so the schema is up to date.
+        // The entry has not changed the schema, so only its index and result remain to be recorded.
         let _positions = state.positions.lock();
         let unchanged = LastApplied {
             schema_index: previous.schema_index,
@@ -270,7 +270,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
     Ok(rejection)
 }
 
-/// Converts an error that is due to the change itself; `None` if it is due to this node.
+/// Converts an error caused by the change itself into a rejection. Returns `None` if the error is local to this node.
 fn rejection_from_error(error: &StorageError) -> Option<ChangeRejection> {
     error.code().map(|code| ChangeRejection {
         code: code.to_string(),

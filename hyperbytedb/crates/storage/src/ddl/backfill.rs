@@ -7,7 +7,7 @@ use crate::ddl::ChangeContext;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
-/// Starts, continues or cancels the backfill of a continuous query, named by its database and its own name.
+/// Starts, continues or cancels the backfill of a continuous query.
 pub(crate) fn change_backfill(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -20,7 +20,7 @@ pub(crate) fn change_backfill(
         let mut backfills = schema.database(database)?.backfills.iter();
         if !schema.has_continuous_query(database, query) {
             return match step {
-                // The query was dropped while a part of it was computed.
+                // The query was dropped while a backfill step was running.
                 BackfillStep::Progress { .. } => Ok(()),
                 _ => Err(StorageError::ContinuousQueryNotFound(query.to_string())),
             };
@@ -65,7 +65,7 @@ pub(crate) fn change_backfill(
     Ok(())
 }
 
-/// Replaces the backfill of the same query. The list stays sorted by start.
+/// Replaces the backfill that belongs to the same query. The list stays sorted by creation version.
 fn replace_backfill(backfills: &mut Vec<Backfill>, updated: Backfill) {
     match backfills
         .iter_mut()

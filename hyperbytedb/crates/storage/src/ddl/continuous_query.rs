@@ -57,7 +57,7 @@ pub(crate) fn drop_continuous_query(
     Ok(())
 }
 
-/// Records the last runs of continuous queries; durable with the next commit. Dropped queries are left out.
+/// Records the last runs of continuous queries, skipping dropped ones. The records become durable with the next commit.
 pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<()> {
     let _positions = state.positions.lock();
     let mut transaction = CatalogTransaction::default();

@@ -10,8 +10,8 @@ use crate::state::EngineState;
 
 /// Creates a database. An existing one stays as it is, unless `policy` describes another default policy.
 ///
-/// An old name counts as its database while its writes are forwarded, because Telegraf and other clients create their
-/// database at every start.
+/// The old name of a renamed database counts as existing for as long as its writes are forwarded, because Telegraf and
+/// other clients create their database every time they start.
 pub(crate) fn create_database(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -29,7 +29,7 @@ pub(crate) fn create_database(
         let Some((policy_name, change)) = policy else {
             return Ok(());
         };
-        // An invalid policy is rejected as for a new database.
+        // Reject an invalid policy, even though the database already exists.
         Policy::new(policy_name, change, existing.created)?;
         let is_same = existing
             .policy(None)
@@ -56,8 +56,8 @@ pub(crate) fn create_database(
     save_database(state, context, database)
 }
 
-/// Drops a database with all its points. It is not an error if the database does not exist. For the old name of a
-/// database, this only ends the forwarding.
+/// Drops a database with all its points. It is not an error if the database does not exist. If `name` is the old name
+/// of a renamed database, this only stops forwarding writes to it.
 pub(crate) fn drop_database(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -67,7 +67,7 @@ pub(crate) fn drop_database(
     let now_ns = state.assign_version(context.version).time_ns();
     let target = state.schema.read().write_target(name, now_ns).cloned();
     let Ok(mut database) = target else {
-        // The schema index still advances, as it does on nodes of earlier versions.
+        // Commit anyway, so that the schema index advances as it does on nodes that run older releases.
         return context.commit(state, CatalogTransaction::default());
     };
     if database.name != name {
@@ -94,7 +94,7 @@ pub(crate) fn drop_database(
     Ok(())
 }
 
-/// All users without their privileges on a database. The flag is true if the user had any.
+/// Returns all users with their privileges on `database` removed. The flag is true if the user had any.
 fn users_without_privileges(state: &EngineState, database: &str) -> Vec<(User, bool)> {
     let users = state.schema.read().users.clone();
     let revoke = |mut user: User| {

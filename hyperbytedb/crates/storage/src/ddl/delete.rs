@@ -25,8 +25,8 @@ use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
 use crate::time_span::TimeSpan;
 
-/// After a delete, reads must merge the points in memory until they are flushed. This is the minimum interval at which
-/// deletes request a flush.
+/// The minimum interval between flushes requested by deletes. A delete requests a flush because reads must otherwise
+/// keep merging the points in memory.
 const MIN_FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A request to delete points.
@@ -37,9 +37,9 @@ pub(crate) struct DeleteRequest<'a> {
     pub policy: Option<&'a str>,
     pub measurements: &'a MeasurementScope,
     pub series: &'a SeriesPredicate,
-    /// Nanoseconds, both included.
+    /// An inclusive range, in nanoseconds.
     pub time: TimeSpan,
-    /// The version from another node that ordered the delete; if absent, the delete gets the next version.
+    /// The version assigned by the node that ordered the delete. If `None`, this node's clock issues one.
     pub version: Option<Version>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn delete(
         .collect();
     let (tombstone, tables) = {
         let positions = state.positions.lock();
-        // The names may belong to other tables by now.
+        // Bind again under the lock, since the names may refer to other tables by now.
         let (mut record, tables) = bind_tombstone(state, request.database, &mut tombstone)?;
         let database = &record.stored_name().to_string();
         matches.retain(|(table, _)| {
@@ -85,7 +85,7 @@ pub(crate) fn delete(
             matched.extend(tombstone.filter(), &inner.series);
             matched.has_live_series(&inner.series)
         };
-        // The tombstone must wait for late writes, even if it matches nothing now.
+        // If older writes may still arrive, the tombstone is needed even though it matches nothing now.
         if !state.expects_late_writes() && !tables.iter().any(&mut has_matching_series) {
             return record.map_or(Ok(()), |record| save_database(state, context, record));
         }
@@ -167,8 +167,8 @@ pub(crate) fn stamp_tombstone(
     record.wal_position = wal_position;
 }
 
-/// Adds a tombstone to a catalog transaction and removes the ones that it covers; returns their numbers. A
-/// measurement that is dropped again and again therefore has a single tombstone.
+/// Adds a tombstone to a catalog transaction and removes the tombstones that it makes redundant. Returns their sequence
+/// numbers. A measurement that is dropped repeatedly therefore has only one tombstone.
 pub(crate) fn add_tombstone(
     state: &EngineState,
     transaction: &mut CatalogTransaction,
@@ -199,7 +199,7 @@ pub(crate) fn watch_tables(
     tombstone: &DatabaseTombstone,
     tables: Vec<Arc<Table>>,
 ) -> Vec<WatchedTable> {
-    // An older row that arrives now may be outside the deleted time range, or have other fields.
+    // An older row that arrives now can be ignored only if the delete covers all times and all fields.
     let after = if tombstone.tombstone.hides_all_older() {
         tombstone.tombstone.version
     } else {
@@ -212,7 +212,7 @@ pub(crate) fn watch_tables(
     watched.collect()
 }
 
-/// Updates the series index after deletes, until the engine stops. The next start handles the remaining ones.
+/// Updates the series index after deletes, until the engine stops. The next startup finishes any pending cleanups.
 pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option<PendingDelete>>) {
     while let Ok(Some(pending)) = deletes.recv() {
         if state.deletes.is_stopped() {
@@ -230,7 +230,7 @@ pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option
     }
 }
 
-/// Returns true if deletes hide all points of a file of one of the tables.
+/// Returns true if any of the tables has a file whose points are all deleted.
 fn has_fully_deleted_file(tables: &[WatchedTable]) -> bool {
     tables.iter().any(|(table, _)| {
         let inner = table.read();
@@ -239,8 +239,8 @@ fn has_fully_deleted_file(tables: &[WatchedTable]) -> bool {
     })
 }
 
-/// Removes series without any point left from the index of the tables that a delete matched, and frees the types of
-/// dropped fields.
+/// Removes the series that a delete has emptied from the index of each matched table, and frees the types of dropped
+/// fields.
 fn clean_up_after_delete(
     state: &EngineState,
     tombstone: &Arc<DatabaseTombstone>,

@@ -17,7 +17,7 @@ use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::time_span::TimeSpan;
 
-/// The number of rows that are read at once in the search for later values.
+/// The number of rows that are read at once when checking whether a column still has values.
 const CHUNK_ROWS: u64 = 1 << 16;
 /// The approximate memory for these rows in bytes.
 const CHUNK_BYTES: u64 = 16 << 20;
@@ -55,8 +55,8 @@ pub(crate) fn drop_fields(
     delete(state, context, &request)
 }
 
-/// Frees the types of dropped fields whose files are newer than the drop. Such a file may only contain other nodes'
-/// newer writes to other fields, so its values have to be checked.
+/// Frees the types of dropped fields that appear in files newer than the drop. Such a file may be newer only because
+/// other nodes wrote to other fields, so it must be read to see whether the dropped field has later values.
 pub(crate) fn free_field_types(
     state: &EngineState,
     table: &Table,
@@ -137,7 +137,7 @@ pub(crate) fn free_all_field_types(state: &EngineState, table: &Table) -> Result
         .try_for_each(|tombstone| free_field_types(state, table, tombstone))
 }
 
-/// The maximum number of searches for emptied columns, if flushes or compactions keep changing the sources.
+/// How often a column is checked for values before giving up, if flushes or compactions keep changing its sources.
 const MAX_SEARCH_ATTEMPTS: usize = 5;
 
 /// Drops the columns that a migration has left without a value. InfluxDB frees the fields of a dropped measurement,
@@ -170,7 +170,7 @@ struct ColumnSources {
 }
 
 impl ColumnSources {
-    /// `None` if the column is dropped already, or is in a source that no tombstone applies to.
+    /// Returns `None` if the column is already dropped, or if it occurs in a file or run that no tombstone applies to.
     fn if_possibly_empty(table: &Table, column: ColumnId) -> Option<Self> {
         let inner = table.read();
         let physical = &inner.columns[column as usize].physical;

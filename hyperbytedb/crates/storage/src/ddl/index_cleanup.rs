@@ -86,8 +86,8 @@ fn remove_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Res
             inner.series.drop_series(*id);
         }
     }
-    // If this change is lost, the next start finds the tombstone, or the records of removed files, and searches for
-    // series without points again.
+    // No fsync is needed. If this change is lost, the next startup finds the tombstone or the records of removed files,
+    // and searches for empty series again.
     state.catalog.prepare(transaction)
 }
 
@@ -125,13 +125,13 @@ fn find_empty_series(
     Ok(candidates - present)
 }
 
-/// Removes the columns of a measurement that has no series left in a policy, as InfluxDB does. No tombstone is needed,
-/// since everything hidden was already deleted.
+/// Removes a table and its columns if it has no series left, as InfluxDB does. No tombstone is needed, since all its
+/// points were already deleted.
 fn remove_table_if_empty(state: &EngineState, name: &TableName) -> Result<()> {
     remove_table_if(state, name, |table| table.read().series.is_empty()).map(|_was_empty| ())
 }
 
-/// Removes a measurement with all its series. Returns false and keeps it if any was written since the watch began.
+/// Removes a table with all its series. Keeps it and returns false if it was written to since the watch began.
 pub(crate) fn remove_table_if_unwritten(
     state: &EngineState,
     table: &Arc<Table>,

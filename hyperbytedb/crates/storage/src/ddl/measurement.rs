@@ -13,8 +13,8 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::time_span::TimeSpan;
 
-/// Drops a measurement in all policies of a database, if it exists. For the old name of a measurement, this ends the
-/// forwarding.
+/// Drops a measurement in all policies of a database, if it exists. If `measurement` is the old name of a renamed
+/// measurement, writes to it are no longer forwarded.
 pub(crate) fn drop_measurement(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -44,7 +44,7 @@ pub(crate) fn drop_measurement(
         if tables.is_empty() && !state.expects_late_writes() {
             return save_database_with(state, context, record, transaction);
         }
-        // Tables with later writes from another node stay.
+        // Keep the tables that already have newer writes from another node.
         let version = tombstone.tombstone.version;
         let (surviving, dropped): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
             .into_iter()

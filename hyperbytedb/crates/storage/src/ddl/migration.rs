@@ -70,8 +70,8 @@ pub(crate) fn apply_step(
     }
 }
 
-/// Records a client's change that has changed nothing here, such as the drop of a database that was not copied yet. It
-/// still applies on top of the source server's schema.
+/// Records a client's change in the open migration even though it had no local effect, such as dropping a policy that
+/// has not been copied yet. The change must still apply on top of the source server's schema.
 pub(crate) fn record_change_without_effect(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -92,7 +92,7 @@ pub(crate) fn record_change_without_effect(
     if context.migration_after(state)?.is_none() {
         return Ok(());
     }
-    // The caller records the entry. After a crash in between it is applied again, which changes nothing.
+    // The caller records the Raft entry afterwards. After a crash in between, the entry is applied again harmlessly.
     let context = ChangeContext {
         change: context.change,
         ..ChangeContext::default()
@@ -148,7 +148,7 @@ fn open(
     if reset_users {
         previous.users.clear();
     }
-    // Only a clock that was never set issues lower versions than this.
+    // Keep client versions above the migrated ones. This only matters if the wall clock was never set.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
         number: previous.number + 1,
@@ -164,14 +164,15 @@ fn open(
     save_migration(state, context, migration, transaction)?;
     let mut schema = state.schema.write();
     for (database, old_seq, tombstone) in renewed {
-        // In this order, readers always see one of the two.
+        // Add the new tombstone before removing the old one, so that readers always see one of them.
         schema.push_tombstone(&database, &tombstone);
         schema.forget_tombstones(&database, &[old_seq]);
     }
     Ok(())
 }
 
-/// A copy of a tombstone that exempts a migration's data; `None` if it already does so, or is newer than the migration.
+/// Returns a copy of the tombstone that does not hide the migration's data. Returns `None` if the tombstone already has
+/// such an exemption or is newer than the migration.
 pub(crate) fn exempt_migrated_data(
     tombstone: &Tombstone,
     migration: &Migration,
@@ -183,9 +184,12 @@ pub(crate) fn exempt_migrated_data(
     })
 }
 
-/// Restricts existing tombstones to existing data. Whether an earlier delete still has a tombstone depends on
-/// compaction, so it must not affect what is migrated. Returns the new tombstones, each with its database and the
-/// sequence number of the one it replaces.
+/// Replaces the existing tombstones with copies that do not hide the new migration's data.
+///
+/// Deletes from before the migration must not affect what it copies. Otherwise the result would depend on compaction,
+/// which determines whether such a delete still has a tombstone.
+///
+/// Returns each new tombstone with its database and the sequence number of the tombstone it replaces.
 fn renew_tombstones(
     state: &EngineState,
     migration: &Migration,
@@ -201,7 +205,7 @@ fn renew_tombstones(
             let (version, wal_position) = (tombstone.version, tombstone.wal_position);
             let mut replacement = DatabaseTombstone::new(tombstone)?;
             stamp_tombstone(state, &mut replacement, Some(version), wal_position);
-            // The index cleanup of its predecessor is done or pending.
+            // The original tombstone's index cleanup is already done or scheduled.
             replacement.mark_index_cleaned();
             transaction.remove_tombstone(database, old.tombstone.seq);
             transaction.put_tombstone(database, &replacement.tombstone);
@@ -290,7 +294,8 @@ fn replace_range(
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
 }
 
-/// Extends a time range over the run's adjacent tombstones, so that thousands of shards leave one tombstone.
+/// Extends a time range to include adjacent tombstones of the same run, so that thousands of replaced shards leave only
+/// one tombstone.
 fn extend_over_adjacent(
     tombstones: &[Arc<DatabaseTombstone>],
     policy: &str,
@@ -311,7 +316,8 @@ fn extend_over_adjacent(
     })
 }
 
-/// Returns true if a table may have rows below a version in a time range. Only then can it lose series.
+/// Returns true if a table may have rows older than `version` in a time range. Only then can a replacement empty any of
+/// its series.
 fn has_older_rows(table: &Table, time_range: TimeSpan, version: Version) -> bool {
     let inner = table.read();
     let mut sources = inner.source_bounds();

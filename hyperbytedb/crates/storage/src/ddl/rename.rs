@@ -14,10 +14,10 @@ use crate::table::schema::Schema;
 
 /// The maximum number of renames of measurements in one database. They all stay in memory and in every backup.
 const MAX_RENAMES: usize = 100_000;
-/// The maximum number of forwarded old names of one database, whose record keeps them all.
+/// The maximum number of old names that are forwarded to one database. They are all stored in its record.
 const MAX_OLD_NAMES: usize = 100;
 
-/// Renames a database. Privileges and the last runs of its continuous queries follow it.
+/// Renames a database. User privileges and the last runs of its continuous queries move to the new name.
 pub(crate) fn rename_database(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -93,8 +93,8 @@ pub(crate) fn rename_database(
     Ok(())
 }
 
-/// Renames a measurement. The caller has checked that it exists and that the new name is free: that depends on points,
-/// so the nodes of a cluster could disagree about it here.
+/// Renames a measurement. The caller has already checked that it exists and that the new name is free. Those checks
+/// depend on the stored points, so the nodes of a cluster could disagree if each repeated them here.
 pub(crate) fn rename_measurement(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -144,13 +144,13 @@ pub(crate) fn rename_measurement(
     Ok(())
 }
 
-/// The end of the forwarding, if there is any.
+/// Returns the time at which forwarding ends, or `None` if the rename does not forward writes.
 fn forward_until(name_change: &NameChange, now_ns: i64) -> Option<i64> {
     (name_change.forward_ns > 0).then(|| now_ns.saturating_add(name_change.forward_ns))
 }
 
-/// The database records that a rename changes: those selected by `is_affected`, with `edit` applied, and those with a
-/// rewritten continuous query.
+/// Returns the database records that a rename changes. `edit` is applied to the databases that `is_affected` selects,
+/// and continuous queries are rewritten in all databases.
 fn edited_databases(
     schema: &Schema,
     name_change: &NameChange,

@@ -102,8 +102,8 @@ impl InstallPlan {
             );
             removed_databases.contains(&table.stored_name.database) || !retained.contains(&policy)
         });
-        // The other node purged these tombstones when it had no more points that they hide. This node may still have
-        // some; the next flush finds out.
+        // The snapshot lacks the tombstones that its sender has purged. This node may still have points that they hide,
+        // so it keeps them and lets the next flush decide.
         let is_purged = |version| version < snapshot.applied.purged_below;
         let snapshot_tombstones = snapshot.tombstones.iter();
         let snapshot_keys: HashSet<_> = snapshot_tombstones
@@ -165,7 +165,7 @@ impl InstallPlan {
     ) {
         let schema = state.schema.read();
         for local in schema.databases.values() {
-            // The snapshot has the backfills in the records of its databases.
+            // The snapshot stores backfills inside its database records, so remove the separate ones.
             transaction.remove_backfills(&local.name);
             if self.removed_databases.contains(local.stored_name()) {
                 transaction.remove_database(local);
@@ -211,8 +211,7 @@ impl InstallPlan {
         }
     }
 
-    /// Makes the new schema visible. Returns the new tombstones, with the tables in which they may have left series
-    /// without points.
+    /// Makes the new schema visible. Returns each new tombstone with the tables in which it may have emptied series.
     fn publish(
         self,
         state: &EngineState,
@@ -262,7 +261,7 @@ fn has_query(snapshot: &SchemaSnapshot, database: &str, query: &str) -> bool {
     })
 }
 
-/// The policies that are the same in both schemas, with their databases.
+/// Returns the (database, policy) pairs that are the same in the local schema and in the snapshot.
 fn retained_policies<'a>(
     schema: &Schema,
     snapshot: &'a SchemaSnapshot,
@@ -284,7 +283,8 @@ fn retained_policies<'a>(
     retained
 }
 
-/// A key that identifies a tombstone on all nodes. Those of a migration's run share their version.
+/// Returns a key that identifies a tombstone on all nodes. The version alone is not enough, because all tombstones of a
+/// migration run share one.
 fn tombstone_key<'a>(database: &'a str, tombstone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
     let range = (
         tombstone.policy.as_deref(),

@@ -63,7 +63,7 @@ pub(crate) fn set_password(
     })
 }
 
-/// Gives a user a privilege on a database, which replaces the previous one, or all privileges.
+/// Grants a user a privilege on a database, replacing any previous one. Without a database, makes the user an admin.
 pub(crate) fn grant(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -83,7 +83,7 @@ pub(crate) fn grant(
     })
 }
 
-/// Revokes a privilege on a database, or all privileges.
+/// Revokes a privilege on a database. Without a database, revokes admin rights.
 pub(crate) fn revoke(
     state: &EngineState,
     context: &ChangeContext<'_>,

@@ -10,7 +10,7 @@ use super::Digest;
 
 /// The number of cached digests.
 const MAX_CACHE_ENTRIES: NonZeroUsize = NonZeroUsize::new(1 << 18).expect("it is not zero");
-/// The digest of a span, and the digests of its hours if they are few and recent.
+/// The total digest of a span of hours. The hourly digests are cached only for recent spans.
 #[derive(Clone)]
 pub struct SpanDigests {
     pub total: Digest,
@@ -34,7 +34,7 @@ impl Default for DigestCache {
 }
 
 impl DigestCache {
-    /// The digests that are cached under the hash of everything that they depend on.
+    /// Looks up cached digests. `key` is a hash of everything that they depend on.
     pub fn get(&self, key: u64) -> Option<SpanDigests> {
         self.digests.lock().get(&key).cloned()
     }

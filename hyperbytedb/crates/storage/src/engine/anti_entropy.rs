@@ -27,7 +27,7 @@ use crate::write::admit::admit_rows;
 use crate::write::backpressure::wait_for_capacity;
 use crate::write::validate::RejectedPoints;
 
-/// Hours after the cutoff that are not compared for measurements with limited retention, since nodes remove expired
+/// If retention is limited, this many hours after the cutoff are excluded from comparisons, since nodes remove expired
 /// points at different times.
 const EXPIRY_MARGIN_HOURS: i64 = 2;
 
@@ -70,7 +70,7 @@ impl Engine {
         })
     }
 
-    /// The digests of each series in some hours (both ends included), by a hash of its tags.
+    /// Computes the digest of each series over an inclusive range of hours. The result is keyed by series hash.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -82,8 +82,8 @@ impl Engine {
         self.with_table_snapshot(name, |snapshot| series_digests(snapshot, hours))
     }
 
-    /// Passes the rows of an inclusive range of hours to `visit` until it returns false, encoded for another node's
-    /// [`Engine::write_repair_rows`]. Selects the series with the given hashes, or all if there are none.
+    /// Passes the rows in an inclusive range of hours to `visit` until it returns false. They are encoded for another
+    /// node's [`Engine::write_repair_rows`]. `series` holds the hashes of the series to read; an empty set selects all.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -99,8 +99,8 @@ impl Engine {
         })
     }
 
-    /// Passes the points of a measurement in files within a time range (nanoseconds, both ends included) to
-    /// `visit` until it returns false, sorted by tags, then by time. Expired points are left out.
+    /// Passes a measurement's flushed points in an inclusive time range to `visit` until it returns false. The points
+    /// are sorted by tags, then by time. Expired points are left out.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -178,7 +178,8 @@ impl Engine {
         Ok(report.rows)
     }
 
-    /// The last entry of this node's own WAL, and a version above all existing ones and below all later ones.
+    /// Returns the position of the last entry in this node's WAL, and a new version that is higher than all existing
+    /// versions and lower than all future ones.
     #[must_use]
     pub fn write_position(&self) -> (u64, Version) {
         let positions = self.state.positions.lock();
@@ -196,8 +197,8 @@ impl Engine {
             .close_gaps(position);
     }
 
-    /// Returns true if this node started empty in a cluster that had data, and is still syncing. A node that only
-    /// lacks parts of some WALs still has its earlier data.
+    /// Returns true if this node started empty in a cluster that had data, and is still syncing. A node that merely has
+    /// gaps in its peers' WALs does not count, since it still has its earlier data.
     #[must_use]
     pub fn is_syncing(&self) -> bool {
         self.state.replication.syncing.load(Ordering::Relaxed)
@@ -220,14 +221,14 @@ impl Engine {
         Ok(())
     }
 
-    /// Gives this catalog and its WAL new ids, and schedules an initial sync. Needed after the disks were rolled back
-    /// to an earlier state, when other nodes have entries of this WAL that it lacks.
+    /// Gives this catalog and its WAL new ids, and schedules an initial sync. This is needed after the disks were
+    /// rolled back to an earlier state, because peers then have entries that this node's own WAL has lost.
     ///
     /// # Errors
     /// When the catalog or the WAL cannot be written; the call must then be retried.
     pub fn reset_identity(&self) -> Result<()> {
         let _positions = self.state.positions.lock();
-        // This comes first: once the ids are new, nothing else shows that data is missing.
+        // Set the flag first: once the ids have changed, nothing else shows that data is missing.
         self.set_syncing(true)?;
         let identity = CatalogIdentity {
             db_id: random_id(),
@@ -258,7 +259,8 @@ impl Engine {
         newest.max().unwrap_or_default()
     }
 
-    /// Milliseconds that the wall clock is ahead of cluster time, if the difference exceeds the bound.
+    /// Returns how many milliseconds the wall clock is ahead of cluster time, or `None` if it is within the maximum
+    /// skew.
     #[must_use]
     pub fn excess_clock_skew_ms(&self) -> Option<i64> {
         self.state.clock.excess_skew_ms()

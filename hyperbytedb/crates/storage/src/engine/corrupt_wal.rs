@@ -37,8 +37,9 @@ impl MissingEntries {
     }
 }
 
-/// Reports lost entries after the replay. The copies of corrupt files prove the loss, even if a command or an
-/// interrupted start opened the WAL first. A node of a cluster fetches the missing entries from others.
+/// Reports lost entries after the replay. A corrupt WAL file is copied when the WAL is opened, so the loss is detected
+/// even if a command or an interrupted startup opened it first. A cluster node fetches the missing entries from its
+/// peers.
 ///
 /// # Errors
 /// When the catalog cannot be written.
@@ -82,7 +83,8 @@ fn needs_operator(state: &EngineState) -> bool {
     state.replication.source.is_none() && state.config.sync == SyncPolicy::Always
 }
 
-/// The copy of a corrupt WAL whose lost entries no node can supply, kept until an operator removes it.
+/// Returns the saved copy of a corrupt WAL file if no peer can supply the lost entries. The copy is kept until an
+/// operator removes it.
 pub(super) fn retained_copy(state: &EngineState) -> Option<PathBuf> {
     let copies = needs_operator(state).then(|| corrupt_copies(state));
     copies?.into_iter().next()

@@ -17,10 +17,10 @@ use crate::time_span::TimeSpan;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FileList {
     pub files: Vec<FileEntry>,
-    /// Points before this time have expired, though files may still contain them; nanoseconds.
+    /// Points before this time (in nanoseconds) have expired, although the files may still contain them.
     pub cutoff: Option<i64>,
-    /// Up to this time the files contain every point exactly once, and no deleted ones; nanoseconds. `None` if that
-    /// holds for the whole requested range.
+    /// Up to this time (in nanoseconds), the files contain every point exactly once and no deleted points. `None` if
+    /// that holds for the whole requested range.
     pub exact_until: Option<i64>,
 }
 
@@ -29,13 +29,13 @@ pub struct FileList {
 pub struct DayFingerprint {
     /// Its first nanosecond since 1970.
     pub start: i64,
-    /// Identifies the sources of the day's points: while it stays the same, so do the points.
+    /// Identifies the files and tombstones behind the day's points. If it is unchanged, so are the points.
     pub fingerprint: String,
 }
 
 impl Engine {
-    /// The files of a measurement that have points in a time range (nanoseconds, both ends included), sorted by
-    /// their first point, and the time up to which they give exact results. Triggers no flush or compaction.
+    /// Lists a measurement's files that have points in an inclusive time range, sorted by their first point. Also
+    /// returns the time up to which reading them gives exact results. Triggers no flush or compaction.
     ///
     /// # Errors
     /// When there is no such database or policy.
@@ -75,8 +75,8 @@ impl Engine {
         })
     }
 
-    /// The days within a time range (nanoseconds, both ends included) on which files may have points of a
-    /// measurement, in order. Days that have expired completely are left out.
+    /// Returns a fingerprint for each day in an inclusive time range on which the measurement's files may have points.
+    /// The days are in order, and those that have expired completely are left out.
     #[must_use]
     pub fn day_fingerprints(&self, name: &TableName, time_range: TimeSpan) -> Vec<DayFingerprint> {
         let table = self.state.schema.read().table(name).cloned();
@@ -103,7 +103,7 @@ impl Engine {
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().collect();
         files.sort_by_key(|file| file.id);
         for file in files {
-            // Another database may have different files with the same numbers.
+            // Include the version, since another database may have different files with the same ids.
             let mut file_key = format!("{}-{} ", file.id, file.max_version);
             for column in file
                 .columns
@@ -134,8 +134,9 @@ impl Engine {
     }
 }
 
-/// The earliest time at which the files, sorted by their first points, are not exact: other points are in memory, two
-/// files may contain the same point, or a file still contains a deleted one.
+/// Returns the earliest time at which reading only the files gives inexact results. That happens where points are still
+/// in memory, two files may contain the same point, or a file contains a deleted one. `files` must be sorted by
+/// their first point.
 fn first_inexact_time(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
     let runs = inner.memtable.runs().iter().chain(&inner.frozen);
     let in_memory = runs.map(|run| run.min_time).min();

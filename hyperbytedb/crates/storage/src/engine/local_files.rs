@@ -9,8 +9,8 @@ use crate::files::FileHandle;
 use crate::table::Table;
 
 impl Engine {
-    /// Removes local copies of files that are also in a bucket, the oldest points first, until the remaining copies
-    /// take at most `max_bytes` bytes. Files that are being read stay. Returns the bytes that remain.
+    /// Removes local copies of files that are mirrored in S3, oldest points first, until the remaining copies take at
+    /// most `max_bytes` bytes. Files that are being read are kept. Returns the size of the remaining copies in bytes.
     ///
     /// # Errors
     /// When a file cannot be removed.

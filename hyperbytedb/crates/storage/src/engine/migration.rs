@@ -71,8 +71,8 @@ impl Engine {
         self.state.catalog.prepare(transaction)
     }
 
-    /// The record of a verified range, unless the migration has written or removed anything in it since, or a file
-    /// is lost.
+    /// Returns the record of a verified range. Returns `None` if the migration has since written or removed anything in
+    /// that range, or if a file is lost.
     ///
     /// # Errors
     /// See [`Engine::migration_digests`].

@@ -106,8 +106,8 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
     orphans::sweep(state, &loader.garbage)
 }
 
-/// Fails when the catalog is new although there are points already: otherwise all data files would be removed as
-/// orphaned, and the WAL would drop its entries. A restored catalog has databases before it has an id.
+/// Fails if the catalog is new but points already exist. Otherwise all data files would be removed as orphans, and the
+/// WAL would drop its entries. A restored catalog has no id yet, but it has databases and so does not count as new.
 fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     if state.catalog.identity()?.is_some() || !state.catalog.databases()?.is_empty() {
         return Ok(());
@@ -160,7 +160,7 @@ fn clean_up_deletes(state: &EngineState) {
 struct CatalogLoader {
     schema: Schema,
     max_version: Version,
-    /// The version may come from another node.
+    /// Tracked separately, because a file's version may come from another node's clock.
     max_file_version: Version,
     max_file_id: u64,
     max_tombstone_seq: u64,
@@ -229,7 +229,7 @@ fn load_or_create_identity(state: &EngineState) -> Result<bool> {
                      yet are lost, unless other nodes have them"
                 );
             }
-            // A catalog that lost its WAL keeps its id; with the WAL of another catalog it gets a new one.
+            // A catalog that lost its WAL keeps its id. It gets a new id if the WAL belongs to another catalog.
             let db_id = stored
                 .filter(|_| is_wal_empty)
                 .map_or_else(random_id, |stored| stored.db_id);
@@ -267,7 +267,7 @@ fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()
     let mut last_local = 0;
     let mut entries = 0_u64;
     let mut missing = MissingEntries::default();
-    // Without any earlier entry, the first one may have any number.
+    // If the WAL retains no flushed entry, its first entry may have any position without indicating a loss.
     let has_earlier_entry = state
         .wal
         .first_retained()?
@@ -306,7 +306,7 @@ fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()
     })?;
     let last = last.max(state.wal.last().unwrap_or(0));
     if state.replication.source.is_none() {
-        // The last run may not have removed all flushed entries.
+        // The previous process may have stopped before it removed all flushed entries.
         state.wal.truncate(flushed)?;
     }
     let first = state.wal.first_retained()?;
@@ -345,7 +345,7 @@ fn replay_entry(state: &EngineState, entry: WalEntry) {
         if rows.versions == Versions::Uniform(Version::ZERO) {
             rows.versions = Versions::Uniform(version);
         }
-        // The merger is not running yet, and a table with very many runs is slow to fill.
+        // Merge here, since the merger thread is not running yet and inserts slow down with very many runs.
         if let Some(run) = SortedRun::new(rows)
             && state.push_run(&prepared.table, run)
         {

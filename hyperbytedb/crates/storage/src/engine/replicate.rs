@@ -150,7 +150,8 @@ fn decode_all(request: &ReplicateRequest, watermark: u64) -> Result<Vec<(u64, By
     Ok(decoded)
 }
 
-/// Returns the entries to append, with markers for positions without an entry, and the last skipped position.
+/// Returns the entries to append, and the position of the last skipped entry. Positions that have no entry to store are
+/// recorded by marker entries.
 fn build_pending(
     state: &EngineState,
     request: &ReplicateRequest,
@@ -163,8 +164,8 @@ fn build_pending(
         position,
     };
     let mut pending = Vec::with_capacity(entries.len() + 1);
-    // The time of a marker decides how long the WAL is kept. It is taken from the entries, since this node's clock may
-    // not be trusted yet.
+    // A marker's version determines how long the WAL retains it. Take the version from the entries, since this node's
+    // clock may not be trusted yet.
     let first_version = entries
         .first()
         .map(|(_, _, entry)| entry.header.stamp.version);

@@ -28,8 +28,8 @@ impl Engine {
         runs.collect()
     }
 
-    /// Records the last runs of continuous queries, replacing earlier records. A power loss may lose the record, a
-    /// crash of the process does not. Dropped queries are left out.
+    /// Records the last runs of continuous queries, replacing earlier records and skipping dropped queries. The records
+    /// survive a process crash, but may be lost in a power failure.
     ///
     /// # Errors
     /// When the catalog cannot be written.

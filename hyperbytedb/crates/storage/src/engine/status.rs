@@ -16,7 +16,7 @@ const LOCK_TIMEOUT: Duration = Duration::from_millis(5);
 /// The maximum wait for all locks together.
 const TOTAL_LOCK_TIMEOUT: Duration = Duration::from_millis(25);
 
-/// The engine's state at one moment. Values behind a lock that is held for too long are absent.
+/// A snapshot of the engine's state. A value is `None` if its lock could not be acquired in time.
 #[derive(Debug, Clone, Default)]
 pub struct EngineStatus {
     pub unflushed_bytes: usize,
@@ -123,7 +123,8 @@ impl Engine {
         self.state.data_files.corrupt_files()
     }
 
-    /// The path of the retained copy of a corrupt WAL whose lost entries no peer can supply, if that copy still exists.
+    /// Returns the path of the saved copy of a corrupt WAL file, if it still exists and no peer can supply the lost
+    /// entries.
     #[must_use]
     pub fn corrupt_wal_copy(&self) -> Option<std::path::PathBuf> {
         super::corrupt_wal::retained_copy(&self.state)

@@ -8,7 +8,7 @@ use crate::table::Table;
 
 impl Engine {
     /// The disk usage of the selected measurements, by database and policy, with the space that is about to be freed.
-    /// Waits for writes, as queries do.
+    /// Like a query, this may have to wait for writes.
     #[must_use]
     pub fn usage(&self, is_selected: impl Fn(&Table) -> bool) -> Vec<DatabaseUsage> {
         let (databases, tables) = self.with_schema(|schema| {

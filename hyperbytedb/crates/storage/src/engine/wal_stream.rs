@@ -18,7 +18,7 @@ pub struct LocalEntries {
     /// The range before these entries that has been truncated from the WAL.
     pub gap: Option<WalGap>,
     pub entries: Vec<(u64, Bytes)>,
-    /// There are no other local entries up to this position.
+    /// `entries` includes every remaining local entry up to this position.
     pub through: u64,
 }
 
@@ -90,7 +90,7 @@ impl Engine {
             source.and_then(|source| source.ring.lock().entries(after, durable, max_bytes));
         let (gap, entries, complete) = match in_memory {
             Some(entries) => {
-                // If there are entries, the next one may have been left out for its size.
+                // A non-empty result may have been cut short by the size limit.
                 let is_complete = entries.is_empty();
                 (None, entries, is_complete)
             }
@@ -166,8 +166,7 @@ impl Engine {
         let position = position.min(self.positions().visible);
         let previous = source.acknowledged.fetch_max(position, Ordering::AcqRel);
         let flushed = self.positions().flushed;
-        // A flush truncates all entries acknowledged by then. This truncates the ones that were acknowledged too late
-        // for it.
+        // A flush truncates only the entries that were acknowledged by then, so later acknowledgements truncate here.
         if previous < flushed && position >= flushed {
             truncate(&self.state)
         } else {

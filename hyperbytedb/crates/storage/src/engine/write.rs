@@ -177,8 +177,8 @@ mod tests {
         engine.apply_change(&delete).unwrap();
     }
 
-    /// Writes a point of host a, running `interleaved` between its preparation and its commit. Returns how many rows of
-    /// live series are visible then.
+    /// Writes a point of host a, and runs `interleaved` after preparing the write but before committing it. Returns the
+    /// number of rows in live series that are visible afterwards.
     fn write_racing_with(engine: &Engine, interleaved: impl FnOnce()) -> Result<usize> {
         let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
         let target = WriteTarget::for_request(&engine.state, ("db", None), origin, None)?;

@@ -58,14 +58,15 @@ impl FileHandle {
         self.deleted_since.store(u64::MAX, Ordering::Release);
     }
 
-    /// Records that a delete of the given time (milliseconds since 1970) may hide points in the file, and returns the
-    /// time of the first such delete. A later delete may have replaced that one.
+    /// Records that a delete made at `millis` (milliseconds since 1970) may hide points in the file. Returns the time
+    /// of the earliest such delete, even if a later delete has since replaced its tombstone.
     pub fn record_delete(&self, millis: u64) -> u64 {
         let previous = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
         previous.min(millis)
     }
 
-    /// When its latest row arrived, in milliseconds since 1970. A migrated row's version does not show that.
+    /// Returns when the file's latest row arrived, in milliseconds since 1970. The version of a migrated row does not
+    /// reflect its arrival, so the flush time is used for such files.
     #[must_use]
     pub fn arrived_ms(&self) -> u64 {
         let by_version = self.max_version.millis();

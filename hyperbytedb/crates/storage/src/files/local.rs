@@ -115,8 +115,8 @@ impl LocalStore {
         }
     }
 
-    /// Makes the names of published files durable by syncing their directories and all parents, each once. Any of these
-    /// may be as new as the file, and a power loss that removes a directory removes everything in it.
+    /// Makes the names of published files durable by syncing their directories and all parents, each once. The parents
+    /// may be newly created too, and losing a directory in a power failure loses everything in it.
     ///
     /// # Errors
     /// When a directory cannot be synced; in that case any of the names may not be durable.
@@ -198,7 +198,7 @@ impl LocalStore {
         self.path(&format!("{relative_path}{EVICTED_SUFFIX}"))
     }
 
-    /// Records durably that files are in a bucket, whether they are also on this disk or not.
+    /// Durably records that files exist in the S3 bucket, whether or not they are also on this disk.
     ///
     /// # Errors
     /// When a marker cannot be written.
@@ -286,7 +286,7 @@ impl PendingFile {
     /// # Errors
     /// When the file cannot be created.
     pub fn scratch_file(&self) -> Result<File> {
-        // A crash between the two steps leaves an orphaned file, which the next start removes.
+        // A crash between creating and unlinking the file leaves an orphan, which the next startup removes.
         let path = self.target.with_extension("scratch.parquet.tmp");
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(true);

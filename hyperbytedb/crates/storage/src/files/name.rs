@@ -43,8 +43,9 @@ fn fnv1a(bytes: &[u8]) -> u64 {
     })
 }
 
-/// `{db}/{rp}/{measurement}/{YYYY-MM-DD}/{span}{id}.parquet`: the day on which the file's time begins, then its hour
-/// (`HH-`) if the file covers less than a day, or the number of days (`8d-`) if it covers more.
+/// Builds the path `{db}/{rp}/{measurement}/{YYYY-MM-DD}/{span}{id}.parquet`. The date is the day on which the file's
+/// time range begins. `span` is the hour (`HH-`) if the file covers less than a day, the number of days (`8d-`) if it
+/// covers more, and empty otherwise.
 #[must_use]
 pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u64) -> String {
     let (year, month, day) = points::calendar::date_from_days(from_ns.div_euclid(DAY_NS));

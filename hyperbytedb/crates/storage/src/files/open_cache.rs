@@ -12,7 +12,7 @@ use crate::error::Result;
 /// The number of files that are kept open.
 const MAX_OPEN_FILES: NonZeroUsize = NonZeroUsize::new(64).expect("64 is not 0");
 
-/// Open files by their paths in the catalog, which are never reused.
+/// Open files, keyed by their catalog paths. Paths are never reused.
 pub struct OpenFileCache(Mutex<LruCache<String, Arc<dyn ReadAt>>>);
 
 impl Default for OpenFileCache {

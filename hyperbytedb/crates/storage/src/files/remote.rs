@@ -1,5 +1,5 @@
-//! Files that are only in a bucket. They are read in blocks. Each block is fetched once and kept on disk until the file
-//! is closed or complete.
+//! Reads files that exist only in the S3 bucket, block by block. Each block is fetched once and kept in a local partial
+//! file. That file is removed when it is closed, unless all blocks have arrived.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -92,7 +92,7 @@ impl RemoteFile {
         final_path: &Path,
         on_complete: Box<dyn Fn() + Send + Sync>,
     ) -> io::Result<Self> {
-        // Other readers that have the file open keep their own blocks.
+        // The path is unique per handle, because other readers of the same file keep their own blocks.
         let handle_id = NEXT_HANDLE_ID.fetch_add(1, Ordering::Relaxed);
         let partial_path = final_path.with_extension(format!("parquet.{handle_id}.part"));
         let mut options = File::options();
@@ -165,9 +165,9 @@ impl RemoteFile {
         Ok(())
     }
 
-    /// Returns the blocks to wait for, starting at `index`, their pending response, and whether they were prefetched.
-    /// Only the blocks before `end` are needed, but a reader that has read the previous blocks is likely to continue,
-    /// so the following ones are requested, too.
+    /// Returns the range of blocks to wait for (starting at `index`), the pending response, and whether it was
+    /// prefetched. Only the blocks before `end` are needed, but a sequential reader is likely to continue, so the
+    /// following blocks are requested too.
     fn next_request(
         &self,
         blocks: &mut BlockMap,
@@ -360,7 +360,7 @@ mod tests {
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);
     }
 
-    /// The tests run one after the other, since all files share the prefetches.
+    /// Both checks run in one test, because the prefetch queue is global.
     #[test]
     fn sequential_reads_prefetch_blocks() {
         check_blocks_are_requested_once();

@@ -2,7 +2,7 @@
 
 use crate::time_span::TimeSpan;
 
-/// The number of slots in the next wider one.
+/// The number of slots that make up one slot of the next wider level.
 pub const FAN_OUT: i64 = 8;
 /// The number of slot widths, from one partition up to several decades.
 const LEVEL_COUNT: u32 = 6;
@@ -51,7 +51,7 @@ impl TimeSlot {
         self.start(partition_ns).saturating_add(length - 1)
     }
 
-    /// The slot eight times as wide that contains it, if there is one.
+    /// Returns the enclosing slot of the next wider level, or `None` at the widest level.
     #[must_use]
     pub fn wider(self) -> Option<Self> {
         (self.level + 1 < LEVEL_COUNT).then_some(TimeSlot {

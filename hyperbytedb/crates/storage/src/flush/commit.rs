@@ -17,12 +17,12 @@ use crate::table::tombstone::DatabaseTombstone;
 /// If a flush adds at least this many series, the catalog's memory is released afterwards.
 const RELEASE_MEMORY_SERIES_THRESHOLD: usize = 32_768;
 
-/// The maximum size of new series in the transaction, in bytes. Any excess is written beforehand in batches, since
-/// RocksDB holds two copies of a batch in memory, and keeps that memory.
+/// The maximum size of the new series in the flush transaction, in bytes. Any excess is written beforehand in batches,
+/// because RocksDB holds two copies of a batch in memory and does not release that memory afterwards.
 const SERIES_BATCH_BYTES: usize = 1 << 20;
 
-/// Adds the series that the catalog lacks, and returns the number of series ids that it covers afterwards. Large
-/// batches are written before the transaction, which is safe: after a crash, WAL replay would recreate them anyway.
+/// Adds the series that the catalog lacks, and returns the number of series ids that the catalog then covers. Large
+/// batches are written ahead of the transaction. This is safe, since WAL replay would recreate those series anyway.
 fn add_series(
     state: &EngineState,
     changes: &mut CatalogTransaction,
@@ -159,7 +159,7 @@ fn remove_obsolete_tombstones(
             changes.remove_tombstone(database, *seq);
         }
     }
-    // If a crash loses this change, tombstones remain that hide nothing.
+    // No fsync is needed: if a crash loses this change, the leftover tombstones hide nothing.
     state.catalog.prepare(changes)?;
     let mut schema = state.schema.write();
     for (database, seqs) in &obsolete {

@@ -19,7 +19,8 @@ pub(crate) struct WalState {
     pub position: u64,
     /// The positions up to which other nodes' WALs had been applied here then.
     pub watermarks: Watermarks,
-    /// Tombstones below this version could be purged at that moment; later entries were admitted on that basis.
+    /// Tombstones below this version were purgeable at the time of the freeze. Entries admitted later were checked
+    /// against this bound.
     pub purged_below: Version,
 }
 

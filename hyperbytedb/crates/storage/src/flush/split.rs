@@ -23,8 +23,8 @@ pub(crate) struct SplitRules {
 }
 
 impl SplitRules {
-    /// Groups consecutive partitions, given with their row counts, into one range per file. Uses the narrowest ranges
-    /// that stay within the limit on small files.
+    /// Groups consecutive partitions into one range per file. `partitions` maps each partition to its row count. Uses
+    /// the narrowest ranges that keep the number of small files within its limit.
     pub fn group_partitions(&self, partitions: &BTreeMap<i64, usize>) -> Vec<RangeInclusive<i64>> {
         let slot_at = |partition: i64, level: u32| {
             let time = partition.saturating_mul(self.partition_ns);

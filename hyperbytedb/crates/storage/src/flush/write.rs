@@ -26,7 +26,8 @@ use crate::table::Table;
 use crate::table::tombstone::Tombstones;
 use crate::time_span::TimeSpan;
 
-/// Points within this distance of now are still expected to arrive, including those from clocks that run fast.
+/// Partitions within this distance of the current time are still expected to receive points. Future ones are included
+/// because client clocks may run fast.
 const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
 
 /// The approximate memory that the columns of a row group may take, in bytes.
@@ -132,7 +133,7 @@ impl TableFlush<'_> {
         Ok(files)
     }
 
-    /// Writes a few series at a time, since merged and encoded rows take as much memory as their sources.
+    /// Writes a few series at a time to bound memory, since merged and encoded rows take as much as their sources.
     fn write_in_batches(&self, slot: TimeSlot) -> Result<Vec<FileEntry>> {
         let series_key = |id| self.table.read().series.key(id).to_vec();
         let mut writer = None;

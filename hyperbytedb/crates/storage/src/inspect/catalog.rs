@@ -1,5 +1,5 @@
-//! Reports on the catalog: policies with their expiring data, measurements by time slot, and deletes with the files
-//! that still contain deleted points.
+//! Reports on the catalog. It lists each policy with its expiring data, each measurement's files by time slot, and each
+//! delete with the files that still contain its points.
 
 use std::collections::BTreeMap;
 
@@ -56,7 +56,7 @@ pub struct PolicyReport {
 pub struct MeasurementReport {
     pub name: String,
     pub series: u64,
-    /// The number of fields, counted once for each type.
+    /// The number of fields. A field with several types counts once per type.
     pub columns: usize,
     pub slots: Vec<SlotReport>,
 }

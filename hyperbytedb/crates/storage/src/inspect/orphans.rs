@@ -15,7 +15,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(600);
 /// The differences between disk and catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct OrphanReport {
-    /// Orphaned files. The next start removes those that a crash has left, and keeps others for three days.
+    /// Orphaned files. The next startup removes those left by a crash, and keeps the others for three days.
     pub orphans: Vec<String>,
     /// The size of the orphaned files in bytes.
     pub bytes: u64,
@@ -35,7 +35,7 @@ impl Inspector {
     /// # Errors
     /// When one of them cannot be read.
     pub fn orphans(&self) -> Result<OrphanReport> {
-        // The disk is listed first: a file written meanwhile is in the catalog by then, or recent.
+        // List the disk first. A file that is being written is then either in the catalog or reported as recent.
         let on_disk = self.store.list()?;
         let records = CatalogRecords::load(&self.open_catalog()?)?;
         let cataloged: HashSet<&str> = records.paths().collect();
@@ -70,7 +70,7 @@ impl Inspector {
             .copied()
             .collect();
         if !missing.is_empty() {
-            // Files that were compacted since are no longer in the catalog.
+            // Reload the catalog, because a missing file may just have been compacted away.
             let records = CatalogRecords::load(&self.open_catalog()?)?;
             let cataloged: HashSet<&str> = records.paths().collect();
             let missing = missing.into_iter().filter(|path| cataloged.contains(path));

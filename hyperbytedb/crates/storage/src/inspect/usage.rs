@@ -75,8 +75,8 @@ pub struct FileUsage {
 }
 
 impl FileUsage {
-    /// Adds the files of a measurement, each with whether a delete may hide its points. `max_partition_ns` is the
-    /// length of a partition, unless the policy requires shorter ones.
+    /// Adds the files of a measurement. Each file's flag is true if a delete may hide its points. `max_partition_ns` is
+    /// the length of a partition, unless the policy requires shorter ones.
     pub fn add<'a>(
         &mut self,
         files: impl Iterator<Item = (&'a FileEntry, bool)>,
@@ -115,7 +115,7 @@ impl FileUsage {
 fn count_overlapping(times: &mut [TimeSpan]) -> u64 {
     times.sort_unstable();
     let mut count = 0;
-    // The latest end of the previous ranges, and whether the range with that end is already counted.
+    // The latest end among the ranges seen so far, and whether that range has been counted yet.
     let mut latest_end: Option<(i64, bool)> = None;
     for time in times {
         match &mut latest_end {

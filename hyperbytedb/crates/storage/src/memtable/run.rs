@@ -141,7 +141,7 @@ impl SortedRun {
         })
     }
 
-    /// The series in the order of the rows: all, or only the selected ones.
+    /// Iterates over the row range of each series in row order. If `selected` is set, other series are skipped.
     pub fn series_rows<'a>(
         &'a self,
         selected: Option<&'a SeriesSet>,
@@ -168,7 +168,7 @@ impl SortedRun {
         }
     }
 
-    /// The series of some rows, in their order, each with its part of these rows.
+    /// Splits a range of rows by series. Yields each series with its part of the range, in row order.
     pub fn by_series_in(
         &self,
         rows: Range<usize>,
@@ -192,7 +192,7 @@ impl SortedRun {
     }
 }
 
-/// The series of sorted rows, in their order.
+/// Iterates over the row range of each series in sorted rows.
 pub fn iter_series_rows(rows: &Rows) -> impl Iterator<Item = SeriesRows> + '_ {
     let by_series = rows.by_series();
     by_series.map(|(series, range)| series_rows(rows, series, range))

@@ -41,7 +41,7 @@ pub enum ValueOutcome {
     LaterCopy,
 }
 
-/// The values of a field of a series that have the same outcome.
+/// Counts the values of one series and field that have the same outcome.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FieldFinding {
     /// A human-readable description of the series, the field and its type.
@@ -76,7 +76,7 @@ struct ExpectedField<'a> {
     matches: FieldMatches,
 }
 
-/// The fields of a measurement, by the key of their series.
+/// The expected fields of a measurement, grouped by series key.
 type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<ExpectedField<'a>>>;
 
 type TombstoneList = Vec<Arc<DatabaseTombstone>>;
@@ -167,7 +167,7 @@ fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> 
     measurements
 }
 
-/// The table of a measurement if it exists, and the deletes of clients that apply to it.
+/// Returns the measurement's table, if it exists, and the client deletes that apply to it.
 fn table_and_deletes(
     state: &EngineState,
     scope: &VerifyScope,
@@ -218,7 +218,8 @@ fn match_batch(
 }
 
 impl ExpectedField<'_> {
-    /// Looks for its values in some rows of its series. A field has a column for each type.
+    /// Looks up the expected values in `range`, which holds rows of the same series. `columns` has one column for each
+    /// type of the field.
     fn match_rows(
         &mut self,
         rows: &Rows,
@@ -256,7 +257,7 @@ impl ExpectedField<'_> {
                 Some((version, false)) => match classifier.classify(version) {
                     ValueOrigin::Migrated => Some(ValueOutcome::Different),
                     ValueOrigin::Client => Some(ValueOutcome::ChangedByClient),
-                    // The digests count all later copies.
+                    // Not reported here, because the digests already count all later copies.
                     ValueOrigin::LaterCopy => None,
                 },
             };

@@ -122,8 +122,8 @@ impl DataFiles {
         footer.inspect_err(|error| self.record_failure(file, error))
     }
 
-    /// The footer of a file that is read only once. It is not cached; its series are read with
-    /// [`DataFiles::series_reader`].
+    /// Returns the footer of a file that will be read only once, without caching it. Use
+    /// [`DataFiles::series_reader`] to read its series.
     ///
     /// # Errors
     /// When the file is missing or corrupt; the message names it.

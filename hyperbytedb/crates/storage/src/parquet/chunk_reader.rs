@@ -28,7 +28,7 @@ impl FirstReadError {
         })
     }
 
-    /// Converts an error of the library: distinguishes a corrupt file from a failed read.
+    /// Converts an error from the Parquet library, distinguishing a corrupt file from a failed read.
     pub fn to_storage_error(&self, path: &Path, error: impl Display) -> StorageError {
         match self.0.get() {
             Some(io_error) => read_error(path, io_error),

@@ -1,4 +1,4 @@
-//! Data files that readers have found corrupt or missing, until they are replaced.
+//! Tracks the data files that readers have found to be corrupt or missing, until those files are replaced.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -26,8 +26,8 @@ fn file_identity(path: &Path) -> Option<FileIdentity> {
 }
 
 impl CorruptFiles {
-    /// Records and logs the file at `local_path`, once, if the error means that it is corrupt or missing. Other read
-    /// errors may be temporary, and are ignored.
+    /// Records and logs a file if the error means that it is corrupt or missing. Each file is logged only once. Other
+    /// read errors may be temporary, and are ignored.
     pub fn record(&self, path: &str, local_path: &Path, error: &StorageError) {
         let identity = file_identity(local_path);
         if !matches!(error, StorageError::CorruptFile { .. }) && identity.is_some() {

@@ -1,8 +1,8 @@
 //! Bit-packed differences of integers (Parquet's `DELTA_BINARY_PACKED`).
 //!
-//! The writer chooses the widths of the packed differences. The narrowest widths give the smallest pages without
-//! compression. With widths that divide or fill a byte, and one offset for the whole page, a difference always has the
-//! same bit pattern at the same position in a byte, so that compression can make use of frequent differences.
+//! The format lets the writer choose the bit widths of the packed differences. The narrowest widths give the smallest
+//! pages before compression. Byte-aligned widths, combined with one offset for the whole page, give equal differences
+//! the same bit pattern at the same position in a byte. Compression can then exploit frequent differences.
 
 use points::varint::{push_varint, take_varint, unzigzag, zigzag};
 
@@ -24,10 +24,10 @@ const MINIBLOCK_COUNT: usize = BLOCK_LEN / MINIBLOCK_LEN;
 /// for pages of several series, since a jump between series widens a whole block.
 const SMALL_BLOCK_LEN: usize = 128;
 
-/// The minimum average distance between jumps for large blocks to be worthwhile.
+/// Large blocks are worthwhile only if jumps (unusually large differences) are on average at least this far apart.
 const MIN_JUMP_DISTANCE: usize = 4_096;
 
-/// The offset and width that suit most differences of a page.
+/// An offset and a bit width that can represent most differences of a page.
 #[derive(Clone, Copy)]
 struct DeltaFrame {
     base: i64,
@@ -89,7 +89,7 @@ pub fn encode(values: &[i64], widths: BitWidths, out: &mut Vec<u8>) {
     }
 }
 
-/// The range of nearly all differences, rounded up to an aligned width.
+/// Chooses a frame that covers all differences except outliers. Its width is rounded up to an aligned one.
 fn fit_frame(deltas: &[i64]) -> Option<DeltaFrame> {
     let mut sorted = deltas.to_vec();
     let outlier_count = deltas.len() / 64;
@@ -204,8 +204,8 @@ pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> 
     Some(())
 }
 
-/// Adds up differences of `W` bits, eight at a time: these fill whole bytes, and their positions are known at compile
-/// time.
+/// Computes the running sums of `W`-bit differences. They are processed in groups of eight, because a group fills whole
+/// bytes and its bit positions are known at compile time.
 fn prefix_sums<const W: usize>(packed: &[u8], base: i64, mut value: i64, sums: &mut [i64]) -> i64 {
     let mut add = |delta: u64| {
         value = value.wrapping_add(base.wrapping_add(delta as i64));

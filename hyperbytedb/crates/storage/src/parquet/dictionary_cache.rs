@@ -1,4 +1,4 @@
-//! A cache of recently used dictionaries: decoding one costs more than a small read of the rows that refer to it.
+//! A cache of recently used dictionaries. For a small read, decoding the dictionary costs more than reading the rows.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Chooses the most compact encoding for a column. Its type determines the candidates, which are tried on a sample.
+//! Chooses the most compact encoding for a column. The candidates depend on the column's type, and each is tried on a
+//! sample.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -48,8 +48,8 @@ pub struct Footer {
 struct FileSeriesIds {
     /// [`NO_SERIES`] for series that are missing in the index.
     ids: Vec<SeriesId>,
-    /// The state of the index when `ids` was computed: the number of dropped series and, if a series of the file was
-    /// missing, the number of issued ids.
+    /// The state of the index when `ids` was computed. `drop_count` is its number of dropped series. `issued_ids` is
+    /// its number of issued ids, and is set only if one of the file's series was missing from the index.
     drop_count: u64,
     issued_ids: Option<usize>,
 }
@@ -79,13 +79,13 @@ impl Footer {
         find_metadata_value(&self.metadata, key)
     }
 
-    /// Returns true if the series are in the order of their keys, as in all but old files.
+    /// Returns true if the series are sorted by key. Only files from older releases are unsorted.
     #[must_use]
     pub fn is_sorted(&self) -> bool {
         self.sorted
     }
 
-    /// The approximate size of a row in memory in bytes, in the row group with the largest rows.
+    /// Estimates the in-memory size of a row in bytes, based on the row group with the largest rows.
     #[must_use]
     pub fn row_bytes(&self) -> u64 {
         // Eight bytes for a number, and one for its null flag.
@@ -103,7 +103,7 @@ impl Footer {
         row_sizes.max().unwrap_or(0)
     }
 
-    /// The time pages that contain rows of a series, each with the number of these rows.
+    /// Returns each page of the `time` column that contains rows of a series, with the number of those rows.
     pub fn pages_in_span(&self, span: SeriesSpan) -> impl Iterator<Item = (&TimePage, u64)> {
         let end = span.first_row + span.rows;
         let from = self
@@ -239,8 +239,8 @@ impl FooterCache {
         Ok(footer)
     }
 
-    /// The footer of a file that is read only once. Unless it is already cached, it is not added to the cache, and has
-    /// no list of series.
+    /// Returns the footer of a file that will be read only once. A cached footer is reused. Otherwise the footer is
+    /// read without its list of series, and is not added to the cache.
     ///
     /// # Errors
     /// As [`FooterCache::get`].
@@ -317,7 +317,7 @@ fn read_footer(
         text.and_then(|text| {
             let mut spans = SeriesSpans::new(text)?;
             let intervals = intervals.map(|text| RegularIntervals::decode(text, &mut spans));
-            // Without intervals, the remaining series must still be read.
+            // Read any series that decoding the intervals did not consume, to check their order and integrity.
             spans.by_ref().for_each(drop);
             (!spans.is_corrupt).then(|| (SeriesList::default(), spans.sorted, intervals))
         })
@@ -357,7 +357,7 @@ fn read_footer(
     })
 }
 
-/// The rows of all series of a file, computed one by one without keeping them.
+/// Iterates over the row range of each series in a file, without keeping them in memory.
 struct SeriesSpans {
     reader: SeriesReader,
     last_key: Vec<u8>,

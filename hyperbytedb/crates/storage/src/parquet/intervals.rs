@@ -3,9 +3,9 @@
 //! If the times of a series form a few arithmetic progressions, the footer stores these. Readers can then compute the
 //! rows of a time range without reading the `time` column. A gap or a change of interval starts a new progression.
 //!
-//! The footer stores the following for each series in row order, as base64-encoded zstd: the number of
-//! progressions (varint, 0 if the times are not regular), and for each progression the distance from the previous time
-//! (varint, not for the first), its rows (varint), and its step (varint, not for a single row).
+//! The footer entry is zstd-compressed and base64-encoded. For each series, in row order, it holds the number of
+//! progressions (0 if the times are not regular). Each progression then has its distance from the previous time
+//! (omitted for the first one), its row count, and its step (omitted for a single row). All numbers are varints.
 
 use std::ops::Range;
 
@@ -16,12 +16,12 @@ use points::varint::{push_varint, take_varint};
 use super::series_ranges::{SeriesSpan, decompress_text};
 use crate::time_span::TimeSpan;
 
-/// Series with fewer rows fit into one page anyway, and there may be very many of them.
+/// Shorter series are not stored as progressions: they fit into one page anyway, and there may be very many of them.
 const MIN_SERIES_ROWS: usize = 8;
 /// The minimum average number of rows per progression; with fewer, the times do not count as regular.
 const MIN_ROWS_PER_PROGRESSION: usize = 64;
-/// While it is written, a series may exceed the number of progressions that its row count allows by this many. Beyond
-/// that it counts as irregular, whatever its later times are.
+/// While a series is being written, it may have this many more progressions than its row count so far allows. Beyond
+/// that it is marked irregular, regardless of its later times.
 const MAX_EXTRA_PROGRESSIONS: usize = 65_536;
 
 /// Consecutive rows of one series with evenly spaced times.
@@ -40,7 +40,7 @@ impl Progression {
         self.first_row + self.rows
     }
 
-    /// The time of one of its rows.
+    /// Returns the time of `row`, which must belong to this progression.
     fn time_at(&self, row: u64) -> i64 {
         self.first_time + (row - self.first_row) as i64 * self.step
     }
@@ -135,7 +135,7 @@ impl ProgressionFinder {
     }
 }
 
-/// Encodes the times of a file's series one by one, in the form of the footer.
+/// Encodes the times of a file's series for the footer, one series at a time.
 #[derive(Debug, Default)]
 pub struct IntervalsEncoder {
     out: Vec<u8>,
@@ -175,14 +175,14 @@ impl IntervalsEncoder {
 /// The times of a file's series with regular intervals.
 #[derive(Debug, Default)]
 pub struct RegularIntervals {
-    /// In the order of rows. Each series is contained completely or not at all.
+    /// Sorted by row. The progressions cover a series either completely or not at all.
     progressions: Vec<Progression>,
-    /// True if all series are contained, which spares readers a search for each.
+    /// True if every series is regular, so that readers need not look each one up.
     all_regular: bool,
 }
 
 impl RegularIntervals {
-    /// Decodes the text of a footer, for series with the given rows; `None` if it is corrupt.
+    /// Decodes the footer entry. `series` yields the row range of each series. Returns `None` if the entry is corrupt.
     #[must_use]
     pub fn decode(text: &str, series: impl Iterator<Item = SeriesSpan>) -> Option<Self> {
         let bytes = decompress_text(text)?;
@@ -224,14 +224,14 @@ impl RegularIntervals {
         }
     }
 
-    /// Returns true if the times of the series with this row are regular.
+    /// Returns true if the series that contains `row` has regular times.
     #[must_use]
     pub fn is_regular(&self, row: u64) -> bool {
         self.all_regular || !self.progressions_for(&(row..row + 1)).is_empty()
     }
 
-    /// The rows of a series within a range of time (both ends included), with the times of the first and the last of
-    /// them; `None` if its times are not regular.
+    /// Returns the rows of a series that fall in an inclusive time range, and the times of the first and last of those
+    /// rows. Returns `None` if the series is not regular.
     #[must_use]
     pub fn rows_in(&self, span: &SeriesSpan, time: TimeSpan) -> Option<(Range<u64>, TimeSpan)> {
         let progressions = self.progressions_for(&(span.first_row..span.first_row + span.rows));
@@ -258,7 +258,7 @@ impl RegularIntervals {
         Some((from..to, TimeSpan::new(time_at(from)?, time_at(to - 1)?)))
     }
 
-    /// Appends the times of rows of one series. Returns `false` if they are not regular.
+    /// Appends the times of `rows`, which must all belong to one series. Returns `false` if that series is not regular.
     pub fn append_times(&self, rows: Range<u64>, out: &mut Vec<i64>) -> bool {
         let progressions = self.progressions_for(&rows);
         for progression in progressions {
@@ -276,7 +276,7 @@ impl RegularIntervals {
     }
 }
 
-/// Decodes the progressions of one series, which must match its rows and its times.
+/// Decodes the progressions of one series. Returns `None` unless they match the rows and time bounds in `span`.
 fn take_series(
     rest: &mut &[u8],
     count: u64,

@@ -1,13 +1,12 @@
-//! Parquet files: one measurement, one partition of time, rows sorted by tag set and
-//! time.
+//! The Parquet file format. A file holds one time partition of one measurement, with rows sorted by tag set and time.
 //!
 //! Columns: `time` (timestamp in ns, UTC), one dictionary string column per tag ('' if a row lacks it), and one
 //! nullable column per field. The footer's key-value metadata contains the roles of the columns
 //! (`hyperbytedb.columns`), the rows of each series (`hyperbytedb.series`), so that a reader can go straight to them,
 //! and the times of series with regular intervals (`hyperbytedb.intervals`).
 //!
-//! Pages of numbers and tags are written by this crate, and pages of numbers end where a series ends. The Parquet
-//! library writes the pages of all other columns.
+//! This crate writes the pages of numeric columns and tags itself, and ends numeric pages at series boundaries. The
+//! Parquet library writes the pages of all other columns.
 
 pub mod access;
 pub mod chunk_reader;
@@ -40,7 +39,7 @@ pub mod writer;
 pub const ROW_GROUP_ROWS: usize = 1 << 20;
 /// The approximate number of rows in a data page: the minimum that a reader of one series has to decode.
 pub const PAGE_ROWS: usize = 8_192;
-/// The number of rows in a data page of a tag. Readers of few series do not read these pages.
+/// The number of rows in a data page of a tag column. Queries for a few series never read these pages.
 pub const TAG_PAGE_ROWS: usize = 65_536;
 /// Metadata key: the roles of the columns, JSON.
 pub const COLUMNS_KEY: &str = "hyperbytedb.columns";

@@ -25,8 +25,8 @@ const TOO_FEW_ROWS_MESSAGE: &str = "row count is lower than the series list decl
 /// No page is this large, so a larger size is a sign of corruption.
 const MAX_READ_BYTES: usize = 1 << 28;
 
-/// Reads the rows (numbered in the whole file, ascending and disjoint). Returns `None` if only the Parquet library can
-/// read the column. With `use_cache`, the pages are cached.
+/// Reads `rows` from a column. The ranges are ascending, disjoint, and numbered across the whole file. Returns `None`
+/// if only the Parquet library can read the column. With `use_cache`, the pages are cached.
 ///
 /// # Errors
 /// When the file cannot be read or is corrupt.
@@ -101,8 +101,8 @@ pub fn read(
     Ok(out.into_array(data_type))
 }
 
-/// The page cache key for a selection of single rows, such as the newest row of each series. Reading each row decodes a
-/// whole page, so the rows themselves are cached: they fit into the cache even when their pages do not.
+/// Returns a page cache key if every selected range is a single row, such as the newest row of each series. Reading
+/// such a row decodes a whole page, so the rows themselves are cached: they fit even when their pages do not.
 fn single_rows_key(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<PageCacheKey> {
     let are_single = rows.iter().all(|rows| rows.end - rows.start == 1);
     are_single.then(|| {
@@ -264,7 +264,7 @@ impl ColumnChunkReader<'_> {
         first_row(&self.locations[page])..end
     }
 
-    /// The pages that contain some of the rows.
+    /// Returns the pages that contain any of `rows`.
     fn pages_for_rows(&self, rows: &[Range<u64>]) -> Vec<usize> {
         let mut pages: Vec<usize> = Vec::new();
         for rows in rows {

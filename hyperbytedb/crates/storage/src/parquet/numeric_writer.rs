@@ -1,4 +1,4 @@
-//! Writes a column of 64-bit numbers: its pages, split by series and encoded to compress well, and their index.
+//! Writes a column of 64-bit numbers and its page index. Pages are split by series and encoded to compress well.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -34,9 +34,10 @@ pub enum NumberEncoding {
     Delta(BitWidths),
     /// A sorted dictionary of the distinct values, and for each row the index of its value.
     Dictionary(BitWidths),
-    /// A sparse dictionary whose codes consist of two one-byte digits, in the smallest possible base. zstd works on
-    /// bytes, so it compresses these better than bit-packed codes. For random values out of 10,000, such as readings
-    /// with two decimals, it needs 13.4 bits per code, whereas codes packed into 14 bits look like random bytes.
+    /// A sparse dictionary: each index is written as a two-digit number in the smallest possible base, with one byte
+    /// per digit. zstd works on bytes, so it compresses these codes better than bit-packed ones. For values drawn at
+    /// random from a set of 10,000, such as readings with two decimals, zstd needs 13.4 bits per code. The same codes
+    /// packed into 14 bits would look like random bytes to it.
     Digits,
 }
 
@@ -45,7 +46,7 @@ pub enum NumberEncoding {
 struct DigitBase(u32);
 
 impl DigitBase {
-    /// The smallest base in which `count` codes have two digits.
+    /// The smallest base in which two digits can represent `count` different codes.
     fn for_count(count: usize) -> Self {
         Self(count.saturating_sub(1).isqrt() as u32 + 1)
     }
@@ -109,7 +110,7 @@ impl NumericColumn {
         })
     }
 
-    /// The numbers of some rows, without nulls.
+    /// The non-null values in the given range of rows.
     fn non_null_values(&self, rows: &Range<usize>) -> Vec<i64> {
         let bits = &self.bits[rows.clone()];
         match &self.nulls {
@@ -153,7 +154,7 @@ impl NumericColumn {
         Some(values)
     }
 
-    /// The lowest and highest of some values; `None` if none of them can be ordered.
+    /// The lowest and highest of the given values; `None` if none of them can be ordered.
     fn bounds(&self, bits: &[i64]) -> Option<(i64, i64)> {
         match self.kind {
             NumberKind::Signed => simd::bounds(bits),
@@ -236,7 +237,7 @@ pub fn write(
     writer.pages.close(column, writer.index, statistics)
 }
 
-/// The next width at which codes do not cross byte or nibble boundaries.
+/// Rounds a bit width up so that codes are aligned to nibbles or bytes.
 fn aligned_width(width: usize) -> usize {
     match width {
         3 => 4,

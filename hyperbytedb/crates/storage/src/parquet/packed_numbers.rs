@@ -53,7 +53,7 @@ impl PackedNumbers {
             }
     }
 
-    /// Appends some of the original numbers; `range` must be within bounds.
+    /// Unpacks the numbers in `range` and appends them to `out`. `range` must be within bounds.
     pub fn append(&self, range: Range<usize>, out: &mut Vec<i64>) {
         match &self.offsets {
             PackedOffsets::U8(offsets) => widen(self.min, &offsets[range], out),

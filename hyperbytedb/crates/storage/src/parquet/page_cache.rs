@@ -15,7 +15,7 @@ use super::packed_numbers::PackedNumbers;
 pub enum PageCacheKey {
     /// The page at an offset.
     Page { file: u64, offset: i64 },
-    /// Single rows of a column, by a 128-bit digest of their row numbers.
+    /// Individual rows of a column, identified by a 128-bit hash of their row numbers.
     Rows {
         file: u64,
         leaf: u32,

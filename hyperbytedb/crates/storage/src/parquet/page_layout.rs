@@ -5,8 +5,9 @@ use std::ops::Range;
 use super::PAGE_ROWS;
 use super::series_ranges::SeriesRange;
 
-/// Splits rows `start` to `end` of a file into pages, counted from `start`. A series with many rows gets its own
-/// pages, which contain neither jumps to other values nor times of other series; series with few rows share pages.
+/// Splits rows `start` to `end` of a file into pages, and returns their row ranges relative to `start`. A series with
+/// many rows gets its own pages, so that they hold no timestamps of other series and no jump from one series' values to
+/// the next. Series with few rows share pages.
 #[must_use]
 pub fn split_into_pages(ranges: &[SeriesRange], start: usize, end: usize) -> Vec<Range<usize>> {
     let mut pages: Vec<Range<usize>> = Vec::new();

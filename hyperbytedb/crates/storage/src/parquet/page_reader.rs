@@ -74,7 +74,7 @@ impl PageHeader {
         Some(header)
     }
 
-    /// Reads the part for a dictionary (7) or a data page of version 2 (8).
+    /// Reads the nested header of a dictionary page (Thrift field 7) or of a version 2 data page (field 8).
     fn read_subheader(&mut self, thrift: &mut ThriftReader<'_>, subheader_id: i64) -> Option<()> {
         let mut last_id = 0;
         while let Some((id, kind)) = thrift.field(&mut last_id)? {
@@ -288,7 +288,7 @@ impl PageBuffers {
         Ok(Some(&self.levels))
     }
 
-    /// Appends the first `count` values of a page. Rows without a value are not among them.
+    /// Appends the first `count` non-null values of a page.
     ///
     /// # Errors
     /// When the page is corrupt or has an unsupported layout.

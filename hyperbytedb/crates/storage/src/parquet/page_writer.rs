@@ -16,10 +16,11 @@ use zstd::bulk::Compressor;
 
 use super::encoding::{ZSTD_LEVEL, compression};
 
-/// The minimum fraction of a page's size that compression must save to be worth decompressing: 1/16.
+/// A page is stored compressed only if that saves more than 1/16 of its size. A smaller saving is not worth the cost of
+/// decompression.
 const MIN_SAVING_DIVISOR: usize = 16;
 
-/// The encoded column. Offsets count from its own beginning.
+/// An encoded column chunk. The offsets in its metadata are relative to the start of the chunk.
 pub struct EncodedChunk {
     pub bytes: Bytes,
     pub close_result: ColumnCloseResult,
@@ -43,7 +44,7 @@ pub struct ChunkPageWriter {
     out: Vec<u8>,
     offsets: OffsetIndexBuilder,
     uncompressed_size: usize,
-    /// The offset of the first page of values, after a dictionary.
+    /// The offset of the first data page; set only if a dictionary page precedes it.
     data_page_offset: Option<usize>,
     encoding: Option<Encoding>,
     page_count: usize,
@@ -106,7 +107,7 @@ impl ChunkPageWriter {
         Ok(())
     }
 
-    /// The chunk, with the bounds of each page and of all pages.
+    /// Finishes the chunk. `index` holds the bounds of each page, and `statistics` those of the whole chunk.
     ///
     /// # Errors
     /// When the library rejects the metadata.

@@ -1,5 +1,6 @@
-//! Tracks the partitions in which a multi-partition file has rows, and in which each column has values. A query for all
-//! fields of a time range needs this to return only the fields that have values in its shard groups.
+//! For a file that spans several partitions, tracks which partitions have rows, and in which of them each column has
+//! values. A query that selects all fields needs this, because it returns only the fields that have values in the shard
+//! groups that its time range touches.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,7 @@ use arrow_array::Array;
 use crate::rows::{ColumnId, Rows};
 use crate::time_span::TimeSpan;
 
-/// The maximum number of time spans recorded for rows, or for one column; further ones are joined.
+/// The maximum number of time spans recorded for a file's rows, or for one column. Beyond that, spans are merged.
 const MAX_SPANS: usize = 32;
 
 /// Records partitions as rows arrive.
@@ -18,7 +19,7 @@ pub struct PartitionPresence {
     partition_ns: i64,
     /// Partitions with rows.
     partitions: BTreeSet<i64>,
-    /// The partitions of each column that lacks values in some of them.
+    /// For each column, the partitions in which it has values.
     columns: BTreeMap<ColumnId, BTreeSet<i64>>,
 }
 

@@ -31,11 +31,11 @@ const MAX_RESERVED_ROWS: u64 = 1 << 20;
 /// The purpose of a read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadMode {
-    /// For a query that does not merge rows. All rows get the file's highest version.
+    /// Reads values only, for a query that does not merge rows. All rows get the file's highest version.
     ValuesOnly,
-    /// For a query that merges rows: with their versions.
+    /// Reads values and their versions, for a query that merges rows.
     WithVersions,
-    /// For background work: with versions, bypassing the page cache.
+    /// Reads values and their versions, and bypasses the page cache. Used by background work.
     Uncached,
 }
 
@@ -45,11 +45,11 @@ pub struct RowRange {
     pub series: SeriesId,
     pub first_row: u64,
     pub rows: u64,
-    /// The times of the first and the last of them, if known without reading.
+    /// The times of the first and the last row, if known without reading.
     pub times: Option<TimeSpan>,
 }
 
-/// The rows of the selected series (or of all) whose times may be in the range (both ends included).
+/// Finds the rows whose times may lie in the inclusive range `time`. A `selection` of `None` means all series.
 pub fn select_rows(
     footer: &Footer,
     time: TimeSpan,
@@ -374,7 +374,7 @@ impl FileReader<'_> {
     }
 }
 
-/// The time of a single row, if the row is known to be in the time range of the query.
+/// The timestamp of a single-row range, if it is known without reading the time column.
 fn single_time(range: &RowRange) -> Option<i64> {
     let TimeSpan { first, last } = range.times?;
     (range.rows == 1 && first == last).then_some(first)

@@ -8,7 +8,7 @@ use super::delta::bits_at;
 /// Appends numbers that all fit into `width` bits (32 at most).
 pub fn encode(values: &[u32], width: usize, out: &mut Vec<u8>) {
     let mut position = 0;
-    // The start of the group that is not written yet.
+    // The index of the first value that has not been written yet.
     let mut packed_from = 0;
     while position < values.len() {
         let value = values[position];
@@ -17,7 +17,7 @@ pub fn encode(values: &[u32], width: usize, out: &mut Vec<u8>) {
             .take_while(|next| **next == value)
             .count();
         let group_offset = (position - packed_from) % 8;
-        // A run begins at the end of a group.
+        // A run can only begin at a group boundary, so its first values are used to fill up the current group.
         let padding = (8 - group_offset) % 8;
         if run_length >= padding + 16 {
             pack(&values[packed_from..position + padding], width, out);
@@ -96,8 +96,8 @@ pub fn decode(mut bytes: &[u8], width: usize, count: usize, out: &mut Vec<u32>) 
     Some(())
 }
 
-/// Appends `count` numbers; `packed` must contain enough bits. A group of eight starts at a byte, and up to a width of
-/// 16 bits it fits into one integer.
+/// Appends `count` numbers; `packed` must contain enough bits. Each group of eight numbers starts on a byte boundary.
+/// For widths of up to 16 bits, a whole group can be loaded as one integer.
 fn unpack(packed: &[u8], width: usize, count: usize, out: &mut Vec<u32>) {
     let mask = (1_u64 << width) - 1;
     let from = out.len();

@@ -86,7 +86,7 @@ pub fn write<W: Write + Send>(
         }
         let field = schemas.arrow.field(index);
         let mut writer = column_writer(field, encoding, page_rows)?;
-        // In batches, since the library allocates memory for all rows that it gets at once.
+        // Write in batches, because the library allocates memory for all the rows passed in one call.
         for start in (0..values.len()).step_by(TAG_PAGE_ROWS) {
             let batch = values.slice(start, TAG_PAGE_ROWS.min(values.len() - start));
             for leaf in compute_leaves(field, &batch)? {

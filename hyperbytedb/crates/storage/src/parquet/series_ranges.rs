@@ -1,9 +1,11 @@
 //! The positions of each series' rows in a file.
 //!
-//! The footer stores the following for each series in row order, as base64-encoded zstd: the number of bytes
-//! shared with the previous key (varint), the length of the remaining key (varint), the remaining key, the rows
-//! (varint), the difference of its first time from the previous series' first time (zigzag varint), and the difference
-//! of its last time from its first (varint).
+//! The footer stores a list of the series in row order, compressed with zstd and encoded in base64. Each entry holds:
+//! - the length of the prefix that its key shares with the previous key (varint);
+//! - the length of the rest of the key (varint), followed by those bytes;
+//! - the number of rows (varint);
+//! - its first time minus the first time of the previous series (zigzag varint);
+//! - its last time minus its first time (varint).
 
 use std::cmp::Ordering;
 use std::io::{BufRead, BufReader, Cursor, Read};
@@ -32,8 +34,8 @@ pub struct SeriesSpan {
     pub max_time: i64,
 }
 
-/// The series of one file in the order of rows, as listed in its footer. Keys are contiguous: a series costs its key
-/// and 32 bytes.
+/// The series of one file in row order, as listed in its footer. All keys share one buffer, so a series takes the
+/// length of its key plus 32 bytes of memory.
 #[derive(Debug, Default)]
 pub struct SeriesList {
     keys: Vec<u8>,
@@ -116,10 +118,11 @@ impl SeriesList {
 
 /// The maximum decoded size, as a guard against corrupt footers.
 const MAX_DECODED_BYTES: usize = 1 << 30;
-/// The maximum size of all keys, as another guard: each key may repeat the previous one.
+/// The maximum total size of the decoded keys, also a guard against corrupt footers. Because of prefix compression, an
+/// entry of a few bytes can expand to the whole previous key.
 const MAX_KEY_BYTES: usize = 1 << 34;
 
-/// Encodes the series of a file one by one, in the form of the footer.
+/// Encodes the series of a file one by one, in the footer's format.
 #[derive(Debug, Default)]
 pub struct SeriesEncoder {
     out: Vec<u8>,
@@ -203,8 +206,8 @@ pub fn decode(text: &str) -> Option<SeriesList> {
     Some(list)
 }
 
-/// Reads the series of a footer one by one, in the order of rows: the lists of all files of a compaction do not fit
-/// into memory together.
+/// Reads the series of a footer one by one, in row order. Compaction needs this because the series lists of all its
+/// input files may not fit in memory together.
 pub struct SeriesReader {
     /// The remaining list, decompressed as it is read.
     input: BufReader<zstd::stream::Decoder<'static, BufReader<Cursor<Vec<u8>>>>>,
@@ -215,7 +218,7 @@ pub struct SeriesReader {
 }
 
 impl SeriesReader {
-    /// Reads up to the first series; `None` if the text is corrupt.
+    /// Creates a reader positioned at the first series; `None` if the text is corrupt.
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let compressed = STANDARD.decode(text).ok()?;

@@ -1,6 +1,6 @@
-//! Moves columns of a row group to a scratch file until the group is full. A few thousand rows of a very wide table
-//! take as much memory as a million rows of others, and one group per few thousand rows would make the footer larger
-//! than the rows.
+//! Moves columns of a row group to a scratch file until the group is full. In a very wide table, a few thousand rows
+//! take as much memory as a million rows of an ordinary table. Writing a row group every few thousand rows instead
+//! would make the footer larger than the data.
 
 use std::fs::File;
 use std::io;
@@ -124,7 +124,7 @@ fn words<const N: usize>(bytes: &[u8]) -> impl Iterator<Item = [u8; N]> {
     bytes.as_chunks::<N>().0.iter().copied()
 }
 
-/// The bytes are copied to align them.
+/// Builds an array from raw bytes, which are copied to align them.
 fn primitive_array<T: ArrowPrimitiveType>(bytes: &[u8], nulls: Option<NullBuffer>) -> ArrayRef {
     let mut values = arrow_buffer::MutableBuffer::new(bytes.len());
     values.extend_from_slice(bytes);

@@ -1,4 +1,4 @@
-//! Reads written files back with this crate and with the Parquet library, whichever of them wrote the pages.
+//! Reads files back with both this crate and the Parquet library, regardless of which of the two wrote the pages.
 
 use std::io;
 use std::path::Path;
@@ -39,7 +39,7 @@ use crate::time_span::TimeSpan;
 #[derive(Debug, Clone, Copy)]
 struct DataShape {
     seed: u64,
-    /// The number of nulls among ten values.
+    /// How many out of ten values are null, on average.
     nulls: u64,
     keep_versions: bool,
 }
@@ -63,8 +63,8 @@ fn columns() -> Vec<ColumnDef> {
     TYPES.iter().enumerate().map(column).collect()
 }
 
-/// One column of each kind: a random walk, counters, few decimals, full floats, strings, booleans, and noise with two
-/// decimals.
+/// Generates the values of a column. Depending on `column`, they are a random walk, counters, floats with few decimals,
+/// full-precision floats, strings, booleans, or noise with two decimals.
 fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SeededRng) -> ArrayRef {
     let mut value = 50_i64;
     let mut next = |rng: &mut SeededRng| {
@@ -185,7 +185,7 @@ fn check_library_reader(path: &Path, rows: &Rows) {
     }
 }
 
-/// Checks that this crate reads the written rows of some series and times.
+/// Checks that this crate's reader returns the written rows for random selections of series and time ranges.
 fn check_native_reader(
     data_files: &DataFiles,
     entry: &FileEntry,
@@ -218,7 +218,7 @@ fn check_native_reader(
                 ReadMode::Uncached,
             )
             .unwrap();
-        // The second read comes from the cache, unless an earlier one already did.
+        // Read twice, so that at least the second read is served from the cache.
         for _ in 0..2 {
             let values = data_files
                 .read(
@@ -362,7 +362,7 @@ impl RemoteStore for FlakyRemote {
     }
 }
 
-/// If the file counted as corrupt, it would be quarantined.
+/// A failed request must be reported as an I/O error. Reporting it as corruption would get the file quarantined.
 #[test]
 fn failed_remote_read_is_not_corruption() {
     let mut succeeded = false;

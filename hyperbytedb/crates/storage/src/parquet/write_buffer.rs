@@ -20,8 +20,8 @@ use crate::files::PendingFile;
 use crate::rows::{Column, ColumnId, Rows, Versions, arrow_type};
 use crate::series::decode_key;
 
-/// A group that takes too much memory is written if it has at least this many rows. A smaller one is moved to a scratch
-/// file.
+/// When a row group uses too much memory, it is written out if it has at least this many rows. Otherwise its columns
+/// are spilled to a scratch file.
 const MIN_GROUP_ROWS: usize = 65_536;
 
 /// Consecutive rows of a file that are not written yet.
@@ -40,7 +40,7 @@ pub struct RowGroupBuffer {
     spill: Option<SpillFile>,
 }
 
-/// Rows as they were added.
+/// The rows added by one call to `push`.
 struct BufferedBatch {
     times: Vec<i64>,
     versions: Versions,
@@ -66,7 +66,7 @@ pub enum FillLevel {
 }
 
 impl RowGroupBuffer {
-    /// Starts the next group. A series may continue in it.
+    /// Starts the next group. The last series is carried over, because it may continue in the new group.
     pub fn next_group(&mut self) -> Self {
         Self {
             first_row: self.first_row + self.rows as u64,
@@ -108,7 +108,7 @@ impl RowGroupBuffer {
         }
     }
 
-    /// Moves its columns to a scratch file; each group has one at most.
+    /// Moves the group's columns to its scratch file, which is created on first use.
     ///
     /// # Errors
     /// When the file cannot be written.
@@ -251,7 +251,7 @@ impl<'a> GroupColumns<'a> {
 
     fn value_versions(&self, field: &FieldColumn) -> std::result::Result<ArrayRef, ParquetError> {
         let mut value_versions: Vec<Option<u64>> = Vec::with_capacity(self.group.rows);
-        // Zero if a value has the version of its row.
+        // A version of zero means that the value has the version of its row. It is stored as null.
         let non_zero = |version: u64| (version != Version::ZERO.0).then_some(version);
         for batch in &self.group.batches {
             match batch.columns.get(&field.id) {

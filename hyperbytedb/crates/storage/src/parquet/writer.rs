@@ -39,7 +39,7 @@ pub struct FileSpec {
     pub fields: Vec<FieldColumn>,
     /// The tags that series may have.
     pub tags: Vec<TagColumn>,
-    /// Whether to keep the version of each row, for rows that may be merged with others of any version.
+    /// Whether to store the version of each row. This is needed if the rows may be merged with older or newer ones.
     pub keep_versions: bool,
     /// The number of rows in a row group.
     pub group_rows: usize,
@@ -72,7 +72,7 @@ impl TagColumn {
     }
 }
 
-/// The columns of tags in a table with the given fields.
+/// Assigns a column name to each tag key, avoiding the names that the table's field `columns` use.
 #[must_use]
 pub fn tag_columns(keys: BTreeSet<String>, columns: &[ColumnDef]) -> Vec<TagColumn> {
     let keys: Vec<String> = keys.into_iter().collect();
@@ -84,7 +84,7 @@ pub fn tag_columns(keys: BTreeSet<String>, columns: &[ColumnDef]) -> Vec<TagColu
     keys.into_iter().map(column).collect()
 }
 
-/// The keys of the tags that some series have.
+/// Collects the tag keys of the given series.
 pub fn tag_keys(
     series: impl Iterator<Item = SeriesId>,
     series_key: &dyn Fn(SeriesId) -> Vec<u8>,
@@ -105,13 +105,13 @@ pub struct FileContents<'a> {
     pub id: u64,
     /// The path below the data directory.
     pub path: String,
-    /// Sorted by (key of the series, time).
+    /// Sorted by series key, then by time.
     pub rows: &'a Rows,
     /// The column definitions, indexed by the column ids in `rows`.
     pub columns: &'a [ColumnDef],
     /// Returns the key of a series id.
     pub series_key: &'a dyn Fn(SeriesId) -> Vec<u8>,
-    /// Whether to keep the version of each row, for rows that may be merged with others of any version.
+    /// Whether to store the version of each row. This is needed if the rows may be merged with older or newer ones.
     pub keep_versions: bool,
     /// Deletes with sequence numbers up to this one were applied to the rows.
     pub clean_seq: u64,
@@ -161,7 +161,7 @@ struct ColumnRole<'a> {
     field_type: Option<String>,
 }
 
-/// A data file being written. It becomes visible with [`FileWriter::finish`]; if it is dropped before, nothing remains.
+/// A data file being written. [`FileWriter::finish`] makes it visible; dropping the writer before that discards it.
 pub struct FileWriter {
     spec: FileSpec,
     schemas: FileSchemas,
@@ -184,7 +184,7 @@ struct FileSummary {
     versions: Option<(Version, Version)>,
     /// Fields with a value.
     fields: HashSet<ColumnId>,
-    /// Tags that some series has.
+    /// The tag keys that occur in at least one series.
     tags: HashSet<String>,
     /// Set if the file may span several partitions.
     presence: Option<PartitionPresence>,
@@ -233,8 +233,8 @@ impl FileWriter {
         })
     }
 
-    /// Adds rows that follow the previous ones in the order of (key of the series, time). The first series may continue
-    /// the last one of the previous call.
+    /// Appends rows, which must sort after the previous ones by series key and time. The first series may continue the
+    /// last series of the previous call.
     ///
     /// # Errors
     /// When the file cannot be written.

@@ -14,16 +14,16 @@ const PART_ROWS: u64 = 1 << 16;
 const MAX_EXAMPLES: usize = 3;
 const MAX_EXAMPLE_CHARS: usize = 40;
 
-/// The effects of a cast on the values of a field.
+/// Counts how a cast would affect the values of a field.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct CastReport {
-    /// The number of values with another type.
+    /// The number of values that are stored in another type and would be cast.
     pub cast: u64,
-    /// Of these: integers above 2^53 that become the nearest float.
+    /// How many of the cast values are integers above 2^53 that are rounded to the nearest float.
     pub rounded: u64,
-    /// Of these: fractions that are truncated, and numbers other than 0 and 1 that become true.
+    /// How many of the cast values change: fractions are truncated, and numbers other than 0 and 1 become true.
     pub changed: u64,
-    /// Of these: values that the type cannot represent.
+    /// How many of the cast values become null because the new type cannot represent them.
     pub hidden: u64,
     /// The first changed or hidden values.
     pub examples: Vec<LossyValue>,
@@ -40,7 +40,7 @@ pub struct LossyValue {
 }
 
 impl CastReport {
-    /// Adds the values of a field in a view, as they were written. `check` is called between reads.
+    /// Adds a field's values in `view` to the report, reading them in their stored types. Calls `check` between reads.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or `check` fails.

@@ -1,5 +1,5 @@
 //! Lets readers skip the merge of sources that overlap in time but have no point in common. That is the usual case:
-//! clients write concurrently, so each flush ends with some timestamps that the next one begins with.
+//! clients write concurrently, so the end of one flush overlaps in time with the start of the next.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -12,7 +12,7 @@ use crate::series::SeriesId;
 use crate::table::overlaps::{Overlap, SourceId};
 use crate::time_span::TimeSpan;
 
-/// The maximum number of rows that one reader examines; it cannot be cancelled meanwhile.
+/// The maximum number of rows that one reader checks for duplicates. The check of an overlap cannot be cancelled.
 const MAX_EXAMINED_ROWS: u64 = 32_000_000;
 
 impl ReadView {
@@ -29,8 +29,8 @@ impl ReadView {
     }
 
     /// Checks whether the overlaps contain duplicate points, and caches the result for all readers. This is faster than
-    /// merging all rows, since it reads no values. Does nothing if the view is restricted to some series. `check` is
-    /// called with the number of rows before they are read.
+    /// merging all rows, since it reads no values. Does nothing if the view is restricted to some series. Before each
+    /// overlap is read, `check` is called with the running total of rows, including those of that overlap.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or `check` fails.
@@ -95,7 +95,7 @@ impl ReadView {
     }
 }
 
-/// Returns true if two sorted lists share a timestamp. Long stretches from one source are skipped in one step.
+/// Returns true if any two of the sorted lists share a timestamp. Long stretches of one list are skipped in one step.
 fn have_common_time<'a>(lists: impl Iterator<Item = &'a [i64]>) -> bool {
     // Slices are ordered by their first time.
     let mut lists: BinaryHeap<Reverse<&[i64]>> = lists.map(Reverse).collect();

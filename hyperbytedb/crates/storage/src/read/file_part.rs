@@ -31,7 +31,7 @@ pub struct FilePart {
 }
 
 impl FilePart {
-    /// Selects only these rows of one series.
+    /// Creates a part that consists of a single row range.
     pub(crate) fn new(file: Arc<FileHandle>, range: RowRange) -> Self {
         Self {
             file,
@@ -89,7 +89,7 @@ impl FilePart {
         self.with_ranges(ranges)
     }
 
-    /// The rows of some of its series.
+    /// Restricts the part to the given series.
     #[must_use]
     pub fn for_series(&self, series: &SeriesSet) -> FilePart {
         let ranges = self.ranges.iter();
@@ -103,8 +103,8 @@ impl FilePart {
         self.ranges.iter().all(|range| range.times.is_some())
     }
 
-    /// Selects some of the rows: `positions` are their ascending positions in the part, and `times` the times of all its
-    /// rows.
+    /// Restricts the part to the rows at `positions`, which are ascending indexes into the part's rows. `times` holds
+    /// the timestamps of all rows of the part.
     #[must_use]
     pub fn rows_at(&self, positions: &[u32], times: &[i64]) -> FilePart {
         let mut selected: Vec<RowRange> = Vec::new();
@@ -147,8 +147,8 @@ impl FilePart {
         }
     }
 
-    /// Separates the series that can be counted without reading them: all their rows are in the query's time range and
-    /// in none of the `windows`. Returns these with their row counts, and the remaining rows.
+    /// Splits off the series that can be counted without being read, because all their rows are inside the query's time
+    /// range and outside the `windows`. Returns those series with their row counts, and a part with the remaining rows.
     #[must_use]
     pub fn split_countable(
         &self,
@@ -206,7 +206,7 @@ impl ReadView {
     ) -> Result<Rows> {
         let projection =
             self.file_projection(file, &self.multi_type_fields.source_columns(columns));
-        // Versions decide between the values of one field in several types.
+        // If the file stores a field in several types, versions are needed to decide which value is the latest.
         let is_projected = |column| projection.iter().any(|(id, _)| *id == column);
         let mode = if self.multi_type_fields.has_competing_columns(is_projected) {
             ReadMode::WithVersions
@@ -245,7 +245,7 @@ impl ReadView {
         self.read_ranges(&part.file, &footer, &part.ranges, columns)
     }
 
-    /// As [`ReadView::read_part`], for stored columns, with the versions that merging needs.
+    /// Like [`ReadView::read_part`], but returns the columns as stored, without casts, and with versions for merging.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data_files.footer(&part.file)?;
         let (file, projection) = (&part.file, self.file_projection(&part.file, columns));

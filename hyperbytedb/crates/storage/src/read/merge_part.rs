@@ -18,7 +18,7 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::time_span::TimeSpan;
 
-/// The maximum number of rows of one series, since a series is read as a whole.
+/// The maximum number of rows that one series may have in a merge part. A series is never split across parts.
 const MAX_SERIES_ROWS: u64 = 1 << 20;
 /// The maximum number of parts that may read the same page for different series.
 const MAX_PARTS_PER_PAGE: u64 = 4;
@@ -27,7 +27,7 @@ const MAX_PARTS_PER_PAGE: u64 = 4;
 #[derive(Debug, Clone)]
 pub struct MergePart {
     files: Vec<FilePart>,
-    /// The series of `files`. Rows of runs within the windows are merged with the rows of the files.
+    /// The series in this part. Their in-memory rows within the windows are merged with their rows from `files`.
     series: SeriesSet,
     windows: Vec<TimeSpan>,
     /// The number of rows in the files.
@@ -39,11 +39,11 @@ pub struct MergePart {
 pub struct ReadPlan {
     /// Files that overlap with others, in parts that are read and merged one by one.
     pub parts: Vec<MergePart>,
-    /// Files that are read on their own, outside of the windows.
+    /// Files that are read one by one without merging. Only their rows outside the windows are used.
     pub files: Vec<Arc<FileHandle>>,
     /// Windows that are merged on their own.
     pub windows: Vec<TimeSpan>,
-    /// The approximate number of rows of runs that are merged with those of `parts`.
+    /// The approximate number of in-memory rows that are merged with the file rows of `parts`.
     pub run_rows: u64,
 }
 
@@ -63,7 +63,7 @@ struct FileRowRange {
 }
 
 impl ReadView {
-    /// Returns true if all rows of a source are merged, since one window covers its times.
+    /// Returns true if one window covers a source's whole time range, so that all its rows are merged.
     #[must_use]
     pub fn is_merged(&self, min_time: i64, max_time: i64) -> bool {
         let covers = |window: &TimeSpan| window.covers(TimeSpan::new(min_time, max_time));
@@ -189,7 +189,7 @@ impl ReadView {
         Ok(())
     }
 
-    /// The series of some files, and the rows of each in the order of reading.
+    /// Returns the set of series in the given files, and their row ranges sorted in read order.
     fn collect_row_ranges(
         &self,
         files: &[Arc<FileHandle>],
@@ -217,7 +217,7 @@ impl ReadView {
         runs.map(|run| self.estimate_run_rows(run, slice)).sum()
     }
 
-    /// The rows of a part in the view's time, each once: unchanged outside of the windows, and merged inside.
+    /// Reads a part within the view's time range, returning each point once. Only rows inside the windows are merged.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -276,7 +276,7 @@ impl ReadView {
     }
 }
 
-/// The part that consists of the rows of some consecutive series.
+/// Builds a merge part from the row ranges of consecutive series.
 fn build_merge_part(
     entries: &[FileRowRange],
     files: &[Arc<FileHandle>],

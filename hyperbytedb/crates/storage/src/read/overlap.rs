@@ -7,7 +7,7 @@ use crate::memtable::run::SortedRun;
 use crate::table::tombstone::ResolvedTombstone;
 use crate::time_span::TimeSpan;
 
-/// The maximum number of windows; further ones are joined.
+/// The maximum number of windows. Beyond that, the closest ones are joined.
 const MAX_WINDOWS: usize = 16;
 
 /// The times in which sources overlap.
@@ -51,7 +51,7 @@ pub fn merge_windows<'a>(
     clip_and_join(windows, time)
 }
 
-/// The parts of windows within a range of time, joined.
+/// Clips the windows to `time`, then joins them.
 fn clip_and_join(windows: Vec<TimeSpan>, time: TimeSpan) -> Vec<TimeSpan> {
     let clipped = windows
         .into_iter()
@@ -60,7 +60,7 @@ fn clip_and_join(windows: Vec<TimeSpan>, time: TimeSpan) -> Vec<TimeSpan> {
     join(clipped.collect())
 }
 
-/// The times that at least two of the ranges contain.
+/// The time ranges that are covered by at least two sources.
 fn overlaps(sources: &[TimeSpan]) -> Vec<TimeSpan> {
     let mut sorted = sources.to_vec();
     sorted.sort_unstable();

@@ -84,7 +84,7 @@ impl RunPart {
         part
     }
 
-    /// The rows of some of its series.
+    /// Restricts the part to the given series.
     #[must_use]
     pub fn for_series(&self, series: &SeriesSet) -> RunPart {
         let mut part = Self::new(&self.run);

@@ -36,7 +36,7 @@ pub struct SeriesMergeSpec<'a> {
     pub files: &'a [Arc<FileHandle>],
     /// Rows in memory, each with a function that returns the keys of their series.
     pub runs: &'a [(&'a Rows, SeriesKeyFn<'a>)],
-    /// All series if absent.
+    /// Selects the series to merge; `None` selects all.
     pub filter: Option<KeyFilter<'a>>,
     /// The columns of the table, by id.
     pub columns: &'a [ColumnDef],
@@ -46,7 +46,7 @@ pub struct SeriesMergeSpec<'a> {
     pub time: TimeSpan,
     /// The approximate number of rows that are read at once.
     pub max_rows: u64,
-    /// The approximate memory for these rows in bytes. At least `MIN_BATCH_ROWS` rows fit, whatever this limit is.
+    /// The approximate memory limit for one batch, in bytes. It never reduces a batch below `MIN_BATCH_ROWS` rows.
     pub max_bytes: u64,
 }
 
@@ -55,7 +55,7 @@ const MIN_BATCH_ROWS: u64 = 256;
 
 /// Merged rows of some series.
 pub struct MergedBatch {
-    /// Ascending. The first key may be the last one of the previous batch.
+    /// The series keys in ascending order. The first may repeat the last key of the previous batch.
     pub keys: Vec<Vec<u8>>,
     /// Sorted, with each (series, time) once. The id of a series is its position in `keys`.
     pub rows: Rows,
@@ -87,7 +87,7 @@ enum MergeSource<'a> {
 
 /// The series of a file in the order of keys.
 enum FileSeries {
-    /// In the order of the file's list.
+    /// The file's series list is already sorted, so it is streamed.
     Sorted(Box<SeriesReader>),
     /// The series of an old, unsorted file, in descending key order, so that the next one can be popped.
     Buffered(Vec<(Vec<u8>, SeriesSpan)>),
@@ -100,7 +100,7 @@ struct SourceSpan {
     span: SeriesSpan,
 }
 
-/// A series with more rows than are read at once.
+/// A series that has too many rows for one batch, and is therefore read in time slices.
 struct SplitSeries {
     key: Vec<u8>,
     spans: Vec<SourceSpan>,
@@ -151,7 +151,7 @@ impl<'a> SeriesMerger<'a> {
         }
     }
 
-    /// The next series with the positions of its rows, and their range of time.
+    /// Chooses the series and the time range of the next batch, and locates their rows in the sources.
     fn plan_next_batch(&mut self) -> Result<Option<BatchPlan>> {
         if let Some(split) = &mut self.split {
             if let Some(slice) = split.slices.pop() {
@@ -258,7 +258,7 @@ impl<'a> SeriesMerger<'a> {
     }
 }
 
-/// Keys of series, the positions of their rows, and their range of time.
+/// What one batch reads: its series keys, the positions of their rows in the sources, and its time range.
 type BatchPlan = (Vec<Vec<u8>>, Vec<(SeriesId, SourceSpan)>, TimeSpan);
 
 impl<'a> MergeSource<'a> {
@@ -347,7 +347,7 @@ impl<'a> MergeSource<'a> {
         Ok(())
     }
 
-    /// Adds the pages of a series: the last time of each, and its number of rows.
+    /// Appends the last timestamp and the row count of each page of a series.
     fn add_pages(&self, span: SeriesSpan, pages: &mut Vec<(i64, u64)>) {
         match self {
             MergeSource::File { footer, .. } => {
@@ -370,7 +370,7 @@ impl<'a> MergeSource<'a> {
         }
     }
 
-    /// Reads the rows of some series, under the given ids.
+    /// Reads the rows in the given spans, and labels each row with the series id that is paired with its span.
     fn read(
         &self,
         data_files: &DataFiles,

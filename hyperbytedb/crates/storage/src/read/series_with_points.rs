@@ -37,8 +37,9 @@ pub(crate) struct PointSources<'a> {
 }
 
 impl PointSources<'_> {
-    /// The series that have a visible point in the time range. Reads points in memory, and for files only the bounds of
-    /// a series' times. The times themselves are read only if neither bound is a visible point in the range.
+    /// Returns the series that have a visible point in the time range. Rows in memory are checked directly. For a file,
+    /// the first and last timestamp of each series are taken from the footer, and the other timestamps are read only if
+    /// neither of these is a visible point in the range.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -95,7 +96,8 @@ impl PointSources<'_> {
         })
     }
 
-    /// As [`PointSources::has_visible_row`], for rows with all their values.
+    /// Like [`PointSources::has_visible_row`], but also requires a value whose field was not dropped. `rows` must hold
+    /// all columns.
     fn has_visible_value(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
         let mut candidates =
             (from..to).filter(|row| self.overlaps(rows.times[*row], rows.times[*row]));
@@ -183,7 +185,7 @@ impl PointSources<'_> {
         let rows =
             self.data_files
                 .read(file, &footer, &[], (&ranges, self.time), ReadMode::Uncached)?;
-        // In the order of the file, where ids need not be ascending.
+        // The rows are in file order, so their series ids may not be ascending.
         for (id, range) in rows.by_series() {
             if self.has_visible_row(&rows, id, range.start, range.end) {
                 result.insert(id);
@@ -204,8 +206,8 @@ impl PointSources<'_> {
             .tombstones
             .iter()
             .any(|tombstone| tombstone.applies_to_file(file));
-        // Without versions in the file, all rows have its highest version. With versions, a row that would be visible
-        // with the lowest one is visible in any case.
+        // If the file stores no versions, all rows have its highest version. Otherwise, assume the lowest: a row that
+        // is visible at that version is also visible at any higher one.
         let version = if file.has_versions {
             file.min_version
         } else {

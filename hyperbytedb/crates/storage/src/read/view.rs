@@ -1,4 +1,4 @@
-//! The data that a query reads of one measurement: a fixed set of files and runs, and the times in which they must be
+//! A query's snapshot of one measurement: a fixed set of files and runs, and the time ranges in which they must be
 //! merged.
 
 use std::collections::BTreeSet;
@@ -41,14 +41,14 @@ pub struct ReadView {
     dropped_columns: BTreeSet<ColumnId>,
     pub(crate) multi_type_fields: MultiTypeFields,
     pub tag_keys: Vec<String>,
-    /// Both ends included; no point outside may be returned.
+    /// The inclusive time range of the view. No point outside it may be returned.
     pub time: TimeSpan,
     pub files: Vec<Arc<FileHandle>>,
     pub runs: Vec<SortedRun>,
     /// The merge windows, sorted and disjoint. Rows inside them must come from [`ReadView::merged_rows`]; rows outside
     /// are read directly from files and runs.
     pub windows: Vec<TimeSpan>,
-    /// The part of the windows that is due to overlapping sources.
+    /// The time ranges in which sources overlap. The windows cover these, and also ranges with tombstones or casts.
     pub(crate) overlaps: Vec<TimeSpan>,
     pub(crate) tombstones: Tombstones,
     selection: Option<SeriesSet>,
@@ -121,8 +121,7 @@ impl ReadView {
             .copied()
     }
 
-    /// The merged rows of the windows, in batches that each contain whole ranges of time. Only the given columns are
-    /// read.
+    /// Returns the merged rows of the windows, one batch per time slice. Only the given columns are read.
     pub fn merged_rows<'a>(
         &'a self,
         columns: &'a [ColumnId],
@@ -138,7 +137,7 @@ impl ReadView {
         self.split_windows(&self.windows)
     }
 
-    /// As [`ReadView::merge_slices`], for some of the windows.
+    /// As [`ReadView::merge_slices`], but for the given windows.
     #[must_use]
     pub fn split_windows(&self, windows: &[TimeSpan]) -> Vec<TimeSpan> {
         let windows = windows.iter();
@@ -147,7 +146,7 @@ impl ReadView {
             .collect()
     }
 
-    /// All rows of the view, merged, in batches: for tests and repairs.
+    /// Returns all rows of the view, merged, in batches. Used by tests and repairs.
     pub fn rows<'a>(&'a self, columns: &'a [ColumnId]) -> impl Iterator<Item = Result<Rows>> + 'a {
         self.split_window(self.time)
             .into_iter()
@@ -190,7 +189,7 @@ impl ReadView {
         self.estimate_extent(self.time).1
     }
 
-    /// The times at which the view has rows, split into `count` slices of equal length.
+    /// Splits the time range in which the view has rows into about `count` slices of equal length.
     #[must_use]
     pub fn split_time_range(&self, count: u64) -> Vec<TimeSpan> {
         let (bounds, _) = self.estimate_extent(self.time);
@@ -224,7 +223,7 @@ impl ReadView {
             .resolve(merge(&sources, &options), requested_columns))
     }
 
-    /// The rows of each file within a slice, with some stored columns.
+    /// Reads the given stored columns within a time slice, and returns the rows of each file separately.
     pub(crate) fn read_files(
         &self,
         slice: TimeSpan,
@@ -315,7 +314,7 @@ impl ReadView {
         sources.series_with_points(series)
     }
 
-    /// The same view, restricted to some series. It keeps its windows, so that a reader can continue with its plan.
+    /// Returns a copy of the view restricted to `series`. The windows are unchanged, so existing read plans stay valid.
     #[must_use]
     pub fn for_series(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();
@@ -340,7 +339,7 @@ impl ReadView {
         }
     }
 
-    /// Narrows the windows to some of the overlaps.
+    /// Replaces the overlaps with a subset of them, and recomputes the windows.
     pub(crate) fn set_overlaps(&mut self, overlaps: Vec<TimeSpan>) {
         if overlaps != self.overlaps {
             self.overlaps = overlaps;
@@ -348,7 +347,8 @@ impl ReadView {
         }
     }
 
-    /// Extends the windows to the files in which some columns need a cast, for readers that open files directly.
+    /// Extends the windows to cover every file in which one of `columns` needs a cast. Readers that open files directly
+    /// need this, because they bypass the cast.
     pub fn merge_cast_files(&mut self, columns: &[ColumnId]) {
         self.windows = self.find_windows(columns);
     }
@@ -368,7 +368,7 @@ impl ReadView {
     }
 
     /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values need a
-    /// cast. Casts count for all columns of runs, but in files only for the columns `file_cast_columns`.
+    /// cast. For runs, every column is checked for casts; for files, only `file_cast_columns` are.
     fn find_windows(&self, file_cast_columns: &[ColumnId]) -> Vec<TimeSpan> {
         let selection = self.selection.as_ref();
         let is_selected =
@@ -409,8 +409,8 @@ impl ReadView {
         self.selection.as_ref()
     }
 
-    /// The selected rows of a run within a range of time, with the given columns; `None` if these are all rows, which
-    /// need no copy.
+    /// Extracts the given columns of a run's selected rows within a time range. Returns `None` if the whole run is
+    /// selected, so that the caller can use it without a copy.
     #[must_use]
     pub fn slice_run(&self, run: &SortedRun, time: TimeSpan, columns: &[ColumnId]) -> Option<Rows> {
         let ranges = self.run_row_ranges(run, time)?;

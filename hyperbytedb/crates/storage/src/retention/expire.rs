@@ -1,5 +1,5 @@
-//! Removes files from the catalog whose points are all expired or deleted, then removes series without other points
-//! from the index.
+//! Finds the files whose points are all expired or deleted, and removes them from the catalog. Then removes the series
+//! that have no points left from the index.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(crate) enum RemovalScope {
     DeletedOrExpired,
 }
 
-/// The removed files, and the time when the next one expires.
+/// The number and size of the removed files, and the time when the next file expires.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ExpiryOutcome {
     pub files: u64,
@@ -43,8 +43,8 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
         return (ExpiryOutcome::default(), Err(error));
     }
     let tables = state.tables();
-    // While these handles are held, the files stay on disk and are listed as garbage in the catalog. If startup finds
-    // such records, it also searches for series without points.
+    // While these handles are held, the files stay on disk and are listed as garbage in the catalog. If the process
+    // crashes before the index is cleaned up, that garbage makes the next startup search for series without points.
     let (expired, _files) = match remove_files(state, &tables, scope) {
         Ok(removed) => removed,
         Err(error) => return (ExpiryOutcome::default(), Err(error)),
@@ -96,7 +96,7 @@ fn remove_files(
         changes.replace_files(&table.stored_name, entries, std::iter::empty());
         removed.push((table, files));
     }
-    // After an error it is unknown whether the catalog contains the change: the next start reads it.
+    // After an error, the catalog may or may not contain the change. File removal halts until a restart reloads it.
     let committed = state.catalog.commit(changes);
     committed.inspect_err(|_| state.compaction.halt())?;
     for (table, files) in &removed {
@@ -188,8 +188,8 @@ fn retry_blocked_deletes(state: &EngineState, tables: &[Arc<Table>]) {
     }
 }
 
-/// Removes the series of a table without any point from the index. Series with expired points in a remaining file stay
-/// as long as the file, since a longer policy makes these points visible again.
+/// Removes series that have no points left from a table's index. A series is kept while any file still holds its
+/// expired points, because extending the retention policy would make them visible again.
 fn remove_expired_series(state: &EngineState, table: &Table) -> Result<()> {
     let watch = table.write().watch(Version::ZERO);
     let live_series = table.read().series.live().clone();

@@ -9,8 +9,8 @@ use crate::state::EngineState;
 /// The minimum interval between two unrequested checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Removes files when they expire, after a policy was changed or a delete has hidden all their points, and at
-/// intervals, until it is stopped.
+/// Removes files until it is stopped. It runs when a file expires, when a policy changes, when a delete hides all the
+/// points of a file, and at regular intervals.
 pub(crate) fn retention_loop(state: &EngineState) {
     let signal = &state.retention.signal;
     let scope = if state.config.retention.enabled {

@@ -24,7 +24,7 @@ pub enum Scalar<'a> {
     Text(&'a str),
 }
 
-/// The effect of a cast on a value.
+/// What a cast does to a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CastEffect {
     Exact,
@@ -77,7 +77,7 @@ impl<'a> Scalar<'a> {
         })
     }
 
-    /// The effect of [`cast`] on the value.
+    /// Returns whether [`cast`] would keep, round, change or hide the value.
     #[must_use]
     pub fn effect(self, to: FieldType) -> CastEffect {
         match (to, self.to_number()) {

@@ -1,11 +1,14 @@
 //! The merge rule that makes nodes converge, implemented in this one place.
 //!
-//! For each (series, time, field) the value with the highest version wins; a tombstone hides every value in its range
-//! with a lower version. A merge keeps everything that later merges need: a row has the highest version of its values,
-//! and a value that is older than its row keeps its own. Merging is therefore commutative, associative and idempotent.
-//! If versions are equal, the larger value wins, compared by bits, so that the order of sources does not matter:
-//! two nodes that issued the same version still converge. Rows without a version (of one batch that writes a point
-//! twice) are ordered by their position: the later one wins.
+//! For each (series, time, field), the value with the highest version wins. A tombstone hides every value in its range
+//! that has a lower version than the tombstone.
+//!
+//! A merge keeps everything that later merges need: a row gets the highest version among its values, and a value that
+//! is older than its row keeps its own version. Merging is therefore commutative, associative and idempotent.
+//!
+//! If versions are equal, the larger value wins (floats are compared by their bits). The order of the sources thus does
+//! not matter, and two nodes that issued the same version still converge. The exception is rows that have no version
+//! yet, which occur when one batch writes a point twice: the later row in the batch wins.
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
@@ -23,7 +26,7 @@ use crate::time_span::TimeSpan;
 pub trait TombstoneFilter {
     /// Returns true if a point with this version was deleted with all its fields.
     fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool;
-    /// Returns true if a value of a column with this version was deleted: with its point, or with its field.
+    /// Returns true if a value with this version was deleted, either because its point was or because its field was.
     fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool;
     /// Returns false if nothing can be hidden, which saves checking every row.
     fn may_hide(&self) -> bool;
@@ -48,9 +51,9 @@ impl TombstoneFilter for NoTombstones {
 pub struct MergeOptions<'a> {
     /// The position of each series in the result, indexed by series id. If absent, series are ordered by id.
     pub ranks: Option<&'a [u32]>,
-    /// Only these columns (sorted); all if absent.
+    /// The columns to keep, sorted by id; `None` keeps all.
     pub columns: Option<&'a [ColumnId]>,
-    /// Only rows in these bounds, both included.
+    /// Only rows in this inclusive time range are kept.
     pub time: TimeSpan,
     pub tombstones: &'a dyn TombstoneFilter,
 }
@@ -82,7 +85,7 @@ struct RowRef {
 #[must_use]
 pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
     let row_refs = sorted_row_refs(sources, options);
-    // starts[i]..starts[i + 1] are the positions of row i of the result.
+    // row_refs[starts[i]..starts[i + 1]] are the source rows that merge into row i of the result.
     let mut starts = Vec::with_capacity(row_refs.len() + 1);
     for (index, row_ref) in row_refs.iter().enumerate() {
         let is_same_point = index > 0 && {
@@ -171,7 +174,7 @@ fn interleave_arrays(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRe
         .unwrap_or_else(|_| new_null_array(arrays[0].data_type(), indices.len()))
 }
 
-/// The result if every key occurs once and nothing is hidden.
+/// The fast path, which only copies rows. It applies if every point occurs once and no tombstone can hide any.
 fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
     let indices: Vec<(usize, usize)> = row_refs
         .iter()
@@ -227,7 +230,7 @@ fn collapse_versions(versions: Vec<Version>) -> Versions {
     }
 }
 
-/// The result in the general case: the winning value for each key and column.
+/// The general path, which picks the winning value for each point and column.
 fn resolve(
     sources: &[&Rows],
     row_refs: &[RowRef],
@@ -274,7 +277,7 @@ fn resolve(
     }
 }
 
-/// The latest value of one column among rows with the same key, in the order of positions.
+/// Picks the winning value of one column among the rows of a point, and returns its source, row and version.
 fn find_winner(
     sources: &[&Rows],
     columns: &[Option<&Column>],
@@ -311,7 +314,7 @@ fn find_winner(
     best
 }
 
-/// Returns true if a value is larger than another one of its type, compared by bits.
+/// Returns true if a value is larger than another one of the same type. Floats are compared by their bits.
 fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other_row: usize) -> bool {
     fn value_at<T: ArrowPrimitiveType>(values: &ArrayRef, row: usize) -> Option<T::Native> {
         Some(values.as_primitive_opt::<T>()?.value(row))

@@ -1,9 +1,9 @@
-//! Fields with values in several types. Values stay as they were written, in one column for each type, so the merge
-//! cannot see that one has overwritten another. That is decided here, after the merge.
+//! Fields with values in several types. Values are stored as they were written, with one column per type, so the merge
+//! cannot tell that a value has overwritten one of another type. This module resolves that after the merge.
 //!
 //! If the field has a declared type, readers get the latest value of each point in that type. Casts are never stored.
-//! Nodes therefore compare the same values no matter when they learn of the type, and altering it back restores the
-//! original values. Without a declared type, each latest value stays in its own column.
+//! Nodes therefore compare the same values no matter when they learn of the type, and changing the type back restores
+//! the original values. Without a declared type, the latest value of each point stays in the column of its own type.
 
 use std::borrow::Cow;
 
@@ -36,7 +36,7 @@ pub struct MultiTypeFields {
     pub mixed: Vec<MixedField>,
 }
 
-/// A column without the values of the rows that `is_overwritten` selects.
+/// Returns a copy of the column with nulls in the rows for which `is_overwritten` is true.
 fn without_overwritten(column: &Column, is_overwritten: impl Fn(usize) -> bool) -> Column {
     let mask: Vec<bool> = (0..column.values.len()).map(is_overwritten).collect();
     // `nullif` fails only for arrays of different lengths.
@@ -117,7 +117,7 @@ impl MultiTypeFields {
         fields.any(|field| field.target != column && field.sources.contains(&column))
     }
 
-    /// Returns true if a source with the columns that `has_column` selects holds a field in several types.
+    /// Returns true if a source stores any field in several types. `has_column` tells which columns the source has.
     pub fn has_competing_columns(&self, has_column: impl Fn(ColumnId) -> bool) -> bool {
         let declared = self.declared.iter().map(|field| &field.sources);
         let mut fields = declared.chain(self.mixed.iter().map(|field| &field.0));
@@ -181,8 +181,8 @@ impl MultiTypeFields {
         rows
     }
 
-    /// Removes overwritten values before rows are written to a file without versions, where they could not be
-    /// distinguished from the newer values.
+    /// Removes overwritten values. Call this before writing rows to a file without versions, because in such a file the
+    /// overwritten values could not be told apart from the newer ones.
     pub fn remove_overwritten(&self, rows: &mut Rows) {
         for field in &self.declared {
             let mut latest = field.latest_columns(rows);

@@ -77,8 +77,8 @@ impl ValuePattern {
     }
 }
 
-/// The prefixes of all texts that the pattern matches, if it is anchored at the beginning. Dashboards write "one of
-/// these" as `^(a1|b2)$`.
+/// If the pattern is anchored at the start, returns literal prefixes such that every match begins with one of them.
+/// This matters because dashboards express "one of these values" as `^(a1|b2)$`.
 fn literal_prefixes(pattern: &str) -> Option<Vec<String>> {
     let hir: Hir = regex_syntax::parse(pattern).ok()?;
     if !hir.properties().look_set_prefix().contains(Look::Start) {
@@ -230,7 +230,7 @@ impl SeriesIndex {
         let Some(values) = self.tag_index().values(key) else {
             return matched;
         };
-        // Single series are sorted together first: a set is built faster from ascending ids.
+        // Collect and sort the ids of single-series values first, because a set is built faster from ascending ids.
         let mut single_ids = Vec::new();
         pattern.visit(values, &mut |postings| match postings {
             crate::series::tag_index::Postings::One(id) => single_ids.push(*id),

@@ -1,4 +1,4 @@
-//! Series in the order of their keys, and grouped by tag values. Both walk the tag index, so that the first few of many
+//! Sorts series by key, and groups them by tag values. Both operations walk the tag index, so the first few of many
 //! series are found quickly.
 
 use std::collections::BTreeMap;
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crate::series::tag_index::{SeriesSet, TagValues};
 use crate::series::{SeriesId, SeriesIndex};
 
-/// Up to this number of series, their keys are compared directly.
+/// Sets of up to this many series are sorted by comparing their keys, instead of by walking the tag index.
 const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
 
 impl SeriesIndex {
@@ -19,7 +19,7 @@ impl SeriesIndex {
         self.walk(series.clone(), None, visit)
     }
 
-    /// Visits series whose tags are equal up to and including the key `after`.
+    /// Visits `series` in key order. They must all have the same tags up to and including the tag key `after`.
     fn walk(
         &self,
         series: SeriesSet,
@@ -82,8 +82,8 @@ impl SeriesIndex {
         ids.into_iter().all(visit)
     }
 
-    /// Calls `visit` for each value of a tag that a series of the set has (without a set, for all values), in order,
-    /// until it returns false.
+    /// Calls `visit` for each value of a tag, in order, until it returns false. If `series` is given, only the values
+    /// that occur in those series are visited.
     pub fn visit_values(
         &self,
         key: &str,

@@ -12,7 +12,7 @@ use crate::series::{SeriesId, tag_pairs};
 /// A set of series ids of one measurement.
 pub type SeriesSet = RoaringBitmap;
 
-/// Up to this number of series, a value keeps a plain list; above it, a compressed set.
+/// A tag value with up to this many series stores them in a plain list. With more, it uses a compressed bitmap.
 const MAX_LIST_LEN: usize = 64;
 
 /// Tag keys and values, with the series that have them. Values without series are removed.

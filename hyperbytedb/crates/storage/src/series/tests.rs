@@ -26,7 +26,7 @@ fn tags() -> impl Strategy<Value = Tags> {
 /// Steps that write (true) or drop (false) a series.
 fn steps() -> impl Strategy<Value = Vec<(bool, Tags)>> {
     let few = || prop::collection::vec((prop::bool::weighted(0.7), tags()), 0..60);
-    // Enough series of one value to turn lists into sets, and to be dropped again.
+    // Writes enough series with the same tag value to turn posting lists into sets, then drops some of them.
     let many = (0_u32..400, 0_u32..400).prop_map(|(written, dropped)| {
         let series = |n: u32| {
             let tag = |key: &str, value: String| (key.to_owned(), value);
@@ -130,7 +130,7 @@ proptest! {
     fn index_behaves_like_a_plain_list_of_series(steps in steps(), filter in filter()) {
         let (index, model) = apply_steps(&steps);
         let series = index.select(&filter);
-        // The model sorts like keys: lists of tags compared as lists.
+        // Sort the model's series in key order, by comparing their tag lists lexicographically.
         let mut expected = model.selected(&filter);
         expected.sort_by_key(|tags| tags.clone().into_iter().collect::<Vec<_>>());
         prop_assert_eq!(sorted_tags(&index, &series), expected.clone());

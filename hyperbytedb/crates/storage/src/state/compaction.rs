@@ -123,8 +123,8 @@ impl CompactionState {
         backoff.is_some_and(|(since, delay)| now.saturating_duration_since(*since) < *delay)
     }
 
-    /// The time after which more bytes may be read or written, if all compactions together are limited to
-    /// `bytes_per_second`.
+    /// Reserves `bytes` of the bandwidth that all compactions share, and returns the time until which the caller must
+    /// wait. A `bytes_per_second` of 0 means no limit.
     pub fn reserve_bandwidth(&self, bytes: u64, bytes_per_second: u64, now: Instant) -> Instant {
         if bytes_per_second == 0 {
             return now;

@@ -45,8 +45,8 @@ impl DeleteQueue {
         }
     }
 
-    /// Schedules the index cleanup of a delete and waits for it, up to `timeout`. With few series, the cleanup finishes
-    /// before the next query.
+    /// Schedules the index cleanup of a delete and waits for it, up to `timeout`. If the delete affects few series, the
+    /// cleanup thus finishes before the client's next query.
     ///
     /// # Errors
     /// When a file is corrupt or the catalog cannot be written.

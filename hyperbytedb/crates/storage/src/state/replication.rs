@@ -32,7 +32,8 @@ pub(crate) struct ReplicationState {
     /// The positions up to which the WALs of other nodes have been applied here. Changed only under the `positions`
     /// lock.
     pub watermarks: Mutex<Watermarks>,
-    /// True if this node started empty in a cluster that had data, and its initial sync is not finished.
+    /// True while this node lacks data and must sync, for example because it joined the cluster empty, quarantined a
+    /// file, or found its WAL corrupt.
     pub syncing: AtomicBool,
 }
 

@@ -107,8 +107,8 @@ impl EngineState {
         {
             let mut changes = CatalogTransaction::default();
             changes.put_clock(&record);
-            // A node with a full disk must still start and expire files. It keeps the older reference on disk, and
-            // tries again when the record changes again.
+            // A node with a full disk must still start and expire files, so a failure is only logged. The older record
+            // stays on disk, and the write is retried the next time the record changes.
             if let Err(error) = self.catalog.commit(changes) {
                 tracing::warn!(%error, "cannot store the state of the wall clock");
             }

@@ -82,8 +82,8 @@ impl Table {
         self.read().series.value_count(key)
     }
 
-    /// Calls `visit` for each value of a tag among some series, in order, until it returns false. The table is locked
-    /// meanwhile.
+    /// Calls `visit` for each value of a tag, in order, until it returns false. If `series` is given, only the values
+    /// that occur in those series are visited. The table stays locked during the calls.
     pub fn visit_tag_values(
         &self,
         key: &str,
@@ -119,8 +119,8 @@ impl Table {
         self.read().other_types()
     }
 
-    /// The fields that may have a value in a time range (both ends included), each with the type in which it is read
-    /// there; sorted.
+    /// The fields that may have a value in an inclusive time range, sorted. Each is listed with the type in which a
+    /// query over that range reads it.
     #[must_use]
     pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();
@@ -161,8 +161,8 @@ impl Table {
         starts
     }
 
-    /// A lower bound for the time of the first point at or after `time`. It is too early if it falls into a gap within
-    /// a file.
+    /// A lower bound for the time of the first point at or after `time`. The bound is not exact if `time` falls between
+    /// two points of the same file or run.
     #[must_use]
     pub fn next_time(&self, time: i64) -> Option<i64> {
         let inner = self.read();

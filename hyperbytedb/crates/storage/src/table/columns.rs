@@ -72,8 +72,9 @@ impl TableInner {
         id
     }
 
-    /// Drops the columns of a delete's fields, except those with a later value. `stale_files` lists (column, file id) pairs
-    /// where the file has later values only in other columns.
+    /// Drops the columns of the fields that a tombstone deletes, except columns that may hold a value newer than the
+    /// tombstone. `stale_files` lists the (column, file id) pairs for which the file is known to have such newer values
+    /// only in other columns.
     pub(crate) fn drop_columns(
         &mut self,
         tombstone: &DatabaseTombstone,
@@ -105,8 +106,8 @@ impl TableInner {
         self.schema_changed = true;
     }
 
-    /// Returns true if memory or a file, except the `stale_files` ones, may have a value of a column that a delete does not
-    /// hide.
+    /// Returns true if a column may have a value that the tombstone does not hide, in memory or in a file. Files that
+    /// `stale_files` lists for this column are ignored.
     fn has_later_values(
         &self,
         column: ColumnId,
@@ -123,7 +124,7 @@ impl TableInner {
             })
     }
 
-    /// The files that contain a column and have values newer than a delete, in this column or another.
+    /// The files that contain `column` and have values newer than the tombstone, though not necessarily in that column.
     pub(crate) fn files_with_later_values<'a>(
         &'a self,
         column: ColumnId,
@@ -170,13 +171,13 @@ impl TableInner {
         name
     }
 
-    /// Returns true if a column has this name in files.
+    /// Returns true if some column already uses this name in data files.
     fn has_physical_name(&self, name: &str) -> bool {
         let has_name = |column: &ColumnDef| column.physical == name;
         if name.contains("::") {
             return self.columns.iter().any(has_name);
         }
-        // Any other physical name equals the name of its field.
+        // A physical name without `::` is the name of its field, so only that field and dropped columns can have it.
         let mut candidates = self.field_columns(name).iter().chain(&self.dropped_columns);
         candidates.any(|id| has_name(&self.columns[*id as usize]))
     }
@@ -200,8 +201,8 @@ impl TableInner {
             .unwrap_or(column.field_type)
     }
 
-    /// The columns for a reader, and the fields that have several of them. A declared type that was never
-    /// written gets a column after the stored ones.
+    /// Returns the columns that a reader sees, and the fields that have more than one column. If a field was never
+    /// written in its declared type, an extra column of that type is appended after the stored ones.
     #[must_use]
     pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
         let (mut columns, mut multi_type) = (self.columns.clone(), MultiTypeFields::default());
@@ -235,8 +236,8 @@ impl TableInner {
         (columns, multi_type)
     }
 
-    /// All fields with the type in which they are read. Of several types, the first in the order float, integer,
-    /// unsigned, string, boolean wins, as in InfluxDB across shards.
+    /// All fields, each with the type in which it is read. If a field has several types, the precedence is float,
+    /// integer, unsigned, string, boolean. InfluxDB resolves types across shards in the same way.
     #[must_use]
     pub fn resolved_fields(&self) -> Vec<(String, FieldType)> {
         let mut fields: Vec<(String, FieldType)> = self

@@ -15,7 +15,7 @@ use crate::error::{MigrationError, Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 
-/// How long the time of a rename is remembered: longer than a statement runs.
+/// How long the time of a rename is remembered. It must be longer than any statement runs.
 const RENAME_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// All databases and tables, behind the engine's lock.
@@ -28,9 +28,9 @@ pub struct Schema {
     pub migration: Option<Migration>,
     /// The last runs of continuous queries, in nanoseconds since 1970, by database and name.
     pub last_runs: BTreeMap<(String, String), i64>,
-    /// By the stored names of database, measurement and policy.
+    /// Keyed by the stored names of the database, the measurement and the policy, in that order.
     tables: HashMap<String, BTreeMap<String, BTreeMap<String, Arc<Table>>>>,
-    /// By the stored name of the database.
+    /// Keyed by the stored name of the database.
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
     /// The time of the last rename to or from each name.
     renamed_at: HashMap<Arc<TableName>, Instant>,
@@ -58,7 +58,7 @@ impl Schema {
         databases.find(|database| database.stored_name() == stored_name)
     }
 
-    /// The database that receives writes to a name: the one with that name, or one recently renamed from it.
+    /// Resolves the database name of a write. If no database has that name, uses one that was recently renamed from it.
     ///
     /// # Errors
     /// When there is no such database.
@@ -123,7 +123,7 @@ impl Schema {
         self.databases.insert(database.name.clone(), database);
     }
 
-    /// The tables whose name or declared types a new record of their database may change.
+    /// The tables whose name or declared types may change when `database` replaces the current record.
     fn tables_affected_by(&self, database: &Database) -> Vec<Arc<Table>> {
         let stored_name = database.stored_name();
         let Some(previous) = self.databases.get(&database.name) else {
@@ -145,7 +145,7 @@ impl Schema {
         self.find_table((&name.database, &name.policy), &name.measurement)
     }
 
-    /// As [`Schema::table`], by database, policy and measurement.
+    /// As [`Schema::table`], but takes the parts of the name separately.
     #[must_use]
     pub fn find_table(
         &self,
@@ -173,7 +173,7 @@ impl Schema {
         )
     }
 
-    /// As [`Schema::stored_table`], by database, policy and measurement.
+    /// As [`Schema::stored_table`], but takes the parts of the name separately.
     pub(crate) fn find_stored_table(
         &self,
         (database, policy): (&str, &str),
@@ -209,7 +209,7 @@ impl Schema {
         open.ok_or(StorageError::Migration(MigrationError::NotOpen))
     }
 
-    /// Returns true if a policy may have points that the last migration has not copied.
+    /// Returns true if a policy may have points that were written by clients, not copied by the last migration.
     #[must_use]
     pub fn has_client_points(&self, database: &str, policy: &str) -> bool {
         let range = self.migration.as_ref().map(Migration::versions);
@@ -303,8 +303,8 @@ impl Schema {
         tombstones.push(tombstone.clone());
     }
 
-    /// The sequence numbers of a database's tombstones that a later one covers completely. An hourly delete of
-    /// all older points therefore leaves one tombstone, not many.
+    /// The sequence numbers of the database's tombstones that `later` makes redundant. Removing them keeps a recurring
+    /// delete, such as an hourly delete of all older points, from piling up tombstones.
     #[must_use]
     pub fn tombstones_covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
         let later = &later.tombstone;

@@ -11,7 +11,7 @@ use crate::table::schema::Schema;
 pub(crate) struct SeriesBounds(Mutex<HashMap<String, usize>>);
 
 impl SeriesBounds {
-    /// Forgets the bound of a name that another database has taken.
+    /// Forgets the bound for a database name. Call this when the name starts to refer to a different database.
     pub fn forget(&self, database: &str) {
         self.0.lock().remove(database);
     }

@@ -81,7 +81,7 @@ impl DatabaseTombstone {
         })
     }
 
-    /// Binds the scope to the measurements that it matches now, so that later renames do not affect it.
+    /// Binds the scope to the measurements that it matches now, so that later renames do not change what it hides.
     pub fn bind(&mut self, names: &MeasurementNames) {
         let renamed = names.renamed().filter(|(stored, name)| {
             self.matches_measurement(stored) != self.matches_measurement(name)
@@ -116,7 +116,7 @@ impl DatabaseTombstone {
         self.applies_to_entry(file, file.clean_seq())
     }
 
-    /// Returns true if it may hide points of a file to which the deletes up to `clean_seq` are already applied.
+    /// Returns true if it may hide points of a file. Deletes up to `clean_seq` have already been applied to the file.
     #[must_use]
     pub fn applies_to_entry(&self, file: &FileEntry, clean_seq: u64) -> bool {
         let tombstone = &self.tombstone;
@@ -145,7 +145,7 @@ impl DatabaseTombstone {
         fields.is_none_or(|fields| fields.iter().any(|name| name == field))
     }
 
-    /// Returns true if it drops all values of a field in a version range, regardless of series and time.
+    /// Returns true if it drops `field` and hides every version in the range `versions`. Series and time are ignored.
     #[must_use]
     pub fn drops_field(&self, field: &str, versions: (Version, Version)) -> bool {
         self.fields().is_some() && self.hides_versions(versions) && self.applies_to_field(field)
@@ -171,7 +171,7 @@ impl DatabaseTombstone {
             && time <= self.tombstone.max_time
     }
 
-    /// Records that all its series without points were removed from the index.
+    /// Records that the series that this delete left without points have been removed from the index.
     pub fn mark_index_cleaned(&self) {
         self.index_cleaned.store(true, Ordering::Release);
     }
@@ -181,7 +181,7 @@ impl DatabaseTombstone {
         self.index_cleaned.load(Ordering::Acquire)
     }
 
-    /// Records that an unreadable file keeps series without points in the index.
+    /// Records that an unreadable file prevented the removal of empty series from the index.
     pub fn mark_cleanup_blocked(&self) {
         self.cleanup_blocked.store(true, Ordering::Release);
     }
@@ -192,7 +192,8 @@ impl DatabaseTombstone {
         self.cleanup_blocked.swap(false, Ordering::AcqRel)
     }
 
-    /// The time range in which it hides all points of a file, regardless of series; both ends included.
+    /// The inclusive time range in which it hides every point of a file. `None` unless it covers all series, and all
+    /// fields and versions in the file.
     fn fully_hidden_range(&self, file: &FileHandle) -> Option<TimeSpan> {
         let tombstone = &self.tombstone;
         let covers_all = tombstone.series == SeriesPredicate::All
@@ -342,7 +343,7 @@ impl Tombstones {
         }
     }
 
-    /// Returns true if all values of a field in a version range were dropped, regardless of series and time.
+    /// Returns true if a tombstone drops `field` and hides every version in the range `versions`.
     #[must_use]
     pub fn is_field_dropped(&self, field: &str, versions: (Version, Version)) -> bool {
         self.iter()

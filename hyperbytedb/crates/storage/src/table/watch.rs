@@ -11,7 +11,7 @@ use crate::series::tag_index::SeriesSet;
 pub struct WriteWatch {
     /// Rows up to this version are ignored.
     after: Version,
-    /// Whether all rows that existed at the start are older.
+    /// Whether all rows that existed when the watch started have versions below `after`.
     pub all_older: bool,
     written: Mutex<SeriesSet>,
 }
@@ -26,9 +26,9 @@ impl WriteWatch {
         }
     }
 
-    /// Records the series of some rows.
+    /// Records the series of a run as written, unless the run is too old to count.
     pub fn record(&self, run: &SortedRun) {
-        // A migration that is opened after the delete writes older rows that the delete does not hide.
+        // A migration opened after the delete writes rows with old versions, but the delete does not hide them.
         if run.max_version > self.after || run.min_version.is_migrated() {
             let series = run.series_rows(None).map(|series_rows| series_rows.series);
             self.written.lock().extend(series);

@@ -17,13 +17,18 @@
 //! | | 4 + n | policy |
 //! | | | payload |
 //!
-//! An entry of this node has zeros as its origin. The payload of a batch uses the batch's own encoding. Rows with
-//! versions are sent to a node that lacks them. Their payload consists of the length of a batch of one table (4 bytes),
-//! the batch, the version of each row in the encoding of [`encode_numbers`], and for each field either a zero byte, or
-//! a one and the versions of its values, where 0 stands for the version of the row. The entry has the highest of these
-//! versions. A marker stands for entries of another node's WAL that are not stored here: it has no names, and its
-//! payload is empty or contains the two ends of a gap. The earlier format 1 has format, version, flags and origin node,
-//! then the names and the batch. Recovery, replication and the flush use only these bytes.
+//! The origin fields are zero in entries that originate on this node. The payload depends on the kind:
+//!
+//! - A batch is stored in its own encoding.
+//! - Rows with versions are sent to a node that lacks them. The payload starts with the length (4 bytes) and the bytes
+//!   of a batch with one table, followed by the row versions, encoded with [`encode_numbers`]. Each field then has a
+//!   flag byte. If the flag is 1, the versions of the field's values follow, with 0 meaning the version of the row.
+//!   The entry's own version is at least the highest of these versions.
+//! - A marker stands for entries of another node's WAL that are not stored here. Its names are empty, and its payload
+//!   is either empty or holds the two ends of a gap.
+//!
+//! The older format 1 consists of the format, version, flags and origin node, followed by the names and the batch.
+//! Recovery, replication and the flush rely only on the encoded entry.
 //!
 //! The payload of a migrated batch begins with the version of its rows (8 bytes), which is far below that of the entry.
 //! The entry's version still says when it was accepted, and whether that was before its policy was dropped.
@@ -61,9 +66,10 @@ pub enum WriteOrigin {
     /// A client that imports the history of another database: only expired points are rejected, since the source has
     /// already accepted the others.
     Imported,
-    /// Another node that has accepted the write: nothing is rejected any more.
+    /// Another node that has already accepted the write, so no point is rejected here.
     Replicated { node: u64, version: Version },
-    /// A node that does not send its version: stored as if replicated, and stamped here.
+    /// Another node that sends no version with the write. It is stored like a replicated write, but gets its version
+    /// on this node.
     Forwarded,
 }
 
@@ -99,9 +105,9 @@ pub struct EntryStamp {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct EntryHeader {
     pub stamp: EntryStamp,
-    /// Stored for another node: never sent to others.
+    /// True if the entry came from another node. Such entries are never sent on to peers.
     pub replicated: bool,
-    /// A marker instead of a batch.
+    /// True if the entry is a marker instead of a batch.
     pub is_marker: bool,
     /// The rows of the batch have their own versions.
     pub has_versions: bool,
@@ -229,9 +235,9 @@ pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
     out
 }
 
-/// Encodes rows with their own versions, for a node that lacks them. `created` is the version of their policy. The
-/// entry's version is higher even if all rows are migrated, to distinguish them from rows of a dropped policy with the
-/// same name.
+/// Encodes rows with their own versions, for a node that lacks them. `created` is the version at which their policy was
+/// created. The entry's version is always above `created`, even if all rows are migrated and thus have lower versions.
+/// Otherwise the rows would be mistaken for those of an earlier, dropped policy with the same name.
 #[must_use]
 pub fn encode_rows(
     (database, policy): (&str, &str),

@@ -5,7 +5,7 @@ use points::CodecError;
 /// The reason why bytes are not a WAL entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EntryDecodeError {
-    /// A later version may have written the entry.
+    /// The entry may have been written by a newer release.
     #[error("unknown entry format {0}")]
     UnknownFormat(u8),
     #[error(transparent)]

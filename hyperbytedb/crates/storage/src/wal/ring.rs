@@ -38,8 +38,8 @@ impl EntryRing {
         }
     }
 
-    /// The entries above `after` up to `through`: at most `max_bytes` bytes, but at least one entry. `None` if the
-    /// ring has dropped some of them.
+    /// Returns the entries at positions in `(after, through]`, limited to `max_bytes` bytes. The first entry is
+    /// returned even if it exceeds the limit. `None` if the ring has already evicted some of the entries.
     #[must_use]
     pub fn entries(&self, after: u64, through: u64, max_bytes: usize) -> Option<Vec<(u64, Bytes)>> {
         if after < self.after {

@@ -1,9 +1,9 @@
 //! The WAL on disk: segments, each a column family of one RocksDB database.
 //!
 //! Entries are numbered. A segment is named after its first entry and ends where the next segment begins. Truncation
-//! drops whole segments, and RocksDB removes their files at once, whatever their level: it rewrites no entry that is
-//! still needed, and keeps no file of truncated ones. Each batch of entries goes into one segment, so after a power
-//! loss it is either complete or missing.
+//! drops whole segments, and RocksDB then removes their files at once, whatever their LSM level. Truncation therefore
+//! never rewrites live entries, and leaves no files of dropped segments behind. Each batch of entries goes into one
+//! segment, so after a power loss it is either complete or missing.
 //!
 //! The default column family holds the WAL's own records. A legacy WAL without segments has its entries there.
 //!
@@ -22,17 +22,17 @@ use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
 /// The approximate size at which a segment ends, in bytes of entries. Truncated entries stay on disk until their whole
 /// segment is truncated, so this limits the space that they take.
 const SEGMENT_BYTES: u64 = 32 << 20;
-/// The maximum size at which the newest segment is kept even if all of it is truncated, in bytes of entries: a new
-/// segment costs two small files.
+/// The newest segment is kept even when fully truncated, as long as its entries take at most this many bytes. This
+/// avoids creating a new segment, which costs two small files.
 const MAX_RETAINED_SEGMENT_BYTES: u64 = 1 << 20;
 /// The prefix of segment names.
 const SEGMENT_PREFIX: &str = "segment-";
-/// The key of the record of the last truncated entry. It sorts after the keys of entries.
+/// The key under which the number of the last truncated entry is stored. It sorts after the keys of entries.
 const TRUNCATED_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFtruncated";
-/// The key of the record of the WAL's identity.
+/// The key under which the WAL's id is stored.
 const IDENTITY_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFidentity";
 
-/// The key of the record of the catalog's transaction count.
+/// The key under which the catalog's transaction count is stored.
 const CATALOG_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFcatalog";
 
 /// The write-ahead log.
@@ -41,7 +41,7 @@ pub struct Wal {
     segments: Mutex<Segments>,
 }
 
-/// The WAL's record of the catalog.
+/// The id and transaction count of the catalog, as recorded in the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CatalogCheckpoint {
     /// The id of the catalog.
@@ -291,9 +291,9 @@ impl Wal {
         Ok(first)
     }
 
-    /// The entry up to which the WAL must be truncated to take no more than about `max_bytes` bytes on disk, and to
-    /// hold nothing from before `since_millis` (milliseconds since 1970). Counts whole segments, and never the newest
-    /// one. 0 if the WAL is within both limits.
+    /// Returns the position through which to truncate, so that the WAL takes at most about `max_bytes` on disk and
+    /// holds nothing older than `since_millis` (milliseconds since 1970). Only whole segments are considered, and the
+    /// newest one is always kept. Returns 0 if the WAL is within both limits.
     ///
     /// # Errors
     /// When the WAL cannot be read.
@@ -301,8 +301,8 @@ impl Wal {
         let segments = self.segments.lock().starts.clone();
         let mut bytes = 0;
         let mut through = 0;
-        // Goes from the newest segment, which always stays, to the oldest. The first one that exceeds a limit is
-        // truncated with all below it.
+        // Walk from the newest segment, which is always kept, to the oldest. The first segment that exceeds a limit is
+        // truncated, together with all older ones.
         for (index, first) in segments.iter().enumerate().rev() {
             bytes += self.kv.family_bytes(&segment_name(*first))?;
             if index + 1 == segments.len() {
@@ -374,7 +374,7 @@ impl Segments {
         // Each segment ends where the next one begins.
         let ends = self.starts.iter().skip(1);
         let mut count = ends.take_while(|next| **next <= through + 1).count();
-        // An empty segment has the name that the next entry will use, possibly while the segment is being dropped.
+        // Never drop an empty newest segment. The next append uses its name, and could race with the drop.
         let has_entries = self.last >= self.starts.last().copied();
         let can_drop_newest = has_entries
             && self.last.is_none_or(|last| last <= through)

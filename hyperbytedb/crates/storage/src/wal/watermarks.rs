@@ -1,8 +1,8 @@
 //! The positions up to which the WALs of other nodes have been applied here.
 //!
 //! A watermark covers only entries that are durable here, were deliberately dropped, or are in a gap. Watermarks
-//! need no writes of their own: each flush stores them in its catalog transaction, and recovery advances them from the
-//! entries that it replays.
+//! need no disk writes of their own: each flush stores them in its catalog transaction, and recovery advances them as
+//! it replays entries.
 
 use std::collections::BTreeMap;
 

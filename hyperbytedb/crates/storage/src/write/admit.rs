@@ -2,7 +2,7 @@
 //!
 //! Points that are expired, exceed a limit on measurements, series or tag values, or conflict with a field's type in
 //! their shard group are rejected and reported as a partial write. The others are accepted. All of this happens before
-//! the first durable effect.
+//! anything is written to disk.
 //!
 //! In a cluster, every WAL entry must fit into one message between nodes. A large batch is therefore split into several
 //! entries, which are committed together.
@@ -55,8 +55,8 @@ pub(crate) fn policy_creation_version(
     Some(policy.created.max(database.created))
 }
 
-/// Decides which points of a batch are accepted, and prepares them. `rejected` contains the points that were rejected
-/// before.
+/// Decides which points of a batch are accepted, and prepares them. `rejected` contains the points that earlier steps
+/// have already rejected.
 ///
 /// # Errors
 /// When a point is too large for other nodes.
@@ -69,7 +69,7 @@ pub(crate) fn admit(
 ) -> Result<Admission> {
     let (created, policy) = (target.created, &target.policy);
     let version = match origin {
-        // The database or policy was dropped since, and created again with the same name.
+        // The write predates the current database or policy, so it belongs to a dropped one with the same name.
         WriteOrigin::Replicated { version, .. } if version <= created => {
             return Ok(Admission::Rejected(rejected));
         }
@@ -125,8 +125,8 @@ pub(crate) fn admit(
     })
 }
 
-/// Prepares the copy of an entry of another node's WAL. If its policy was dropped after it was written, only a marker
-/// is stored.
+/// Prepares the local copy of an entry from another node's WAL. If the entry's policy has been dropped since the entry
+/// was written, only a marker is stored.
 pub(crate) fn admit_replicated(
     state: &EngineState,
     bytes: Vec<u8>,

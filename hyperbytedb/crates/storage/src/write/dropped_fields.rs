@@ -1,5 +1,5 @@
-//! Removes the values of dropped fields from late writes of other nodes. If stored, the values would be hidden, but the
-//! fields would be listed again with their old types.
+//! Removes the values of dropped fields from writes that arrive late from other nodes. If those values were stored, the
+//! tombstone would hide them, but the dropped fields would reappear in listings with their old types.
 
 use points::Table as PointTable;
 

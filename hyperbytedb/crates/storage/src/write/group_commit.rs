@@ -31,9 +31,9 @@
 //! # Group size
 //!
 //! There is no fixed delay: the commits that arrive during one fsync form the next group, so groups grow with the load.
-//! Only after a group of `BUSY_GROUP_SIZE` or more commits does the thread yield the processor to writers that
-//! are about to queue, for about `GATHER_TIMEOUT` at most. A single writer never waits. The queue is bounded, and
-//! blocks writers when it is full.
+//! Only if the previous group had `BUSY_GROUP_SIZE` or more commits does the thread wait for more. It then yields the
+//! CPU to writers that are about to queue, for at most about `GATHER_TIMEOUT`. A single writer never waits. The queue
+//! is bounded, and blocks writers when it is full.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -80,7 +80,7 @@ pub(crate) struct PendingEntry {
     /// The encoded entry, without its stamp if it originates from this node.
     pub entry: Vec<u8>,
     pub origin: WriteOrigin,
-    /// The version that created the policy for which it was prepared.
+    /// The creation version of the policy that the entry was prepared for. Used to detect a re-created policy.
     pub created: Version,
     pub rows: Vec<PreparedRows>,
 }
@@ -152,9 +152,9 @@ pub(crate) fn write_loop(state: &EngineState, commits: &Receiver<CommitRequest>)
     }
 }
 
-/// Collects the waiting requests. If the previous group was busy, yields to runnable writers for as long as new
-/// requests arrive, since an append with its fsync costs about as much as ten small writes. Yielding takes no time on
-/// an idle CPU, and a single writer never waits.
+/// Collects the waiting requests into a group. If the previous group was large, keeps yielding the CPU to writers while
+/// new requests arrive. This pays off because an append with its fsync costs about as much as ten small writes.
+/// Yielding takes no time on an idle CPU, and a single writer never waits.
 fn gather(
     first: CommitRequest,
     commits: &Receiver<CommitRequest>,
@@ -184,8 +184,8 @@ fn gather(
     }
 }
 
-/// The maximum time that appended entries may stay unsynced. Other nodes never receive entries that a power loss could
-/// remove here, so a cluster always has a limit.
+/// The maximum time that appended entries may stay unsynced. Only durable entries are replicated to other nodes, so a
+/// cluster node needs a limit even if syncing is turned off.
 fn sync_interval(state: &EngineState) -> Option<Duration> {
     match state.config.sync {
         SyncPolicy::Always => None,

@@ -123,7 +123,7 @@ pub(crate) fn reject_excess_series(
 }
 
 /// Rejects points of a batch that would exceed the limit of series or tag values, with InfluxDB's messages. Concurrent
-/// writes do not see each other, so they may exceed the limits by the series that they add.
+/// writes do not see each other's new series, so together they may exceed the limits.
 fn enforce_cardinality_limits<'a>(
     schema: &Schema,
     (limits, bounds): (CardinalityLimits, &SeriesBounds),

@@ -22,14 +22,15 @@ use crate::write::validate::{remove_unused_series, retain_rows, values_type};
 pub(crate) struct PreparedRows {
     pub table: Arc<Table>,
     pub rows: Rows,
-    /// The number of series that the table had dropped when the rows got their ids.
+    /// The table's count of dropped series when the rows got their series ids. Used to detect later drops.
     drop_count: u64,
     /// Series that did not exist before.
     new_series: Vec<SeriesId>,
 }
 
 impl PreparedRows {
-    /// Returns false if the measurement, or a field or series with a value, was dropped meanwhile.
+    /// Returns false if the measurement, or any field or series that these rows use, was dropped after they were
+    /// prepared.
     pub fn is_current(&self) -> bool {
         if self.table.is_dropped() {
             return false;
@@ -47,8 +48,8 @@ impl PreparedRows {
 }
 
 impl PreparedRows {
-    /// Removes the new series of a failed write from the index. Nothing may be committed meanwhile. Other writes that
-    /// were prepared with one of these series detect its removal.
+    /// Removes the new series of a failed write from the index. No commit may run concurrently. Other writes that were
+    /// prepared with one of these series detect its removal before they commit.
     pub fn roll_back(&self) {
         if !self.new_series.is_empty() {
             self.table.write().forget_unwritten(&self.new_series);
@@ -56,8 +57,8 @@ impl PreparedRows {
     }
 }
 
-/// Registers the series and columns of a batch, and sorts its rows, by measurement. If `version` is given, which must
-/// be the version of the rows, deleted points are left out.
+/// Registers the series and columns of a batch, and returns the sorted rows of each measurement. If the version of the
+/// rows is already known, pass it as `version`: points that a tombstone hides are then left out.
 pub(crate) fn prepare(
     state: &EngineState,
     names: (&str, &str),
@@ -166,7 +167,7 @@ fn visible_rows(
     (0..part.times.len() as u32).filter(is_visible).collect()
 }
 
-/// The tables of a batch, grouped by measurement and without their names.
+/// Groups the tables of a batch by measurement. The measurement name is moved from each table into the map key.
 fn group_by_measurement(batch: Batch) -> BTreeMap<String, Vec<PointTable>> {
     let mut parts: BTreeMap<String, Vec<PointTable>> = BTreeMap::new();
     for mut table in batch.tables {
@@ -211,7 +212,7 @@ fn prepare_table(table: &Arc<Table>, parts: Vec<PointTable>) -> PreparedRows {
     for part in parts {
         let (rows, series, part_drop_count) = unsorted_rows(table, part, None);
         new_series.extend(series.new_ids);
-        // The first part got its ids first.
+        // Keep the lowest count, which is that of the first part, so that a drop between two parts is detected.
         drop_count = drop_count.min(part_drop_count);
         sources.push(rows);
     }
@@ -223,8 +224,8 @@ fn prepare_table(table: &Arc<Table>, parts: Vec<PointTable>) -> PreparedRows {
     }
 }
 
-/// Registers the fields and series of one part; its rows stay in their order. Also returns how many series had been
-/// dropped at that time.
+/// Registers the fields and series of one part, and returns its rows unsorted. Also returns the table's count of
+/// dropped series at the time of registration.
 fn unsorted_rows(
     table: &Arc<Table>,
     part: PointTable,
@@ -270,7 +271,7 @@ fn merge_sorted(mut sources: Vec<Rows>) -> Rows {
     merge(&sources, &MergeOptions::default())
 }
 
-/// The ids of series, created if necessary, and how many series had been dropped at that time.
+/// Returns the ids of the series, creating them if necessary, and the table's current count of dropped series.
 fn register_series(table: &Table, series: &[TagSet]) -> (RegisteredSeries, u64) {
     let keys: Vec<Vec<u8>> = series.iter().map(encode_key).collect();
     {

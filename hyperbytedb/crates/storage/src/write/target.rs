@@ -22,12 +22,12 @@ pub enum OldNamePolicy {
     /// Writes them to the new name, for clients that are unaware of the rename.
     #[default]
     Forward,
-    /// Rejects them. For copies of old points, which would otherwise overwrite the data that the rename moved aside.
+    /// Rejects them. Used when old points are copied in, because forwarding them would overwrite the renamed data.
     Reject,
 }
 
 /// The target of a write. It resolves all names at one instant, so that the whole write happens either before or after
-/// a rename. Look up tables through it, since their names may refer to other tables by then.
+/// a rename. Always look up tables through the target: in the current schema, a name may already mean another table.
 pub(crate) struct WriteTarget {
     pub database: String,
     stored_as: Option<String>,
@@ -35,7 +35,7 @@ pub(crate) struct WriteTarget {
     /// The version that created the policy or its database, whichever is later.
     pub created: Version,
     measurements: MeasurementNames,
-    /// Whether integers are stored as floats in fields that have floats.
+    /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
     /// The version of the rows, if a migration copies them.
     pub migrated: Option<Version>,
@@ -46,7 +46,7 @@ pub(crate) struct WriteTarget {
 pub enum MigratedWrite {
     /// The server forwards a write of one of its clients.
     Forwarded,
-    /// The migration run with this version read the points from the server.
+    /// A migration run, identified by this version, read the points from the server.
     Run(Version),
 }
 

@@ -13,7 +13,7 @@ use crate::write::widen::widen;
 /// The reasons why some points of a write were not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RejectedPoints {
-    /// The first reason with InfluxDB's wording, except for expired points.
+    /// The reason for the first rejection, in InfluxDB's wording. Expired points do not set it.
     pub reason: String,
     pub points: usize,
     /// Points older than the retention policy, counted separately from the others.
@@ -28,7 +28,7 @@ impl RejectedPoints {
     }
 
     /// The reason reported to the client, and the number of points. As in InfluxDB, expired points are reported only if
-    /// there is no other rejection, and are never added to that count, since the client cannot fix them.
+    /// nothing else was rejected. They are never added to the count of other rejections: the client cannot fix them.
     #[must_use]
     pub fn client_report(&self) -> Option<(&str, usize)> {
         match (self.points, self.expired) {
@@ -51,7 +51,7 @@ impl RejectedPoints {
 pub struct TypeRules {
     /// The length of a shard group, in which a field has one type.
     pub shard_duration_ns: i64,
-    /// Store integers as floats where a field has floats.
+    /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
 }
 
@@ -129,8 +129,8 @@ fn retain_by_time(batch: &mut Batch, predicate: impl Fn(i64) -> bool) -> usize {
     removed
 }
 
-/// Drops points with a field whose type differs from its type in their shard group. As in InfluxDB, each shard has its
-/// own types, and a new field takes the type of its first point there.
+/// Drops points in which a value's type conflicts with the type that the field has in the point's shard group. As in
+/// InfluxDB, each shard group has its own field types, and the first point that writes a field there sets its type.
 pub fn drop_conflicts(
     inner: &TableInner,
     rules: TypeRules,
@@ -208,15 +208,15 @@ struct ShardGroupTypes<'a> {
     rules: TypeRules,
     /// Fields whose integers are widened, since they have floats in any shard group or in the write itself.
     floats: BTreeSet<String>,
-    /// By field and start of the shard group.
+    /// Resolved types, keyed by field name and the start of the shard group.
     cache: BTreeMap<(String, i64), FieldType>,
     /// The last result, with the shard group's first and last time.
     last_lookup: Option<(String, TimeSpan, FieldType)>,
 }
 
 impl ShardGroupTypes<'_> {
-    /// Marks the rows with a field value whose type differs from the group's, and returns the rows whose integers are
-    /// to be widened. `fields` are the table's columns with that name.
+    /// Rejects the rows whose value for a field has the wrong type for their shard group, by clearing their `keep`
+    /// flag. Returns the rows whose integers must be widened to floats. `fields` are the table's columns called `name`.
     fn check_field(
         &mut self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Stores integers as floats where a field has floats.
+//! Widens integers to floats, for writes to a field that already has float values.
 
 use points::{FieldColumn, Table as PointTable, Values};
 

@@ -22,7 +22,7 @@ const ALL_HOURS: DigestQuery = DigestQuery {
     excluded_hours: Vec::new(),
 };
 
-/// The version of a change some time after the creation of the databases.
+/// Returns a version that is later than the creation of the test databases. A higher `step` gives a higher version.
 fn version(step: u64) -> Version {
     Version((1_700_000_100_000 << 22) + step)
 }
@@ -46,7 +46,7 @@ fn digest_cells(engine: &Engine, cell_hours: i64) -> Vec<DigestCell> {
     engine.digests(&table("m"), &query).unwrap()
 }
 
-/// Fetches all rows of the hours in which the two differ.
+/// Copies rows from `peer` to `engine` for every hour and series whose digests differ.
 fn repair(engine: &Engine, peer: &Engine) {
     let local_cells = digest_cells(engine, 1);
     for cell in digest_cells(peer, 1)
@@ -309,7 +309,7 @@ fn corrupt_file_is_quarantined_and_repaired() {
     repair(&engine, &healthy_peer);
     assert_eq!(visible_values(&engine, "m").len(), 1);
     drop(engine);
-    // A missing file at startup.
+    // A file that is missing at startup is repaired too.
     let files = list_files_recursively(&directories[0].path().join("data"));
     for file in files
         .iter()
@@ -324,7 +324,7 @@ fn corrupt_file_is_quarantined_and_repaired() {
         visible_values(&engine, "m"),
         visible_values(&healthy_peer, "m")
     );
-    // A file that disappears while the engine runs.
+    // So is a file that disappears while the engine runs.
     engine.flush().unwrap();
     let data = directories[0].path().join("data");
     for file in list_files_recursively(&data) {
@@ -371,7 +371,7 @@ fn engine_fails_to_start_and_loses_no_file_when_data_disk_is_unmounted() {
     assert_eq!(visible_values(&open_node(directory.path(), 1), "m"), before);
 }
 
-/// The files that the rows are read from still contain deleted points.
+/// The peer's files still contain the deleted points when the repair reads them.
 #[test]
 fn repair_does_not_copy_deleted_series() {
     let directories = [tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap()];

@@ -152,7 +152,7 @@ fn latest_backfill_state_survives_restarts_and_renames() {
         apply_step(&engine, step).unwrap();
         let expected = current_backfill(&engine);
         if round % 3 == 0 {
-            // A rename writes the record of the database and removes those of its backfills.
+            // A rename rewrites the database record and removes the separate records of its backfills.
             for (from, to) in [("db", "other"), ("other", "db")] {
                 let (from, to) = (from.to_string(), to.to_string());
                 let rename = storage::NameChange {

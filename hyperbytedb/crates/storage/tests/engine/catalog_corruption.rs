@@ -1,5 +1,5 @@
-//! Corrupts, truncates, swaps or rolls back a catalog. The engine then starts with all points, or fails to start and
-//! names the command that restores them. Each case is generated from a seed.
+//! Corrupts, truncates, swaps or rolls back a catalog. The engine must then either start with all points, or fail with
+//! an error that names the command that restores them. Each case is generated from a seed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ const DAYS: i64 = 6;
 /// The time at which `open` sets the clock.
 const WRITE_TIME_SECS: u64 = 1_700_000_000;
 
-/// The directory of a node after `kill -9` (one file per day), an earlier copy of its catalog, and its points.
+/// What a node leaves behind after `kill -9`: its directory (one data file per day), an earlier copy of its catalog,
+/// and the points that were visible.
 struct KilledNode {
     directory: tempfile::TempDir,
     earlier_catalog: tempfile::TempDir,
@@ -218,7 +219,8 @@ fn orphan_files_are_retained_and_recovered() {
     let node = killed_node();
     let directory = node.directory.path();
     let meta = directory.join("meta");
-    // Simulates a catalog of an earlier version (no transaction count in the WAL) that has lost records.
+    // Simulate a catalog that has lost records without the WAL noticing. This could happen in earlier releases, whose
+    // WAL did not store the catalog's transaction count.
     fs::remove_dir_all(&meta).unwrap();
     copy_tree(node.earlier_catalog.path(), &meta);
     fs::remove_dir_all(directory.join("wal")).unwrap();
@@ -241,7 +243,7 @@ fn orphan_files_are_retained_and_recovered() {
     assert!(node.points.keys().all(|key| actual.contains_key(key)));
 }
 
-/// Runs in a copy of the directory.
+/// Works on a copy, so that `directory` stays unchanged.
 fn check_orphans_expire_after_three_days(directory: &Path) {
     let sandbox = tempfile::tempdir().unwrap();
     copy_tree(directory, sandbox.path());

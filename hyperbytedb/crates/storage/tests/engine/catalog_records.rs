@@ -150,7 +150,7 @@ fn last_run_times_survive_restart_and_are_dropped_with_their_query() {
             last_run("db", "gone", 8),
         ];
         engine.record_last_runs(&runs).unwrap();
-        // An earlier time is recorded too, since the clock may have been wrong.
+        // An earlier time also replaces the recorded one, since the clock may have been wrong.
         engine.record_last_runs(&[last_run("db", "a", 4)]).unwrap();
     }
     let engine = open(directory.path(), |_| {});

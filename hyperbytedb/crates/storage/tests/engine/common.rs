@@ -1,4 +1,4 @@
-//! Shared helpers for tests of the public interface: small batches, and everything that a reader can see.
+//! Shared helpers for tests of the public interface. They build small batches and read back all visible values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -155,7 +155,7 @@ pub fn float(value: f64) -> Value {
     Value::Float(value.to_bits())
 }
 
-/// A batch of points of one measurement. Points with different fields are in separate tables.
+/// Builds a batch of points of one measurement. Each point gets its own table, so points may have different fields.
 pub fn batch(measurement: &str, points: &[Point<'_>]) -> Batch {
     let mut tables = Vec::new();
     for (host, time, fields) in points {
@@ -321,7 +321,7 @@ fn visible_values_by_parts(
     visible
 }
 
-/// The host of a series, and other tags if there are any.
+/// Formats a series as its host name, followed by any other tags as `key=value`.
 pub fn series_label(tags: &TagSet) -> String {
     let labels = tags.0.iter().map(|(key, value)| match key.as_str() {
         "host" => value.clone(),

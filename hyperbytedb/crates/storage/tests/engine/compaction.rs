@@ -110,7 +110,8 @@ fn compaction_runs_automatically_during_writes() {
     });
     write_days(&engine, 40);
     let before = visible_values(&engine, "m");
-    // Sixteen files of similar size become one, and so do four of these, so few files remain for each day.
+    // Compaction merges sixteen files of similar size into one, and then four such results into one, so only a few
+    // files remain for each day.
     wait_until("files are compacted", || file_count(&engine) <= 3 * 8);
     assert_eq!(visible_values(&engine, "m"), before);
     assert!(engine.panicked_workers().is_empty());
@@ -174,7 +175,7 @@ fn noise(seed: i64) -> f64 {
     f64::from_bits((mixed ^ mixed >> 29) >> 2)
 }
 
-/// If a file would be too large, its rows are split into several, each for a part of the day.
+/// If a compacted file would be too large, it is split into several files that each cover part of the day.
 #[test]
 fn oversized_day_is_split_into_several_files() {
     let directory = tempfile::tempdir().unwrap();
@@ -211,12 +212,13 @@ fn oversized_day_is_split_into_several_files() {
     assert_eq!(visible_values(&engine, "m"), before);
 }
 
-/// The gaps in a file that spans years belong to no shard group, so a field may have another type there.
+/// A file that spans years creates no shard groups for the gaps between its points, so a field may be written with
+/// another type in a gap.
 #[test]
 fn wide_file_creates_no_empty_shard_groups() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), manual_flushes);
-    // Two points years apart, and enough others for both to be in one file.
+    // Write two points years apart, plus enough sparse points that the flush puts those two into the same file.
     let days: Vec<i64> = [400, 3_300]
         .into_iter()
         .chain((4_100..19_000).step_by(512))
@@ -250,7 +252,7 @@ fn forty_years_of_daily_values_need_few_files() {
     const DAYS: i64 = 15_000;
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), manual_flushes);
-    // Up to the current day of the test's clock.
+    // The data ends on the current day of the test's clock.
     let last = 1_700_000_000_000_000_000 / DAY;
     let write_every = |interval: i64, first: i64| {
         let fields = [("v", float(1.5))];

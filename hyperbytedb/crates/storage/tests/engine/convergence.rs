@@ -2,8 +2,9 @@
 //! changes show the same points, for any order and repetition of the writes, and with any flushes and restarts in
 //! between.
 //!
-//! Schema changes keep their order, as Raft guarantees in a cluster. There, a write that is later than the re-creation
-//! of a database or policy waits for it, so this test never applies it earlier.
+//! Schema changes keep their order, as Raft guarantees in a cluster. A cluster node also holds back a write to a
+//! re-created database or policy until it has applied the re-creation. This test therefore never delivers such a write
+//! before the re-creation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -17,7 +18,7 @@ use storage::{
     WriteOrigin, WriteRequest,
 };
 
-/// A write or schema change as it is replicated: its version and its effect.
+/// A replicated write or schema change, with its version.
 #[derive(Debug, Clone)]
 struct Operation {
     version: Version,
@@ -150,8 +151,8 @@ fn with_other_values(kind: &OperationKind) -> OperationKind {
     other
 }
 
-/// Operations in the order of their versions. Two consecutive writes may have the same version, as written by two nodes
-/// that were joined later.
+/// Generates operations in version order. Two consecutive writes may share a version, which can happen if two separate
+/// nodes accepted them and later formed a cluster.
 fn operations() -> impl Strategy<Value = Vec<Operation>> {
     let list = prop::collection::vec((operation_kind(), prop::bool::weighted(0.2)), 1..12);
     list.prop_map(|list| {
@@ -250,10 +251,10 @@ fn legal_order(kinds: &[OperationKind], order: Vec<usize>) -> Vec<usize> {
     ordered
 }
 
-/// Policy, measurement, series, time, field with its type.
+/// Identifies a value by policy, measurement, series, time, and field name with type.
 type ValueKey = (usize, usize, String, i64, String);
 
-/// The convergence rule in its simplest form.
+/// The model: computes the expected values with the simplest possible implementation of the convergence rule.
 fn expected_values(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
     let mut visible: BTreeMap<ValueKey, (Version, Value)> = BTreeMap::new();
     for Operation { version, kind } in operations {
@@ -604,7 +605,7 @@ proptest! {
         prop_assert_eq!(run_history(&operations, &history, VERSIONED), expected_values(&operations));
     }
 
-    /// A single node, whose files have no versions and which forgets its tombstones.
+    /// Covers a standalone node, which stores no versions in its files and discards its tombstones.
     #[test]
     fn operations_applied_in_order_give_the_result_of_the_model(
         (operations, maintenance) in operations().prop_flat_map(|operations| {

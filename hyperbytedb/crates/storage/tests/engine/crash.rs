@@ -1,5 +1,6 @@
-//! Simulates a crash before the N-th durable effect, for every N of a scenario. After a restart, acknowledged writes
-//! exist exactly once, and unacknowledged ones completely or not at all.
+//! Simulates a crash before the N-th durable effect of a scenario, for every N. An effect is one disk operation, such
+//! as a file sync or a RocksDB write. After a restart, acknowledged writes must exist exactly once, and unacknowledged
+//! ones either completely or not at all.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -20,7 +21,7 @@ use storage::{
     WriteOrigin, WriteRequest,
 };
 
-/// Allows a number of durable effects, and fails all later ones.
+/// Allows the given number of effects (disk operations), and fails all later ones.
 pub struct FailAfterEffects(pub AtomicI64);
 
 impl FaultInjector for FailAfterEffects {
@@ -44,7 +45,8 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<FailAfterEffects
     (Engine::open_with(config, environment), effects)
 }
 
-/// The points of a measurement by time. Every write has two points, so that a partial write would show.
+/// Tracks which points of a measurement should exist, by timestamp. Every write has two points, so that a partially
+/// applied write is detected.
 pub struct ExpectedPoints {
     measurement: &'static str,
     acknowledged: BTreeSet<i64>,
@@ -135,8 +137,8 @@ impl ExpectedPoints {
     }
 }
 
-/// Writes, deletes, drops and flushes until effects fail. `expected` holds two measurements; the second is
-/// dropped, which removes its files.
+/// Runs a fixed sequence of writes, deletes, flushes and compactions, ignoring injected failures. `expected` tracks two
+/// measurements. The scenario drops the second one, which removes its files.
 pub fn run_scenario(engine: &Engine, expected: &mut [ExpectedPoints; 2]) {
     if engine.create_database("db", None).is_err() {
         return;
@@ -209,7 +211,7 @@ fn crash_at_any_step_loses_no_acknowledged_write() {
     );
 }
 
-/// Checks that the disk has only files that belong to a measurement.
+/// Checks that the files on disk are exactly those in the catalog.
 fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
     let catalog_files = || -> BTreeSet<PathBuf> {
         let tables = engine.with_schema(|schema| schema.tables(None));
@@ -224,7 +226,7 @@ fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
     });
 }
 
-/// Simulates hours in which points of a short policy are written, flushed, compacted and expire.
+/// Simulates three hours of writes, flushes, compactions and expiry under a one-hour retention policy.
 fn simulate_hours(
     engine: &Engine,
     clocks: &ManualClocks,
@@ -308,7 +310,7 @@ fn crash_during_compaction_and_expiry_loses_no_live_points() {
     }
 }
 
-/// Records the durable effects.
+/// Records the name of every disk operation.
 #[derive(Default)]
 struct EffectRecorder(parking_lot::Mutex<Vec<&'static str>>);
 
@@ -342,7 +344,8 @@ fn directories_are_synced_before_catalog_commit() {
     let effects = recorder.0.lock().clone();
     let file_effects = ["file create", "file sync", "file rename"];
     let mut expected = file_effects.repeat(4);
-    // Two days of two measurements, the two measurements, the policy, the database and the root.
+    // Nine directories are synced: two days for each of two measurements, both measurements, the policy, the database
+    // and the root.
     expected.extend(["directory sync"; 9]);
     expected.push("kv write");
     assert_eq!(effects[..expected.len()], expected);
@@ -378,11 +381,12 @@ fn failed_write_leaves_no_series() {
     assert_eq!(visible_values(&engine, "m").len(), 2);
 }
 
-/// The catalog receives the series in several parts.
+/// With this many series, the flush writes them to the catalog in several parts.
 #[test]
 fn crash_while_persisting_many_series_loses_none() {
     const SERIES: i64 = 3_000;
-    // Writing a file takes three effects, and its directories five. Another test covers crashes during these.
+    // Writing a file takes three disk operations, and syncing its directories five. Another test covers crashes during
+    // these.
     const FILE_EFFECTS: i64 = 3 + 5;
     let mut effect_count = FILE_EFFECTS;
     loop {
@@ -409,7 +413,7 @@ fn crash_while_persisting_many_series_loses_none() {
         }
         effect_count += 1;
     }
-    // With a single part, the catalog and the WAL would take only two effects.
+    // If all series were written in one part, updating the catalog and the WAL would take only two disk operations.
     assert!(
         effect_count > FILE_EFFECTS + 2,
         "all in one part: {effect_count} effects"

@@ -123,7 +123,7 @@ fn dropped_field_can_return_with_other_type_before_flush() {
         engine.drop_fields("db", "m", &["f"]).unwrap();
         let report = write(&engine, batch("m", &[("c", HOUR, &[("f", value.clone())])]));
         assert_eq!((report.rows, report.rejected.total()), (1, 0), "{value:?}");
-        // The same shard group has one type again.
+        // The new write sets the field's type in its shard group, so other types conflict again.
         let conflicting = match value {
             Value::Text(_) => float(1.0),
             _ => Value::Text("y".into()),
@@ -214,7 +214,8 @@ fn late_replicated_writes_do_not_revive_dropped_field() {
     assert_eq!(fields(&engine)[0], ("f".to_string(), FieldType::String));
 }
 
-/// An unreachable node has written to the field after the others dropped it, or only to another field.
+/// A node learns of a field drop late. By then it has accepted a newer write to another field and, in one case, also to
+/// the dropped field.
 #[test]
 fn values_written_after_a_field_was_dropped_are_kept() {
     for writes_again in [false, true] {

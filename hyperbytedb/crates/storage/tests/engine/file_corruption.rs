@@ -29,7 +29,7 @@ fn corrupt_file_does_not_prevent_startup_and_can_be_deleted() {
     write(&engine, batch("m", &points));
     engine.flush().unwrap();
     fs::write(file_for_day(&engine, directory.path(), 0), "damaged").unwrap();
-    // It is unknown whether host a has other points.
+    // The delete reports an error: its index cleanup cannot read the file to see whether host a has other points.
     delete(
         &engine,
         "m",

@@ -44,9 +44,9 @@ fn open(directory: &Path) -> Engine {
 const BASE_TIME: i64 = 1_600_000_000_000_000_000;
 const SECOND: i64 = 1_000_000_000;
 
-/// The fixture was written by builds before the WAL had segments and deletes had scopes. Files contain 20 points of
-/// hosts a and b, of which the first ten of a are deleted. A measurement was dropped. Only the WAL contains two more
-/// points, and a delete of the last points of b.
+/// The fixture was written by a build from before WAL segments and delete scopes. Its files contain 20 points each for
+/// hosts a and b, and the first ten points of a are deleted. One measurement was dropped. Two more points, and a delete
+/// of the last points of b, exist only in the WAL.
 fn check_format_1(engine: &Engine) {
     let points = visible_values(engine, "m");
     let value_count = |field: &str| points.keys().filter(|(_, _, name)| name == field).count();
@@ -102,9 +102,9 @@ fn format_1_directory_is_readable_and_writable() {
 
 const DAY: i64 = 86_400 * SECOND;
 
-/// Generates the format 2 fixture; run only once. Files spanning eight days or more hold forty days of two hosts. Ten
-/// days of one host were deleted and purged from them. Another delete is not applied to the files yet, and one point is
-/// only in the WAL.
+/// Generates the format 2 fixture; run it only once. The fixture holds forty days of data for two hosts, in files that
+/// each span eight days or more. Ten days of one host were deleted and purged from the files. Another delete has not
+/// been applied to the files yet, and one point is only in the WAL.
 #[test]
 #[ignore = "writes into the source tree"]
 fn generate_format_2_fixture() {
@@ -209,8 +209,8 @@ fn newer_catalog_format_is_rejected() {
     assert!(error.to_string().contains("newer version"));
 }
 
-/// The fixture was written by the last version without renames, which was then killed. A file holds two integers and a
-/// dropped field; a third integer is only in the WAL.
+/// The fixture was left by killing the last build that had no renames. A file holds two integers and a dropped field.
+/// A third integer is only in the WAL.
 #[test]
 fn format_3_is_upgraded_to_5_by_the_first_rename() {
     let directory = copy_fixture("format-3");
@@ -240,9 +240,11 @@ fn format_3_is_upgraded_to_5_by_the_first_rename() {
     assert_eq!(format(), b"5");
 }
 
-/// The fixture was written by the last version that stored renames in the database record, which was then killed. The
-/// database `first` became `db`. Its measurement `a` became `b` and then `c`, whose field was altered to float; the old
-/// name `b` was freed. `x` became `y`. The value 3 of `c` is only in the WAL.
+/// The fixture was left by killing the last build that stored renames in the database record. It has this history:
+/// - The database `first` was renamed to `db`.
+/// - The measurement `a` was renamed to `b` and then to `c`, and the old name `b` was freed.
+/// - The field of `c` was altered to float. Its value 3 is only in the WAL.
+/// - The measurement `x` was renamed to `y`.
 #[test]
 fn names_types_and_forwarding_survive_the_upgrade_from_format_4() {
     let directory = copy_fixture("format-4");
@@ -259,7 +261,7 @@ fn names_types_and_forwarding_survive_the_upgrade_from_format_4() {
     };
     check(&open(directory.path()));
     let engine = open(directory.path());
-    // Writes the record of the database again, without its renames.
+    // Creating a policy rewrites the database record in the new format, which no longer contains the renames.
     engine
         .create_policy("db", "two", &PolicyChange::default())
         .unwrap();

@@ -1,4 +1,4 @@
-//! Listing data files for external programs, with the time up to which the files alone give exact results.
+//! Tests the list of data files for external programs, and the time up to which those files alone give exact results.
 
 use storage::{FileList, TimeSpan};
 

@@ -79,7 +79,7 @@ fn run_migration(engine: &Engine, source: &VisibleValues) -> Version {
     run
 }
 
-/// The values that a reader sees, by the plain names of their fields.
+/// The values that a reader sees, keyed by field names without the type suffix.
 fn stored_values(engine: &Engine) -> VisibleValues {
     let values = visible_values(engine, "m").into_iter();
     values
@@ -193,8 +193,8 @@ fn migrated_data_equals_the_source_with_client_changes_applied() {
     (1..=12).for_each(check_history);
 }
 
-/// The fixture was written by the last version without migrations, which was then killed. A file has the values 1 and 2
-/// of a measurement that was renamed to `m`, and a tombstone hides the first. The value 3 is only in the WAL.
+/// The fixture was left by killing the last build that had no migrations. A file holds the values 1 and 2 of a
+/// measurement that was renamed to `m`, and a tombstone hides the first value. The value 3 is only in the WAL.
 #[test]
 fn format_5_tombstone_does_not_hide_migrated_points() {
     let directory = copy_fixture("format-5");

@@ -1,10 +1,13 @@
-//! Compares random histories of a node with an in-memory model. A history has in-order, late and repeated writes,
-//! deletes of all kinds, policy changes, clocks that advance and jump, flushes, all kinds of compactions, views held
-//! during these, crashes before any effect, and restarts. Other steps may run in the middle of a flush or a compaction.
-//! The visible points must always match the model.
+//! Compares random histories of a node with an in-memory model. The visible points must always match the model.
 //!
-//! `MODEL_SEEDS` sets the number of histories, `TEST_SEED` the first seed, and `MODEL_STEPS` the steps of each. The
-//! same histories must detect a violation of any compaction invariant.
+//! A history consists of:
+//! - in-order, late and repeated writes, deletes of all kinds, and policy changes;
+//! - flushes and all kinds of compactions, with other steps in the middle and with read views held open;
+//! - clocks that advance and jump;
+//! - restarts, and crashes before any effect (a disk operation, such as a file sync or a RocksDB write).
+//!
+//! `MODEL_SEEDS` sets the number of histories, `TEST_SEED` the first seed, and `MODEL_STEPS` the steps per history.
+//! Further tests break each compaction invariant on purpose, and check that some history detects it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -40,7 +43,7 @@ const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 const POLICIES: [&str; 2] = ["autogen", "short"];
 const MEASUREMENTS: [&str; 2] = ["m", "n"];
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
-/// The last one is also a tag key.
+/// The last field has the same name as a tag key.
 const FIELDS: [&str; 3] = ["v", "w", "x"];
 
 /// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
@@ -62,7 +65,7 @@ enum ModelChange {
     Write {
         policy: usize,
         measurement: usize,
-        /// Host, whether it has the tag `x`, time, field, value.
+        /// Each point is (host, whether the series has the tag `x`, time, field, value).
         points: Vec<(usize, bool, i64, usize, i64)>,
     },
     Delete {
@@ -92,7 +95,7 @@ enum HistoryStep {
     /// The wall clock jumps ahead and is corrected again.
     ClockJump,
     Restart,
-    /// Fails all effects after the given number, then restarts the node.
+    /// Allows the given number of disk operations, fails all later ones, and then restarts the node.
     CrashAfter(i64),
     /// Takes a view and keeps it.
     HoldView,
@@ -166,7 +169,7 @@ fn random_step(rng: &mut ModelRng, now: i64) -> HistoryStep {
     }
 }
 
-/// Policy, measurement, series, time, field.
+/// Identifies a value by policy, measurement, series, time and field.
 type ValueKey = (usize, usize, String, i64, usize);
 type PointMap = BTreeMap<ValueKey, Value>;
 
@@ -281,10 +284,11 @@ fn field_value(field: usize, value: i64) -> Value {
 
 type Interruption = Box<dyn FnOnce() + Send>;
 
-/// Injects faults: fails effects after a given count, runs changes between effects, and violates an invariant.
+/// Injects faults. It can fail disk operations after a given count, run changes between two of them, and make the
+/// engine violate an invariant.
 struct ModelFaults {
     effects_left: AtomicI64,
-    /// A callback that runs after the given number of file effects.
+    /// A callback that runs after the given number of file operations.
     interruption: Mutex<Option<(i64, Interruption)>>,
     violated_invariant: Option<Invariant>,
 }
@@ -294,7 +298,7 @@ impl FaultInjector for ModelFaults {
         if self.effects_left.fetch_sub(1, Ordering::SeqCst) <= 0 {
             return Err(io::Error::other(format!("stopped before a {effect}")));
         }
-        // No lock is held before these effects.
+        // The engine holds no lock at these points, so the callback cannot deadlock.
         if ["file create", "file sync", "directory sync"].contains(&effect) {
             let due = {
                 let mut interruption = self.interruption.lock();
@@ -523,7 +527,7 @@ impl ModelRun<'_> {
         Ok(())
     }
 
-    /// Runs changes before one of the next effects on files.
+    /// Schedules `changes` to run in the middle of the next flush or compaction, after `effect_count` file operations.
     fn interrupt(&self, effect_count: i64, changes: Vec<ModelChange>) {
         let (engine, model) = (Arc::downgrade(self.engine()), self.model.clone());
         let clock = self.clock.clone();
@@ -583,8 +587,8 @@ impl ModelRun<'_> {
         Ok(())
     }
 
-    /// Runs with a clock that is far ahead. Every other time, a write gets its version from that clock, and the node is
-    /// restarted before it has checked it.
+    /// Sets the wall clock far ahead, runs expiry and compaction, and sets it back. On every second jump, a write also
+    /// gets its version from the wrong clock, and the node restarts before it has checked the clock.
     fn jump_clock(&mut self) -> Result<(), String> {
         let to_message = |error: ChangeError| error.to_string();
         let now = self.now();
@@ -612,8 +616,8 @@ impl ModelRun<'_> {
         self.start()
     }
 
-    /// Continues until an effect fails, then restarts. The interrupted change must be applied completely or not at
-    /// all.
+    /// Runs random steps until a disk operation fails, then restarts. The interrupted change must be applied completely
+    /// or not at all.
     fn crash_after(&mut self, effects: i64, rng: &mut ModelRng) -> Result<(), String> {
         self.faults.effects_left.store(effects, Ordering::SeqCst);
         let mut interrupted = None;

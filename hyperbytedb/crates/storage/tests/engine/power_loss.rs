@@ -1,7 +1,7 @@
-//! Simulates a power loss before the N-th durable effect, for every N of a scenario. Any part of the unsynced data may
-//! be lost, file by file and name by name. Acknowledged writes must survive.
+//! Simulates a power loss before the N-th durable effect (disk operation) of a scenario, for every N. Unsynced file
+//! contents and directory entries may each be lost independently. Acknowledged writes must survive.
 //!
-//! `TEST_SEED` repeats one random loss, and `POWER_LOSSES` sets the number of losses tried at each effect.
+//! `TEST_SEED` reproduces one random loss, and `POWER_LOSSES` sets the number of losses tried at each effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -21,7 +21,7 @@ use crate::change_helpers::ApplyChanges;
 use crate::common::manual_clock;
 use crate::crash::{check_expectations, empty_expectations, run_scenario};
 
-/// A disk that tracks its durable data and stops after a number of effects.
+/// A disk that tracks which data is durable, and fails after a given number of operations.
 struct SimulatedDisk(Mutex<DurableState>);
 
 #[derive(Default)]
@@ -29,7 +29,7 @@ struct DurableState {
     effects_left: i64,
     /// The inodes with synced contents.
     files: BTreeSet<u64>,
-    /// The names in directories at their last sync, with their inodes.
+    /// The entries of each directory at its last sync, with their inodes.
     names: BTreeMap<PathBuf, BTreeMap<PathBuf, u64>>,
     /// The lengths of RocksDB's own logs at the last sync of their database. RocksDB syncs its other files by itself.
     logs: BTreeMap<PathBuf, u64>,
@@ -165,7 +165,7 @@ fn power_loss_at_any_step_loses_no_acknowledged_write() {
     }
 }
 
-/// Runs the scenario up to a number of effects and cuts the power; returns true if the scenario was completed.
+/// Runs the scenario and cuts the power after `effect_count` disk operations. Returns true if the scenario finished.
 fn run_with_power_loss(effect_count: i64, seed: u64) -> bool {
     eprintln!("TEST_SEED={seed}, {effect_count} effects");
     let directory = tempfile::tempdir().unwrap();

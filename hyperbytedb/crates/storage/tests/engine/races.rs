@@ -1,7 +1,7 @@
 //! Runs writes concurrently with deletes and drops of their measurements. No write may fail because of that, and every
 //! stored point that is not deleted must be visible.
 //!
-//! `RACE_SECONDS` sets the duration, and `TEST_SEED` repeats the choices (not the interleaving).
+//! `RACE_SECONDS` sets the duration. `TEST_SEED` reproduces the random choices, but not the thread interleaving.
 
 use std::sync::Barrier;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

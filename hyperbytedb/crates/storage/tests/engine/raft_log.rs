@@ -243,7 +243,8 @@ fn same_entries_produce_the_same_schema_and_are_applied_only_once() {
     );
 }
 
-/// Clients create their database at each start, and nodes only compare their data if they have the same schema index.
+/// Nodes run anti-entropy only when their schema indexes are equal. Clients create their database at every start, so
+/// such a no-op must not advance the index.
 #[test]
 fn no_op_statement_keeps_schema_index() {
     let directory = tempfile::tempdir().unwrap();
@@ -391,7 +392,8 @@ fn installed_snapshot_reproduces_schema_exactly() {
     }
 }
 
-/// Entries of other nodes wait for a Raft index, and are dropped if their database does not exist at that index.
+/// A replicated entry waits until its Raft index is published, and is discarded if its database does not exist then.
+/// The index must therefore not be published before the change is visible.
 #[test]
 fn applied_index_is_published_after_change_is_visible() {
     let directory = tempfile::tempdir().unwrap();

@@ -87,7 +87,7 @@ fn evicted_files_are_read_from_bucket() {
     assert!(message.contains("storage.backend"), "{message}");
     let engine = open(node_dir, Some(remote)).unwrap();
     assert_eq!(visible_values(&engine, "m"), expected);
-    // Changes to the files fetch them first.
+    // Deletes and compactions fetch evicted files before they change them.
     delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     engine.compact(None).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 4);

@@ -1,5 +1,5 @@
-//! One node stores the WAL entries of another. For any order of requests each entry is stored once, and the watermark
-//! never exceeds the stored entries.
+//! Tests replication of one node's WAL entries to another. Whatever the order of requests, each entry is stored once,
+//! and the watermark never passes an entry that is neither stored nor in a gap.
 
 use std::path::Path;
 
@@ -274,7 +274,7 @@ fn corrupt_or_misordered_request_is_rejected_entirely() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(crate::common::proptest_cases(24)))]
 
-    /// Applies requests that are lost, repeated, overlapping and with gaps, and compares with a model.
+    /// Sends requests that are lost, repeated, overlapping or declare gaps, and compares the result with a model.
     #[test]
     fn watermark_never_exceeds_stored_entries(
         ranges in prop::collection::vec((0_u64..40, 1_u64..12, any::<bool>()), 1..60),

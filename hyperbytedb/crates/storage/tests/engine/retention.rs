@@ -1,4 +1,4 @@
-//! Points older than their retention policy are removed from disk, and no others.
+//! Points are removed from disk if, and only if, their retention policy has expired them.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -102,7 +102,8 @@ impl TestNode {
         (times.iter().min().copied(), times.len())
     }
 
-    /// The number of points that continuous queries see (`include_expired`), or that other queries see.
+    /// The number of visible points. With `include_expired`, counts what a continuous query sees, which includes
+    /// expired points that are still retained.
     fn row_count(&self, policy: &str, measurement: &str, include_expired: bool) -> usize {
         let (table, all_time) = (table_name(policy, measurement), TimeSpan::ALL);
         let view = if include_expired {
@@ -349,7 +350,7 @@ fn continuous_queries_see_all_retained_points() {
     assert_eq!((rows(false), rows(true)), (0, 0));
 }
 
-/// A query that is planned in the last moments of a partition reads it after its end.
+/// A continuous query that is planned just before a partition expires must still be able to read it just afterwards.
 #[test]
 fn continuous_query_keeps_points_during_grace_period() {
     let directory = tempfile::tempdir().unwrap();

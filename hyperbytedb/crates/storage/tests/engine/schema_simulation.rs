@@ -46,7 +46,8 @@ struct WrittenValue {
 }
 
 impl WrittenValue {
-    /// The value converted to a type. Floats have a fraction, and strings of odd numbers do not parse as numbers.
+    /// The value as a reader should see it in `target_type`. To exercise lossy casts, the simulation writes `number` as
+    /// `number + 0.5` if it is a float, and as non-numeric text if it is a string and `number` is odd.
     fn read_as(&self, target_type: FieldType) -> Option<Value> {
         let number = self.number;
         let (fraction, text) = match self.field_type {
@@ -68,7 +69,7 @@ struct Simulation {
     rng: SeededRng,
     clocks: ManualClocks,
     raft_log: Vec<(RaftEntry, ModelSchema)>,
-    /// In the order of their versions, without deleted ones.
+    /// The accepted values that have not been deleted, in version order.
     values: Vec<WrittenValue>,
 }
 
@@ -279,7 +280,7 @@ impl Simulation {
         })
     }
 
-    /// Replicates to a node the WAL entries of all peers whose schema is not ahead of its own.
+    /// Replicates WAL entries to a node from every peer whose schema is not ahead of that node's.
     fn replicate(&self, node_index: usize) {
         let engine = &self.engines[node_index];
         for (node, other) in (1..).zip(&self.engines) {
@@ -353,7 +354,7 @@ fn name_change(from: &str, to: &str, forward_ns: i64) -> NameChange {
     }
 }
 
-/// The digests by which a node compares itself with others.
+/// The digest of each table, as anti-entropy would compare it.
 fn table_digests(engine: &Engine) -> BTreeSet<(TableName, u128)> {
     let query = DigestQuery {
         hours: (i64::MIN, i64::MAX),

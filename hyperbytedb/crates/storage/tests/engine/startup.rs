@@ -1,4 +1,4 @@
-//! Startup when a directory is lost or comes from another node.
+//! Tests startup when a directory is lost or comes from another node.
 
 use std::fs;
 

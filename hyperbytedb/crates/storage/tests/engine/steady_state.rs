@@ -1,5 +1,5 @@
-//! A node that keeps points for an hour needs no more disk space, open files and threads after two days than after
-//! three hours.
+//! With a one-hour retention policy, a node must use no more disk space, open files and threads after two days than
+//! it does after three hours.
 
 use std::fs;
 use std::path::Path;
@@ -105,7 +105,7 @@ fn resource_usage_stays_flat_with_one_hour_retention() {
         let stdout = String::from_utf8_lossy(&output.stdout);
         print!("{stdout}");
         assert!(output.status.success());
-        // A name that matches no test also ends with success.
+        // The test binary also exits successfully if the name matches no test.
         assert!(stdout.contains(" 1 passed;"), "no test is named {name}");
         return;
     }

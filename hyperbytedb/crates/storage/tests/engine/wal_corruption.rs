@@ -64,8 +64,8 @@ fn bad_wal_sector_loses_only_its_block_and_is_reported() {
     assert_eq!(visible_values(&engine, "m").len() as u64, point_count);
 }
 
-/// Corrupts a WAL file in a random way, and returns a description. Leaves the last entries intact, since losing them
-/// looks like a power loss before they were acknowledged.
+/// Corrupts a WAL file in a random way, and returns a description. The last entries are left intact, because their loss
+/// cannot be told apart from a power loss during unacknowledged writes.
 fn corrupt_randomly(rng: &mut SeededRng, directory: &Path) -> String {
     const SECTOR: usize = 512;
     let files = rocksdb_files(&directory.join("wal"));
@@ -133,7 +133,7 @@ fn corrupt_wal_triggers_initial_sync_in_cluster() {
         replication: Some(ReplicationConfig::default()),
         ..EngineConfig::in_directory(&node_dir)
     };
-    // A command opens the WAL before the engine does.
+    // The corruption must be detected even if a command such as `recover` opens the WAL before the engine does.
     storage::backup::recover(&config).unwrap_err();
     let engine = Engine::open(config).unwrap();
     assert!(engine.is_syncing());

@@ -237,7 +237,8 @@ fn write_reports_a_full_disk_when_both_memory_and_disk_are_full() {
         config.write_timeout = std::time::Duration::ZERO;
     });
     write(&engine, batch("cpu", &[("a", 1, &[("v", Value::Int(1))])]));
-    // `/proc` has no free space. Only the disk check follows the link; the engine resolved it when it opened.
+    // Simulate a full disk by pointing the link at `/proc`, which has no free space. Only the disk check follows the
+    // new link, because the engine resolved the path when it opened.
     std::fs::remove_file(&link).unwrap();
     std::os::unix::fs::symlink("/proc", &link).unwrap();
     let next = batch("cpu", &[("a", 2, &[("v", Value::Int(1))])]);

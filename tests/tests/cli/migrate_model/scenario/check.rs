@@ -23,7 +23,8 @@ impl Scenario {
         );
     }
 
-    /// Checks each node after `finish`, and again after a compaction and a crash, which must not restore deleted data.
+    /// Checks each node after `finish`. Then compacts and crashes the nodes and checks again, because neither may bring
+    /// back deleted data.
     pub fn check(&mut self) {
         let ledger = Ledger::from_changes(self.old_changes.iter().chain(&self.new_changes));
         self.check_nodes(&ledger);
@@ -57,7 +58,7 @@ impl Scenario {
         }
     }
 
-    /// Of all passwords that a user ever had on either side, only the one in the ledger is accepted.
+    /// Tries every password that each user ever had on either server. Only the one in the ledger may be accepted.
     fn check_logins(&self, ledger: &Ledger) {
         let changes = self.old_changes.iter().chain(&self.new_changes);
         let logins: BTreeSet<(&str, &str)> = changes.filter_map(new_password).collect();

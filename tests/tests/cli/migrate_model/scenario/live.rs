@@ -1,5 +1,5 @@
-//! A database that the random changes do not touch. Both sides write events with the current time to it, and it has a
-//! continuous query and a subscriber on the old server.
+//! The `live` database, which the random changes do not touch. Clients of both servers write events to it, stamped with
+//! the current time. On the old server, the database has a continuous query and a subscriber.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -91,7 +91,8 @@ impl Scenario {
         self.apply_old(Change::Write(event));
     }
 
-    /// Waits for the delivery, because a node keeps undelivered points only in memory and may be killed next.
+    /// Writes an event to a node and waits until the subscriber receives it. The wait is needed because a node keeps
+    /// undelivered points only in memory, and the next step may kill it.
     pub fn write_new_event(&mut self) {
         self.any_node();
         self.target.schema();
@@ -114,7 +115,8 @@ impl Scenario {
         assert_eq!(delivered, written.collect(), "delivered, and written");
     }
 
-    /// One line for each second of the overlap whose sum is wrong.
+    /// Checks the continuous query's sum for each second in which an event was written during the migration. Returns
+    /// one line for each wrong sum.
     pub fn rollup_differences(&self, ledger: &Ledger, rollups: &Values) -> Vec<String> {
         let by_second = |values: &Values| {
             let mut sums = BTreeMap::<i64, i64>::new();
@@ -138,7 +140,8 @@ impl Scenario {
     }
 }
 
-/// Expects the old server's continuous query and subscription on the node, but no shadow subscriptions.
+/// Checks that the node has the old server's continuous query and subscription, but no shadow subscriptions. Returns
+/// one line for each difference.
 pub fn service_differences(session: Session) -> Vec<String> {
     let services = [
         ("SHOW CONTINUOUS QUERIES", 0, "sums"),

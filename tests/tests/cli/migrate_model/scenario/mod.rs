@@ -1,6 +1,6 @@
-//! One migration from InfluxDB. A seed chooses the changes of clients, the steps of the operator and the faults.
+//! Runs one migration from InfluxDB. The seed determines the clients' changes, the operator's steps and the faults.
 //!
-//! Every third seed migrates into three nodes, and two of three use authentication on both sides.
+//! One seed in three migrates into a three-node cluster. Two seeds in three enable authentication on both sides.
 
 mod check;
 mod live;
@@ -30,11 +30,12 @@ const STEPS: usize = 70;
 struct Scenario {
     generator: ChangeGenerator,
     history: History,
-    /// `None` once it is stopped.
+    /// `None` once InfluxDB is stopped.
     old: Option<InfluxDb>,
     old_has_auth: bool,
     target: MigrationTarget,
-    /// Carries InfluxDB's shadow copies to the first node; `None` if InfluxDB sends them directly.
+    /// The proxy through which InfluxDB forwards its writes (shadow copies) to the first node. `None` if InfluxDB sends
+    /// them directly.
     proxy: Option<FaultProxy>,
     subscriber: Subscriber,
     /// The changes that each side has acknowledged.
@@ -43,7 +44,7 @@ struct Scenario {
     /// The times of the events that were written after the migration opened.
     overlap_times: Vec<i64>,
     backups: TempDir,
-    /// A backup that no run has read yet, and that is newer than the source of the last run.
+    /// A backup that no run has read yet. It is newer than the data that the last run read.
     unread_backup: Option<Backup>,
     /// The backup that the first run read.
     first_backup: Option<Backup>,
@@ -185,7 +186,8 @@ impl Scenario {
         self.create_live_database();
     }
 
-    /// Makes client changes before the migration opens. There are no deletes: they would not hide migrated points.
+    /// Makes client changes on the new side before the migration opens. Deletes are left out, because a delete made
+    /// this early would not hide migrated points.
     fn populate_new(&mut self) {
         self.new_changes.push(create_admin(target::ADMIN));
         if self.generator.one_in(3) {
@@ -230,7 +232,8 @@ impl Scenario {
         self.apply_new(change);
     }
 
-    /// A login replaces InfluxDB's hash of the password. That must not count as a client's change of the user.
+    /// Logs in as a migrated user, which replaces the password hash taken from InfluxDB. The migration must not treat
+    /// that as a client's change to the user.
     fn log_in(&mut self) {
         let node = self.any_node();
         let user = self.generator.pick(&USERS);

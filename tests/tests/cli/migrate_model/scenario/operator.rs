@@ -21,7 +21,8 @@ pub struct Backup {
 }
 
 impl Scenario {
-    /// The first step. A killed run may or may not have opened the migration, so clients wait for a complete one.
+    /// Opens the migration, by subscribing or with a first run. A killed run may or may not have opened it, so clients
+    /// wait until a run completes.
     pub fn open_migration(&mut self) {
         if !self.generator.one_in(4) {
             return self.subscribe();
@@ -50,7 +51,8 @@ impl Scenario {
     }
 
     pub fn back_up(&mut self) {
-        // The time of a backup is in whole seconds, so it would look older than a source of the same second.
+        // Backup timestamps are in whole seconds. Without this wait, the backup could look older than a source that was
+        // read earlier in the same second.
         wait_for_next_second();
         let name = format!("backup{}", self.generator.next_serial());
         self.history.record(format!("old: back up to {name}"));
@@ -74,7 +76,7 @@ impl Scenario {
             return;
         }
         let mut outcome = self.run_with_concurrent_clients(source, &[]).0;
-        // A backup cannot distinguish a shard that deletes have emptied from one that was left out.
+        // In a backup, a shard that deletes have emptied looks the same as a shard that was left out.
         let option = "--missing-shards-are-empty";
         if outcome.status == Some(3) && outcome.text.contains(option) {
             outcome = self.run_with_concurrent_clients(source, &[option]).0;
@@ -100,7 +102,7 @@ impl Scenario {
         }
         self.last_source_second = current_second();
         let (outcome, _) = self.run_with_concurrent_clients(&url, options);
-        // Passwords are only in the files, so a user can be missing.
+        // Passwords cannot be read over HTTP, only from InfluxDB's files, so the run may report a missing user.
         if skips_users || outcome.status != Some(3) {
             outcome.assert_success();
         }
@@ -147,7 +149,7 @@ impl Scenario {
         self.execute(&mut finish).assert_success();
     }
 
-    /// A command that reads from `source` and talks to any node.
+    /// Builds a command that reads from `source` and connects to a random node.
     fn command(&mut self, arguments: &[&str], source: &str) -> Command {
         let node = self.any_node();
         let mut command = self.target.command(node, arguments, "--to");
@@ -159,7 +161,7 @@ impl Scenario {
         command
     }
 
-    /// `migrate run`, and the name of its state file.
+    /// Builds a `migrate run` command. Also returns the name of its state file.
     fn run_command(&mut self, source: &str, options: &[&str]) -> (Command, String) {
         let state = format!("state{}.jsonl", self.generator.rng.below(3));
         let mut command = self.command(&["migrate", "run", "--state", &state], source);
@@ -211,7 +213,7 @@ impl Scenario {
         (outcome, state)
     }
 
-    /// Sometimes kills a run; returns true if the operator does not repeat it.
+    /// Randomly starts a run and kills it. Returns true if the operator then gives up instead of running it again.
     fn maybe_abort_run(&mut self, source: &str, options: &[&str]) -> bool {
         let should_kill = self.generator.one_in(2);
         if should_kill {
@@ -234,7 +236,7 @@ impl Scenario {
             Some(status) => format!("ended before the kill: {status}"),
             None => "SIGKILL".to_string(),
         });
-        // The run's last request can outlive it, and the next client must see a schema that no longer changes.
+        // The run's last request may still be in progress. Wait for it, so that the next client sees a stable schema.
         self.target.wait_ready();
     }
 }

@@ -1,4 +1,4 @@
-//! One day of one measurement: the key of its file in a copy, and its download from the node.
+//! The exported file for one day of one measurement: builds its key and downloads it from the node.
 
 use std::fs::File;
 use std::io::{BufWriter, Write};
@@ -21,7 +21,7 @@ const MAGIC: &[u8] = b"PAR1";
 /// The characters that Hive percent-encodes in directory names, in addition to control characters.
 const ESCAPED_CHARS: &str = "\"#%'*/:=?\\{[]^";
 
-/// Identifies a file of a copy.
+/// Identifies a file in the exported copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DayFile {
     pub database: String,
@@ -62,7 +62,7 @@ pub fn day_range(date: &str) -> (i64, i64) {
 }
 
 impl DayFile {
-    /// Returns `None` for a file that no export has written.
+    /// Parses a file key. Returns `None` if the key does not have the form that an export writes.
     pub fn from_key(key: &str) -> Option<Self> {
         let mut names = key.split('/').map(|component| {
             let (_, name) = component.split_once('=')?;
@@ -127,7 +127,7 @@ impl DayFile {
         );
         for (name, time) in [("start", "00:00:00Z"), ("end", "23:59:59.999999999Z")] {
             let time = format!("{}T{time}", self.date);
-            // The first and last representable days are incomplete, so they have no such start or end.
+            // On the first and last representable days, one bound is outside the timestamp range, so omit it.
             let parsed = time.parse::<DateTime<Utc>>();
             if parsed.is_ok_and(|time| time.timestamp_nanos_opt().is_some()) {
                 path.push_str(&format!("&{name}={}", encode_parameter(&time)));

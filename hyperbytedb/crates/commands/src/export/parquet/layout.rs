@@ -1,11 +1,14 @@
 //! Decides which columns the files of one measurement must have, so that engines can combine them by name.
 //!
-//! Files are written at different times, and meanwhile a field may change its type, or lose its name to another column.
-//! Within an export, a column name must mean the same type and tag or field in all files. A file may lack columns.
+//! Files are written at different times. In between, a field may change its type, or another column may take its name.
+//! Within an export, a column name must have the same type and refer to the same tag or field in every file. A file may
+//! lack some of the columns.
 //!
-//! The node's current columns take precedence. Tags and fields that exist only in exported files keep their type from
-//! the newest such file, and also their name if it is free. Values that cannot be converted to the type of their field
-//! stay in a separate column, such as `v_float`.
+//! The node's current columns take precedence. A tag or field that exists only in exported files keeps the type that it
+//! has in the newest of those files. It also keeps its name, unless another column uses that name.
+//!
+//! Each tag and field has one main column. Values that cannot be converted to the type of that column are kept in a
+//! fallback column, such as `v_float`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -18,14 +21,14 @@ pub struct ColumnLayout {
     current: Vec<ExportColumn>,
     /// The main column of each tag and field.
     main_columns: BTreeMap<ColumnSource, ExportColumn>,
-    /// The names for values that do not have the type of their main column.
+    /// The names of the fallback columns, which hold values whose type differs from that of the main column.
     fallback_names: BTreeMap<(ColumnSource, ColumnType), String>,
     /// Groups of current names that differ only in letter case.
     case_variants: Vec<Vec<String>>,
 }
 
 impl ColumnLayout {
-    /// `files` has the columns of the existing files, from the oldest day to the newest.
+    /// `files` yields the columns of each existing file, from the oldest day to the newest.
     pub fn new<'a>(
         current: Vec<ExportColumn>,
         files: impl Iterator<Item = &'a [ExportColumn]>,
@@ -54,7 +57,7 @@ impl ColumnLayout {
         main_columns.extend(remaining.map(|column| (column.source.clone(), column)));
         let mut fallback_names = BTreeMap::new();
         for (source, column_type) in all_types {
-            // Every row needs its time in `time`.
+            // `time` never gets a fallback column, because every row must have its timestamp in `time`.
             if *source != ColumnSource::Time && main_columns[source].column_type != column_type {
                 let name =
                     used_names.insert_unique(format!("{}_{}", source.key(), column_type.name()));
@@ -88,13 +91,14 @@ impl ColumnLayout {
         })
     }
 
-    /// Returns true if a file with these columns can be combined with all other files that fit.
+    /// Returns true if a file with these columns conforms to the layout. All such files can be queried together.
     pub fn fits(&self, file: &[ExportColumn]) -> bool {
         let column_fits = |column: &ExportColumn| {
             self.main_column(&column.source) == Some(column)
                 || self.fallback_column(column).as_ref() == Some(column)
         };
-        // DuckDB tells such names apart by their order in each file, so it mixes them up if a file has only some.
+        // DuckDB tells names that differ only in case apart by their order within each file. It mixes them up if a file
+        // has only some of them.
         let has_all_or_none = |names: &Vec<String>| {
             let present = file.iter().filter(|column| names.contains(&column.name));
             [0, names.len()].contains(&present.count())
@@ -113,10 +117,10 @@ fn case_variants(columns: &[ExportColumn]) -> Vec<Vec<String>> {
     groups.filter(|names| names.len() > 1).collect()
 }
 
-/// Infers the tags and fields of a file written by a version that did not record them.
+/// Infers which columns are tags and which are fields, for files from older releases that did not record this.
 ///
 /// Such a file has `time`, the tags, and then the fields. A tag is named `tag_KEY` if another column uses its key.
-/// String columns after the last definite tag could be tags or fields; the node's current columns decide.
+/// A string column after the last known tag is ambiguous, and is classified by the node's current columns.
 pub fn infer_columns(file: &[(String, ColumnType)], current: &[ExportColumn]) -> Vec<ExportColumn> {
     let is_current = |source: ColumnSource| current.iter().any(|column| column.source == source);
     let mut previous_tag: Option<&str> = None;

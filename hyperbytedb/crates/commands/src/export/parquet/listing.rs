@@ -13,13 +13,14 @@ pub struct NodeListing {
     /// The creation version of the database.
     pub created: u64,
     pub days: Vec<ListedDay>,
-    /// The first date with retained points, by policy.
+    /// For each retention policy, the first date whose points are still retained.
     #[serde(rename = "kept_since")]
     pub retained_since: BTreeMap<String, Option<String>>,
-    /// Nodes of earlier versions do not send it.
+    /// Nodes that run an older release do not send this field.
     #[serde(default)]
     pub measurements: Vec<MeasurementColumns>,
-    /// The time before which points may have expired, in nanoseconds, by policy. Earlier versions do not send it.
+    /// For each retention policy, the time in nanoseconds before which points may have expired. Nodes that run an older
+    /// release do not send this field.
     pub expired_before: Option<BTreeMap<String, i64>>,
     #[serde(default)]
     pub policies: BTreeMap<String, PolicyLifetime>,

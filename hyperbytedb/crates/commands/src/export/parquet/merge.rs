@@ -1,8 +1,10 @@
 //! Merges the exported file of a partly expired day with the points that the node still has for that day.
 //!
-//! From the expiry cutoff on, the node's points replace the exported ones. An earlier point or value that the node
-//! lacks may have expired, so it is retained. Rows are streamed, but the keys of the node's points before the cutoff
-//! are held in memory. The node has such points only after a retention policy was extended.
+//! At or after the expiry cutoff, the node's points replace the exported ones. Before the cutoff, a point or value that
+//! the node lacks may have expired, so it is retained.
+//!
+//! Rows are streamed. Only the keys of the node's points from before the cutoff are held in memory, and the node has
+//! such points only if its retention policy was extended.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
@@ -29,13 +31,14 @@ type PointKey = (i64, Vec<Option<String>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RetainedRows {
     Nothing,
-    /// Points or values that the node lacks.
+    /// The merge retained some points or values that the node lacks.
     Partial,
     /// The file needs no change, and no new one was written.
     WholeFile,
 }
 
-/// The rows with one key. There are several if their times differ by less than the precision of the files.
+/// The rows that share one `PointKey`. Several rows can do so when the file's timestamp precision is too coarse to tell
+/// their times apart.
 #[derive(Default)]
 struct KeyMatches {
     /// Their positions in the node's file.
@@ -151,14 +154,14 @@ impl FileMerge<'_> {
             }
         }
         let mut writer = create_writer(to, &self.schema)?;
-        // The values that the node's rows lack, by column and position.
+        // The values that only the exported file has, indexed by column and then by row position in the node's file.
         let mut additions = vec![HashMap::new(); self.columns.len()];
         let mut retained = RetainedRows::Nothing;
         for batch in open_reader(copy_file)?.build()? {
             let batch = batch?;
             let mut is_only_in_copy = Vec::new();
             for (row, time) in times(&batch)?.into_iter().enumerate() {
-                // Rows are paired from the end, because the earlier ones expire first.
+                // Pair up rows with the same key starting from the last, because earlier rows expire first.
                 let position = by_key
                     .get_mut(&self.key(&batch, row, time))
                     .and_then(|matches| {
@@ -198,7 +201,8 @@ impl FileMerge<'_> {
         Ok(retained)
     }
 
-    /// Finds the node's rows before a time. Also returns which rows have a value for each tag and field.
+    /// Indexes by key the node's rows that are earlier than `before_ns`. Also returns, for each tag and field,
+    /// which rows have a value.
     fn index_node_rows(&self, before_ns: i64) -> Result<NodeRowIndex, RewriteError> {
         let (mut by_key, mut has_value) = NodeRowIndex::default();
         let mut first_row = 0;

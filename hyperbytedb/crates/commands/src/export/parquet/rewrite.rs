@@ -46,15 +46,16 @@ pub struct RewrittenFile {
     pub new_fallbacks: Vec<ExportColumn>,
 }
 
-/// A column of the new file, and the indices of the old file's columns that have its values. After a merge, a field may
-/// have two such columns, of which each row uses one.
+/// A column of the new file, and the indices of the old file's columns that supply its values. After a merge, a field's
+/// values may be split across two old columns, with each row using only one of them.
 type ColumnMapping = (ExportColumn, Vec<usize>);
 
 pub fn open_reader(path: &Path) -> Result<ParquetRecordBatchReaderBuilder<File>, RewriteError> {
     Ok(ParquetRecordBatchReaderBuilder::try_new(File::open(path)?)?)
 }
 
-/// Reads the columns of a file from its footer. `current` helps with files that do not describe their columns.
+/// Reads a file's columns from its footer. If the footer does not say which columns are tags and which are fields, this
+/// is inferred with the help of `current`, the node's current columns.
 pub fn read_columns(
     path: &Path,
     current: &[ExportColumn],
@@ -79,7 +80,7 @@ pub fn read_columns(
     Ok(declared.unwrap_or_else(|| infer_columns(&stored, current)))
 }
 
-/// Writes the rows of the file `from`, which has these `columns`, to `to` with the columns of the layout.
+/// Copies the rows of the file `from` to the file `to`, converting them from `columns` to the columns of `layout`.
 pub fn rewrite(
     from: &Path,
     columns: &[ExportColumn],
@@ -152,7 +153,8 @@ fn map_columns(
             None => mappings.push((target, vec![index])),
         }
     }
-    // An empty column may define the type of a dropped field. Without it, the next export would get another layout.
+    // Keep a main column even if it is empty, because it may be the only record of a dropped field's type. Without it,
+    // the next export would compute a different layout.
     for column in columns {
         if let Some(main) = layout.main_column(&column.source)
             && main.column_type == column.column_type
@@ -161,7 +163,7 @@ fn map_columns(
             mappings.push((main.clone(), Vec::new()));
         }
     }
-    // Likewise, the last column of a dropped field is treated as its main column.
+    // Sort main columns last, because the next export takes a dropped field's last column to be its main column.
     mappings[layout.current().len()..]
         .sort_by_key(|(column, _)| layout.main_column(&column.source) == Some(column));
     Ok((mappings, new_fallbacks))

@@ -1,4 +1,4 @@
-//! The record of what a copy contains, which lets a repeated export skip unchanged days.
+//! Records what an exported copy contains, so that a repeated export can skip unchanged days.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -11,20 +11,21 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::day::DayFile;
 use crate::store::FileStore;
 
-/// Other programs ignore files with this prefix.
+/// The key of the state file. Other programs ignore files whose names start with an underscore.
 const STATE_KEY: &str = "_export.json";
 
 /// The contents of an export location.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ExportState {
-    /// The `--timestamps` of the last export. Only earlier versions read it, and they require it.
+    /// The `--timestamps` of the last export. Only older releases read this field, and they fail without it.
     pub timestamps: String,
     /// The exported days by key, each with the fingerprint of its points at export time (empty if unknown).
     pub days: BTreeMap<String, String>,
     /// Days in which all points may have expired on the node. Their files keep their points.
     #[serde(default)]
     pub expired: BTreeSet<String>,
-    /// Days in which the points before a cutoff, in nanoseconds, may have expired. Their files keep these points.
+    /// Maps each partly expired day to a cutoff in nanoseconds. Points before the cutoff may have expired on the node,
+    /// so the day's file keeps them.
     #[serde(default)]
     pub partly_expired: BTreeMap<String, i64>,
     /// The creation versions of the exported databases.
@@ -37,7 +38,8 @@ pub struct ExportState {
     pub columns: FileColumns,
 }
 
-/// The columns of files by key: a cache of their footers. Files with equal columns share them, also when stored.
+/// Caches the columns in each file's footer, by file key. Identical column lists are stored only once, both in memory
+/// and in the state file.
 #[derive(Default)]
 pub struct FileColumns {
     by_key: BTreeMap<String, Rc<[ExportColumn]>>,
@@ -60,7 +62,8 @@ impl ExportState {
         })
     }
 
-    /// Records that the points of a file before a time may have expired. This holds even if the policy changes later.
+    /// Records that a file's points before `before_ns` may have expired. A later change to the retention policy never
+    /// moves this cutoff back.
     pub fn record_expiry(&mut self, file: &DayFile, before_ns: i64) {
         let (key, (start, end)) = (file.key(), file.time_range());
         if before_ns >= end || self.expired.contains(&key) {
@@ -112,7 +115,7 @@ impl FileColumns {
         self.by_key.retain(|key, _| keep(key));
     }
 
-    /// The files below a directory, whose key ends with a slash, in the order of their keys.
+    /// Returns the files below `directory` in key order. `directory` must end with a slash.
     pub fn in_directory<'a>(
         &'a self,
         directory: &'a str,

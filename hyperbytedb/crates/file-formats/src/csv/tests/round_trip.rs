@@ -1,4 +1,4 @@
-//! Random tables in random notations are imported exactly, or rejected before anything is stored.
+//! Tests that random tables in random notations are either imported exactly or rejected before anything is stored.
 //!
 //! The writer shares no code with the reader: chrono formats the times, and the server's decoder reads the result.
 
@@ -27,7 +27,7 @@ const ZONES: [(&str, i64); 5] = [
     ("Australia/Lord_Howe", 1_743_865_200),
     ("America/Santiago", 1_743_908_400),
 ];
-/// Patterns, each with the smallest step that it can express, in seconds.
+/// Time patterns, each with its resolution in seconds.
 const PATTERNS: [(&str, i64); 15] = [
     ("%Y-%m-%d %H:%M:%S", 1),
     ("%Y-%m-%dT%H:%M:%S%:z", 1),
@@ -101,7 +101,7 @@ impl CsvStyle {
             .collect()
     }
 
-    /// A random number with this many decimals, and its text.
+    /// Returns a random number with `decimals` decimal places, and its text in this style.
     fn number(&self, decimals: usize, rng: &mut StdRng) -> (f64, String) {
         let digits = rng.random_range(1..11);
         let magnitude =
@@ -186,7 +186,7 @@ fn random_keys(rng: &mut StdRng, clock_change: i64, resolution: i64) -> Vec<(&'s
 
 fn random_case(rng: &mut StdRng) -> TestCase {
     let (pattern, resolution) = *PATTERNS.choose(rng).unwrap();
-    // Whole hours cannot express the times of a zone that changes by half an hour.
+    // A pattern without minutes cannot express times in Lord Howe, whose clocks change by half an hour.
     let zones: Vec<_> = ZONES
         .iter()
         .filter(|(zone, _)| resolution < 3600 || !zone.contains("Lord_Howe"))
@@ -344,7 +344,7 @@ proptest! {
             let case = random_case(rng);
             match import_bytes(&case.file, case.encoding, &case.options) {
                 Ok(result) => assert_exact(&result, &case),
-                // The rows may cover only one occurrence of the hour.
+                // This is legitimate if the rows cover only one of the two occurrences of the repeated hour.
                 Err(CsvError::RepeatedHour { .. }) => {}
                 Err(error) => panic!("{}\n{error}", String::from_utf8_lossy(&case.file)),
             }
@@ -370,7 +370,7 @@ proptest! {
     }
 }
 
-/// Rejecting everything would satisfy the property above.
+/// Complements the property tests above, which an importer could largely pass by rejecting files.
 #[test]
 fn most_random_tables_import_without_format_options() {
     let rng = &mut StdRng::seed_from_u64(1);

@@ -67,7 +67,7 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
     if !matches!(text.len(), 10 | 12 | 14) || !is_digits(text) {
         return None;
     }
-    // Digits that start with 17 or 18 are recent times in seconds.
+    // A number that starts with 17 or 18 is a recent Unix time in seconds, so require a year of 1900 or later.
     let date = TimeScanner(&text[..8])
         .date(DateOrder::Ymd)
         .filter(|_| text >= "19")?;
@@ -212,7 +212,7 @@ impl<'a> TimeScanner<'a> {
             (.., DateOrder::Ymd) => (first, second, third),
             (.., DateOrder::Mdy) => (third, first, second),
         };
-        // `1/2/26` does not start with a year, and `26/1/2` would be unusual.
+        // A two-digit year followed by a one-digit day, as in `26/1/2`, is too unusual to accept.
         let is_short_year_first =
             matches!(first, Number { digits: 2, .. }) && order == DateOrder::Ymd;
         if is_short_year_first

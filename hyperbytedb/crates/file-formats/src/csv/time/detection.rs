@@ -1,7 +1,7 @@
 //! Finds the format that parses all times in a file, and tracks the order of these times.
 //!
-//! The format is only certain at the end of the file. Until then, every remaining candidate tracks the order under its
-//! own interpretation, which saves a pass. Usually only one candidate survives the first row.
+//! The format is not certain until the end of the file. Until then, each remaining candidate format tracks the order of
+//! the times as it parses them, which avoids a second pass. Usually only one candidate survives the first row.
 
 use chrono::NaiveTime;
 
@@ -88,7 +88,8 @@ pub struct TimeDetector {
     /// All formats that were candidates at the start.
     formats: Vec<TimeFormat>,
     has_precision: bool,
-    /// False if a pattern or the options already determine how to read the end of `06:00-06:15`.
+    /// True if times are checked for periods such as `06:00-06:15`. That is unnecessary if a pattern or
+    /// `--period-start` already determines how to read the part after the dash.
     checks_periods: bool,
     supporting_rows: u64,
     periods: PeriodDetector,
@@ -161,7 +162,8 @@ impl TimeDetector {
     pub fn observe(&mut self, row: &RowBuffer<'_>) -> Result<bool, CsvError> {
         if self.first_time.is_none() {
             self.first_time = Some(time_cell(row));
-            // With annotations, there is nothing to detect. A later table without them must have ISO dates.
+            // If an annotation declares the format, there is nothing to detect. Keep only the first candidate, which
+            // requires ISO dates in any later table that has no annotations.
             if row.table.time_format().is_some() {
                 self.candidates.truncate(1);
             }
@@ -201,7 +203,7 @@ impl TimeDetector {
             .any(|candidate| candidate.parsed != Err(TimeError::Unreadable)))
     }
 
-    /// Drops the candidates that the row does not support. A row that supports none, such as a total, drops none.
+    /// Drops the candidate formats that do not fit the row. If none of them fits, as in a row of totals, all are kept.
     fn eliminate(&mut self, row: &RowBuffer<'_>) {
         if self
             .candidates
@@ -283,7 +285,7 @@ impl TimeDetector {
             implausible,
             ..
         } = self.candidates.swap_remove(0);
-        // A counter that passes through the range of plausible serial numbers is not a date.
+        // If only some values are plausible as spreadsheet dates, the column is more likely a counter.
         let implausible = implausible.filter(|_| parser.format == TimeFormat::SpreadsheetDays);
         if let Some(cell) = self.first_contradiction.or(implausible) {
             return Err(CsvError::MixedTimes { column, cell });

@@ -1,7 +1,7 @@
 //! Time patterns in the notations of `strftime`, of Java and spreadsheets, and of Go.
 //!
-//! All are translated to `strftime`, and chrono parses the items one by one. Three items are parsed here instead:
-//! chrono rejects the hour 24, reads `%f` as a count of nanoseconds so that `.5` is 5 ns, and skips `%Z`.
+//! Every pattern is translated to `strftime`, and chrono parses its items one by one. Three items are parsed here
+//! instead, because chrono rejects the hour 24, reads `%f` as a count of nanoseconds (`.5` is 5 ns), and skips `%Z`.
 
 use chrono::format::{Fixed, Item, Numeric, Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{DateTime, NaiveDate};
@@ -43,7 +43,7 @@ const GO_ELEMENTS: [(&str, &str); 28] = [
     ("%", "%%"),
 ];
 
-/// A validated time pattern, in which every part affects the result.
+/// A time pattern that has been validated: none of its parts is ignored during parsing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TimePattern(Vec<Item<'static>>);
 
@@ -146,7 +146,7 @@ impl TimePattern {
             let follows_digit =
                 text[..text.len() - scanner.0.len()].ends_with(|ch: char| ch.is_ascii_digit());
             let digits = scanner.0.bytes().take_while(u8::is_ascii_digit).count();
-            // In `2026115` the digits could be divided in several ways.
+            // Reject a single digit directly after another number: `2026115` could be January 15 or November 5.
             if follows_digit
                 && digits == 1
                 && matches!(item, Item::Numeric(part, _) if is_zero_padded(part))
@@ -190,7 +190,7 @@ impl TimePattern {
             let utc = DateTime::from_timestamp(seconds, nanosecond)?.naive_utc();
             return Some((utc, Some(ZoneSuffix::Zone(TimeZoneSpec::UTC))));
         }
-        // Without seconds, the digits would be a fraction of a minute or an hour.
+        // A fraction without seconds would be a fraction of a minute or an hour, which is not supported.
         if nanosecond > 0 && parsed.second().is_none() {
             return None;
         }
@@ -225,8 +225,8 @@ fn is_zero_padded(part: &Numeric) -> bool {
     )
 }
 
-/// Parses an hour that starts a run of digits. For `%H%M` and `%H%M%S` it also consumes the items after it, because
-/// loggers and spreadsheets drop leading zeros there: `115` is 01:15, and `30` is 00:30.
+/// Parses an hour at the start of a run of digits. For `%H%M` and `%H%M%S`, it also parses the minute and second,
+/// because loggers and spreadsheets drop the leading zeros of such times: `115` is 01:15, and `30` is 00:30.
 fn parse_hour(
     scanner: &mut TimeScanner<'_>,
     items: &mut &[Item<'static>],
@@ -259,7 +259,7 @@ fn parse_hour(
     Some(clock_digits / 100)
 }
 
-/// The date, or the first day if only a year, a quarter, a month or an ISO week is given.
+/// Returns the parsed date. If only a year, quarter, month or ISO week was given, returns the first day of that period.
 fn complete_date(mut parsed: Parsed) -> Option<NaiveDate> {
     let has_week = parsed.week_from_mon().or(parsed.week_from_sun()).is_some();
     if parsed.isoweek().is_some() {

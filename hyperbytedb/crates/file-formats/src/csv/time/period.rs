@@ -3,16 +3,18 @@
 use super::date::TimeScanner;
 use crate::csv::error::ExampleCell;
 
-/// The votes needed to read the end as an offset. A few work shifts can end at the same time by chance.
+/// The minimum value of `offset_votes` at which the part after the dash is read as a UTC offset. It is this high
+/// because a few work shifts can end at the same time by chance.
 const MIN_OFFSET_VOTES: i64 = 8;
 
-/// Distinguishes a column of periods from one of times with offsets. An offset is constant when the time changes, but
-/// the end of a period is not.
+/// Distinguishes a column of periods from a column of times with UTC offsets. From row to row, an offset stays the same
+/// while the time changes, whereas the end of a period changes along with its start.
 #[derive(Default)]
 pub(super) struct PeriodDetector {
     first_example: Option<ExampleCell>,
     previous: Option<(u32, u32)>,
-    /// How often the end stayed the same when the start changed, minus how often both changed.
+    /// The evidence for offsets. Each time the start changes, this rises by one if the end stays the same, and falls by
+    /// one otherwise.
     offset_votes: i64,
 }
 
@@ -39,10 +41,11 @@ impl PeriodDetector {
     }
 }
 
-/// Parses the start and end of `… 06:00-06:15` as minutes of the day. Text with seconds or a `T` is a timestamp.
+/// Parses the start and end of `… 06:00-06:15` as minutes of the day. Returns `None` if the text has seconds or a `T`,
+/// because it is then a timestamp with an offset.
 fn parse_period_minutes(text: &str) -> Option<(u32, u32)> {
     let tail = &text.as_bytes()[text.len().saturating_sub(8)..];
-    // An en dash ends with this byte.
+    // 0x93 is the last byte of an en dash in UTF-8.
     if !tail.iter().any(|byte| matches!(byte, b'-' | 0x93)) {
         return None;
     }
@@ -85,8 +88,8 @@ impl<'a> PeriodBound<'a> {
     }
 }
 
-/// The start of a period such as `31.01.2026 06:00-06:15` or `2026-01-31 06:00 - 2026-01-31 06:15`. It gets the AM or PM
-/// and the zone of the end if it has none of its own.
+/// Returns the start of a period such as `31.01.2026 06:00-06:15` or `2026-01-31 06:00 - 2026-01-31 06:15`. If the
+/// start has no AM/PM marker or no time zone, the missing part is derived from the end of the period.
 pub fn period_start(text: &str) -> Option<String> {
     let spaced_split = [" - ", "\u{2013}", " to "]
         .iter()

@@ -1,10 +1,12 @@
 //! Uses the row order to resolve local times that occur twice when clocks are set back.
 //!
-//! In a series with ascending times, the rows of the repeated hour step back exactly once. The rows before that step
-//! are the earlier occurrence, and the others the later one. In a series that is sorted newest first, it is the other
-//! way round. Without such a step, or with several, the order proves nothing, and an option must decide.
+//! In a series with ascending times, the local time jumps back exactly once within the repeated hour. The rows before
+//! that jump belong to the earlier occurrence, and the remaining rows to the later one. In a series that is sorted
+//! newest first, it is the other way round. If there is no jump, or more than one, the order is inconclusive and the
+//! user must decide with an option.
 //!
-//! Hourly rows repeat the same time instead of stepping back. That only counts in a series without other duplicates.
+//! With one row per hour, the same time appears twice and there is no jump. Such a duplicate counts as the jump only if
+//! the series has no other duplicates.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, HashMap};
@@ -13,7 +15,7 @@ use foldhash::fast::RandomState;
 
 use super::zone::ParsedTime;
 
-/// Limits the memory for series, and for their repeated hours. Hours beyond the limit remain unresolved.
+/// The maximum number of series, and of repeated hours, that are tracked. Any further hours remain unresolved.
 const MAX_ENTRIES: usize = 1 << 20;
 
 /// One of the two occurrences of a local time.
@@ -31,7 +33,7 @@ struct SeriesTrend {
     falls: u64,
     /// True if two successive rows outside of repeated hours have the same time.
     has_duplicates: bool,
-    /// The local day and the first line of the repeated hour that the last row was in.
+    /// If the previous row was in a repeated hour: that hour's local day and the line on which it began.
     current_hour: Option<(i32, u64)>,
 }
 
@@ -108,7 +110,8 @@ impl RepeatedHours {
             .is_none_or(|untracked| line < untracked);
         let trend = self.trends.get(&series).filter(|_| is_tracked)?;
         let (_, hour) = self.hours.range((series, 0)..=(series, line)).next_back()?;
-        // A few out-of-order rows, such as the step back itself, do not hide the direction. Shuffled rows have none.
+        // Require a clear sort direction. A few out-of-order rows, such as the jump back itself, are tolerated, but
+        // shuffled rows are not.
         if trend.rises.abs_diff(trend.falls) * 4 <= trend.rises + trend.falls {
             return None;
         }

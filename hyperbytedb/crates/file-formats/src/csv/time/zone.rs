@@ -113,7 +113,7 @@ impl TimeZoneSpec {
         let (earlier, later) = match zone.from_local_datetime(&local) {
             LocalResult::Single(time) => (time, time),
             LocalResult::Ambiguous(earlier, later) => (earlier, later),
-            // Where clocks skip midnight, a date means the first moment of its day.
+            // If clocks skip midnight, a date without a time refers to the first moment of that day.
             LocalResult::None if local.time() == NaiveTime::MIN => {
                 let first = zone
                     .from_local_datetime(&(local + TimeDelta::hours(1)))

@@ -1,19 +1,21 @@
 //! Decides from the head of a request whether a foreign web page may have sent it.
 //!
-//! A browser lets every page send requests to every address that the user can reach, and reveals little about them:
+//! A browser lets any page send requests to any address that the user can reach, and tells the server little about
+//! which page sent them:
 //!
-//! - `Origin` is sent with every request whose response another origin may read, and with every method but GET and
-//!   HEAD. A page can turn it into `null`, but cannot forge it.
+//! - `Origin` is sent with every cross-origin request whose response the page may read, and with every method except
+//!   GET and HEAD. A page can make it `null`, but cannot forge it.
 //! - `Referer` is sent with most other requests. A page can suppress it.
 //! - `Sec-Fetch-Site` cannot be forged or suppressed, but is sent only to HTTPS and loopback addresses.
 //! - A page can add custom headers only to requests to its own origin, since we reject its preflight request.
 //!
 //! So a GET over plain HTTP to a LAN address may carry none of these headers, whether the user typed the URL or a
-//! foreign page sent it. That page cannot see the response, so the request may read but not change anything.
+//! foreign page sent it. A foreign page could not see the response, so such a request is allowed to read, but not to
+//! change anything.
 //!
-//! With DNS rebinding, a foreign page points its own host name at this node and becomes same-origin. Only `Host`
-//! reveals this. The attack needs a public name and plain HTTP, because neither the node nor a proxy has a certificate
-//! for that name.
+//! In a DNS rebinding attack, a foreign page points its own host name at this node and so becomes same-origin. Only the
+//! `Host` header reveals this. The attack needs a public host name, and only works over plain HTTP, because neither the
+//! node nor a proxy has a certificate for that name.
 
 use config::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
@@ -21,7 +23,7 @@ use hyper::header::{FORWARDED, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
 use url::Host;
 
-/// The console sends this header, which proves that it has the node's origin even if a proxy has replaced `Host`.
+/// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
 const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
 const FETCH_SITE: &str = "sec-fetch-site";
 const FETCH_MODE: &str = "sec-fetch-mode";
@@ -133,13 +135,13 @@ impl OriginPolicy {
         is_same_origin && (page.scheme == "https" || self.rebindable_origin(request).is_none())
     }
 
-    /// The origin that a request is addressed to, if an attacker could control its DNS name.
+    /// Returns the origin that a request is addressed to if its DNS name could be under an attacker's control.
     fn rebindable_origin<B>(&self, request: &Request<B>) -> Option<PageOrigin> {
         let Some(site) = Site::from_authority("http", authority(request)?) else {
             // Browsers accept some names that are not valid in a URL.
             return Some(PageOrigin::Opaque);
         };
-        // A page can forge the headers of a proxy, but not the port that its browser has connected to.
+        // A page can forge proxy headers, but not the port in `Host`, so require both as evidence of a proxy.
         let headers = request.headers();
         let is_proxied = site.port.is_none()
             && self.port != HTTP_PORT
@@ -157,7 +159,7 @@ impl OriginPolicy {
 
 /// Guesses whether a browser sent a request that has no `Origin`, `Referer` or `Sec-Fetch-Site` header.
 fn is_browser(headers: &HeaderMap) -> bool {
-    // Browsers send all `Sec-Fetch` headers or none. Node.js sends only this one.
+    // Browsers send either all `Sec-Fetch` headers or none. Node.js sends only `Sec-Fetch-Mode`.
     if headers.contains_key(FETCH_MODE) {
         return false;
     }

@@ -39,7 +39,7 @@ const FOREIGN_REQUESTS: &[&str] = &[
     "GET 127.0.0.1:8086 | sec-fetch-site: cross-site | sec-fetch-dest: image",
     "GET 10.0.0.1:8086 | browser | referer: http://evil.example/",
     "GET 10.0.0.1:8086 | browser | accept: image/avif,*/*",
-    // DNS rebinding, with the headers that a page can add to requests to its own origin.
+    // DNS rebinding attacks, some with extra headers that a page may add to same-origin requests.
     "POST evil.example:8086 | origin: http://evil.example:8086",
     "POST evil.example:8086 | origin: http://evil.example:8086 | x-hyperbytedb-console: 1",
     "POST evil.example:8086 | origin: http://evil.example:8086 | x-forwarded-for: 10.0.0.2",

@@ -17,8 +17,8 @@ pub enum RequestAnnotation {
     Rejected(HeadError),
 }
 
-/// The annotations of an HTTP/1 connection, whose requests begin in the order of their heads. The read-ahead of the
-/// HTTP library bounds their number.
+/// The annotations for the requests of an HTTP/1 connection. Requests begin in the order in which their heads arrived,
+/// so a queue suffices. Its length is bounded by how far the HTTP library reads ahead.
 #[derive(Debug, Default)]
 pub struct AnnotationQueue {
     state: Mutex<QueueState>,

@@ -9,7 +9,7 @@ use crate::layers::HeadError;
 
 /// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// The number of empty lines that are skipped before a head, because some clients add one after a body.
+/// The maximum number of empty lines that are skipped before a head. Some clients send one after a body.
 const MAX_EMPTY_LINES: u8 = 4;
 
 /// Size limits for request heads.
@@ -166,7 +166,7 @@ impl FramingTracker {
         }
     }
 
-    /// The length of a head that is forwarded unchanged, or of an empty line before it.
+    /// Returns the number of bytes to forward unchanged: either a complete head, or an empty line that precedes one.
     fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
         if rest.starts_with(b"\r\n") && self.empty_lines < MAX_EMPTY_LINES {
             self.empty_lines += 1;

@@ -27,7 +27,7 @@ pub struct ParsedHead {
 /// Finds the end of the head at the start of `bytes`, including its empty line. The first `searched_bytes` bytes have
 /// already been searched.
 pub fn find_end(bytes: &[u8], searched_bytes: usize) -> Option<usize> {
-    // The bytes searched before may have ended with a line feed and up to two more bytes of the terminator.
+    // Back up by two bytes, in case the previous search ended in the middle of the terminator.
     let from = searched_bytes.saturating_sub(2).min(bytes.len());
     for offset in memchr_iter(b'\n', &bytes[from..]) {
         match bytes[from + offset + 1..] {
@@ -82,8 +82,8 @@ impl<'a> LineReader<'a> {
     }
 }
 
-/// The range of the target, and whether the version is HTTP/1.1. All spaces except the first and the last belong to the
-/// target.
+/// Returns the byte range of the target, and whether the version is HTTP/1.1. The target is everything between the
+/// first and the last space, so it may itself contain spaces.
 fn parse_request_line(line: &[u8]) -> Result<(Range<usize>, bool), HeadError> {
     let malformed = HeadError::Malformed("invalid request line");
     let start = memchr(b' ', line).ok_or(malformed)? + 1;

@@ -18,19 +18,20 @@ use crate::layers::HeadError;
 
 /// The size of each read while a head is incomplete.
 const READ_BYTES: usize = 8 << 10;
-/// The size of each read into the library's buffer, which fits the largest head after percent-encoding. Larger reads
-/// would leave the processor's cache before the library consumes them, which made large bodies 5 to 10 % slower.
+/// The maximum size of a read into the HTTP library's buffer. That buffer is large enough for the largest head after
+/// percent-encoding, but filling it in one read would evict the data from the CPU cache before the library consumes it.
+/// That made large bodies 5 to 10 % slower.
 const PASSTHROUGH_READ_BYTES: u64 = 64 << 10;
 /// A placeholder for a refused head. Its response closes the connection.
 const PLACEHOLDER_HEAD: &[u8] = b"GET / HTTP/1.1\r\nconnection: close\r\n\r\n";
-/// The time and the number of bytes for which a closing connection keeps reading from its client. Otherwise the system
-/// would reset the connection and discard the response.
+/// How long a closing connection keeps reading from its client. If unread data remained, the operating system would
+/// reset the connection and discard the response. `MAX_LINGER_BYTES` limits the number of bytes read.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const MAX_LINGER_BYTES: usize = 16 << 20;
 
 /// Passes bytes through if the HTTP library can parse them, and replaces or refuses heads that it cannot.
 pub struct HeadReader<T> {
-    /// The limit is set before each read into the library's buffer.
+    /// The underlying stream. Its read limit is reset before each read into the HTTP library's buffer.
     stream: Take<T>,
     framing: FramingTracker,
     annotations: Arc<AnnotationQueue>,
@@ -80,7 +81,7 @@ impl<T: AsyncRead> HeadReader<T> {
         }
     }
 
-    /// Handles the bytes after those that were passed through.
+    /// Acts on the reason why a scan stopped. `rest` holds the bytes that follow the forwarded ones.
     fn handle_stop(&mut self, rest: &[u8], stop: StopReason) {
         match stop {
             StopReason::Incomplete => self.unparsed.extend_from_slice(rest),
@@ -206,8 +207,8 @@ impl<T: AsyncRead + Unpin> AsyncRead for HeadReader<T> {
             }
             match this.state {
                 ReaderState::Open => {}
-                // The response closes the connection. An end of stream would make the library think that the client had
-                // disconnected.
+                // Stay pending until the error response closes the connection. Signalling end of stream would make the
+                // HTTP library think that the client had disconnected.
                 ReaderState::Rejected => return Poll::Pending,
                 ReaderState::InvalidBody => {
                     let message = "invalid chunked encoding in the request body";

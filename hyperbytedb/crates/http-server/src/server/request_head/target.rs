@@ -15,8 +15,8 @@ pub const MAX_TARGET_BYTES: usize = (u16::MAX - 1) as usize;
 enum ByteClass {
     /// Allowed by RFC 3986 in paths and queries.
     Plain,
-    /// A literal byte that must be percent-encoded: one that RFC 3986 does not allow here, or `#`, because clients
-    /// never send fragments.
+    /// A byte that must be percent-encoded because RFC 3986 does not allow it here. This includes `#`: clients never
+    /// send fragments, so it is taken literally.
     Encoded,
     Space,
     Control,
@@ -56,8 +56,8 @@ pub enum RequestTarget {
 /// Parses a target, which must not be empty.
 ///
 /// # Errors
-/// When the target contains control characters, or spaces outside its query, has an invalid form, or its path is too
-/// long.
+/// When the target has an invalid form, contains a control character, has a space outside its query, or has a path that
+/// is too long.
 pub fn parse(target: &[u8]) -> Result<RequestTarget, HeadError> {
     let is_plain = target
         .iter()
@@ -97,7 +97,7 @@ fn check_bytes(target: &[u8], query_start: usize) -> Result<(), HeadError> {
             _ => {}
         }
     }
-    // Two versions in one line: a proxy in front of this server may have used the first one.
+    // Reject a request line with two HTTP versions, since a proxy in front of this server may have used the first one.
     if memmem::find(target, b" HTTP/").is_some() {
         return Err(HeadError::Malformed(
             "a second HTTP version in the request line",
@@ -106,7 +106,8 @@ fn check_bytes(target: &[u8], query_start: usize) -> Result<(), HeadError> {
     Ok(())
 }
 
-/// The library accepts paths, `*`, absolute URLs, and authorities (for CONNECT).
+/// Checks that the target has a form that the HTTP library accepts: a path, `*`, an absolute URL, or an authority (for
+/// CONNECT).
 fn check_form(target: &[u8]) -> Result<(), HeadError> {
     if target.starts_with(b"/") || target == b"*" || Uri::try_from(target).is_ok() {
         return Ok(());

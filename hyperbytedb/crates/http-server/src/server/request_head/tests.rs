@@ -1,5 +1,5 @@
-//! Tests the head reader with arbitrary bytes, split at arbitrary offsets, and against the HTTP library, which must
-//! find the same requests in the output.
+//! Tests the head reader with arbitrary bytes that are split at arbitrary offsets. Also checks that the HTTP library
+//! finds the same requests in the reader's output as a reference parser finds in its input.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -352,8 +352,7 @@ fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2_000, ..ProptestConfig::default() })]
 
-    /// The library finds only requests that every reader would find: the same ones as a strict reader, and none inside
-    /// a body.
+    /// The HTTP library must find the same requests as a strict reference parser, and never one inside a body.
     #[test]
     fn hyper_sees_no_smuggled_requests(
         bytes in fragments(),
@@ -370,7 +369,7 @@ proptest! {
         let expected = reference_requests(&bytes);
         for (index, (path, annotation, body)) in requests.iter().enumerate() {
             if annotation.is_some() {
-                // A rejection must be the last one.
+                // A rejected request must be the last one on the connection.
                 prop_assert_eq!(index + 1, requests.len());
                 continue;
             }

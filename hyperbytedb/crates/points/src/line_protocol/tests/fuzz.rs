@@ -1,4 +1,4 @@
-//! Decodes random and mutated bodies. `FUZZ_ITERATIONS` and `TEST_SEED` set their number and the seed.
+//! Decodes random and mutated bodies. `FUZZ_ITERATIONS` sets the number of bodies, and `TEST_SEED` the seed.
 
 use test_support::random::{SeededRng, seed};
 use test_support::setting;

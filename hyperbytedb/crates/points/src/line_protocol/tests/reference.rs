@@ -1,9 +1,13 @@
 //! Compares the decoder with the crate `influxdb-line-protocol`, the parser of InfluxDB 3.
 //!
-//! The two differ on purpose where InfluxDB 3 differs from 1.x, so the generated lines avoid these cases. The crate
-//! reads `\\` in a name as one backslash (1.x keeps both), keeps the backslash of `\=` in a measurement and of `\"` in
-//! a field key, ends names at tabs, rejects `1.` and `.5`, accepts empty tag values and duplicate tags, and does not
-//! scale or check timestamps.
+//! InfluxDB 3 deliberately differs from 1.x in some cases, which the generated lines avoid. Unlike 1.x, the crate:
+//!
+//! - reads `\\` in a name as one backslash (1.x keeps both);
+//! - keeps the backslash of `\=` in a measurement and of `\"` in a field key;
+//! - ends names at tabs;
+//! - rejects `1.` and `.5`;
+//! - accepts empty tag values and duplicate tags;
+//! - does not scale or check timestamps.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +17,7 @@ use proptest::prelude::*;
 use super::round_trip::{field_value, print};
 use super::*;
 
-/// Text with all characters that need escapes, and with backslashes only before other characters.
+/// Generates names from all the characters that need escaping. A backslash is only ever followed by a plain character.
 fn name() -> impl Strategy<Value = String> {
     let part = prop_oneof![
         4 => "[a-zA-Z0-9._/é☃'-]",

@@ -5,7 +5,7 @@ use arrow_array::{Array, StringArray};
 use crate::encode::number;
 use crate::expression::column::Column;
 
-/// A column, examined once so that its cells need fewer checks.
+/// A column, classified once up front so that writing each cell needs fewer checks.
 pub enum ColumnCells<'a> {
     /// No value is null.
     Integers(&'a [i64]),

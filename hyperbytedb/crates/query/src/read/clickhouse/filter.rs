@@ -6,8 +6,8 @@ use influxql::ast::{BinaryOp, DataType, Expr};
 use crate::error::QueryError;
 use crate::read::layout::{ColumnLayout, field_type};
 
-/// The maximum nesting of operators, parentheses and calls in SQL. ClickHouse's parser accepts at most a thousand
-/// levels, and each of these needs several.
+/// The maximum nesting depth of operators, parentheses and calls. ClickHouse's parser accepts at most a thousand
+/// levels, and each nested expression uses up several of them.
 const MAX_DEPTH: usize = 100;
 /// The maximum number of references and literals in SQL. Repeated ones count each time.
 const MAX_LEAVES: usize = 20_000;
@@ -38,7 +38,7 @@ fn count_leaves(expr: &Expr, max_depth: usize) -> Option<usize> {
             count_child(lhs)?.saturating_add(count_child(rhs)?.saturating_mul(repetitions))
         }
         Expr::Call { args, .. } => {
-            // The SQL of functions repeats their argument up to three times.
+            // The SQL for a function may repeat its argument up to three times.
             let args = args.iter().map(count_child).sum::<Option<usize>>()?;
             args.saturating_mul(3)
         }
@@ -49,7 +49,7 @@ fn count_leaves(expr: &Expr, max_depth: usize) -> Option<usize> {
 /// Translates a resolved condition to SQL using the column aliases of `layout`.
 ///
 /// # Errors
-/// When the condition contains an expression that InfluxQL does not define there.
+/// Fails if the condition contains an expression that InfluxQL does not allow in conditions.
 pub fn to_sql(expr: &Expr, layout: &ColumnLayout) -> Result<String, QueryError> {
     let mut out = String::new();
     push_expr(expr, layout, &mut out)?;

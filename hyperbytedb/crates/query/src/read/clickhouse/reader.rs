@@ -101,7 +101,7 @@ impl ScanReader for ClickHouseReader {
 }
 
 impl ClickHouseReader {
-    /// Executes the query. The batches own the view, and so does ClickHouse until the query has ended.
+    /// Executes the query. The returned stream keeps the read view alive, and so does ClickHouse until the query ends.
     fn execute(
         &self,
         prepared: PreparedScan,

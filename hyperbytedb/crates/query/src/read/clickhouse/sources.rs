@@ -93,7 +93,7 @@ enum StreamedUnit {
     /// The selected rows of a file.
     File(Arc<FileHandle>),
     Run(SortedRun),
-    /// A merged time slice of a window.
+    /// A time slice of a merge window. Its rows are merged before they are streamed.
     Slice(TimeSpan),
 }
 
@@ -128,13 +128,14 @@ fn time_condition_sql(view: &ReadView) -> String {
 /// How the tags and fields of the layout are stored in a file.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct FileColumns {
-    /// The columns of the tags; `None` where a field already has the tag's column name.
+    /// The column name of each tag; `None` if a field uses that name in the file.
     tags: Vec<Option<String>>,
     /// Whether each field was dropped after the file was written. Its values may still be there.
     dropped: Vec<bool>,
 }
 
-/// Groups files by their columns. A field that existed before a tag of the same name keeps its column.
+/// Groups files that store the requested tags and fields in the same way. If a field existed before a tag with the same
+/// name, the column of that name holds the field.
 fn group_by_columns<'f>(
     view: &ReadView,
     layout: &ColumnLayout,

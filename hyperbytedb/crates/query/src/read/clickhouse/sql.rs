@@ -214,8 +214,8 @@ fn call_sql(call: &AggregateCall, field: &str) -> String {
         AggregateFunction::Max => format!("max({field})"),
         AggregateFunction::First => selector_sql("argMax", &earliest_key_sql(field)),
         AggregateFunction::Last => selector_sql("argMax", &format!("(t, assumeNotNull({field}))")),
-        // For a single value, ClickHouse returns infinity. Merged partial states of equal values would deviate in the
-        // last digits of their means.
+        // Special cases: for a single value, ClickHouse returns infinity instead of NaN. If all values are equal,
+        // rounding errors in the means of its partial states would make the result slightly greater than zero.
         AggregateFunction::Stddev => format!(
             "multiIf(count({field}) = 0, NULL, count({field}) = 1, nan, min({field}) = max({field}), 0, \
              stddevSampStable({field}))"
@@ -234,8 +234,8 @@ fn call_sql(call: &AggregateCall, field: &str) -> String {
     }
 }
 
-/// Selects element `part` of the (value, time) pair at a percentile's rank, ordered by value and then by `time`; NULL
-/// if there are too few values.
+/// Sorts the (value, `time`) pairs and returns element `part` of the pair at the percentile's rank: 1 for the value,
+/// 2 for the time. The result is NULL if there are too few values.
 fn percentile_sql(percent: Percent, field: &str, time: &str, part: u8) -> String {
     format!(
         "if(count({field}) * {percent} / 100 < 0.5, NULL, arrayMap(a -> a[toInt64(floor(length(a) * {percent} / 100 + 0.5))].{part}, \
@@ -243,7 +243,7 @@ fn percentile_sql(percent: Percent, field: &str, time: &str, part: u8) -> String
     )
 }
 
-/// A sort key that is greatest for the earliest time, and for equal times for the larger value.
+/// A key that makes `argMax` pick the earliest row. If times are equal, the larger value wins.
 fn earliest_key_sql(field: &str) -> String {
     format!("(bitNot(t), assumeNotNull({field}))")
 }

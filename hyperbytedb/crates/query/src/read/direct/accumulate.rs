@@ -1,5 +1,5 @@
-//! Accumulators hold the state of one aggregate over all slots. Each update adds a slice of rows that belong to one
-//! slot.
+//! Accumulators for aggregate functions. An accumulator holds the state of one aggregate for every slot, where a slot
+//! is one time bucket of one group. Each update adds a slice of rows that belong to one slot.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,14 +17,14 @@ use crate::scan::{AggregateCall, AggregateFunction};
 
 /// Accumulates one aggregate.
 pub trait Accumulator: Send {
-    /// Adds the rows `range` of `values` at `times` (ascending) to a slot.
+    /// Adds the rows in `range` to a slot. Their `times` must be ascending.
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>);
     /// Merges the state of another accumulator; its slot `i` becomes `slots[i]`.
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]);
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
     /// unless [`Accumulator::second_pass`] finds the times in a second pass.
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef>;
-    /// The memory of the retained values, in bytes, if there are more than one per slot.
+    /// The bytes used by buffered values. Zero for accumulators that keep only one value per slot.
     fn bytes(&self) -> usize {
         0
     }
@@ -32,7 +32,7 @@ pub trait Accumulator: Send {
     fn is_order_independent(&self) -> bool {
         true
     }
-    /// Returns accumulators for a second pass over all rows, which finds the times of the results.
+    /// Returns a factory for the accumulators of a second pass over all rows. That pass finds the times of the results.
     fn second_pass(&mut self, _descending: bool) -> Option<AccumulatorFactory> {
         None
     }
@@ -171,7 +171,7 @@ impl Addable for UInt64Type {
     }
 }
 
-/// Accumulates `sum`, as the sum and the number of values for each slot.
+/// Accumulates `sum`. Stores the sum and the number of values for each slot.
 struct SumAccumulator<T: Addable>(Vec<(T::Native, i64)>);
 
 impl<T: Addable> Default for SumAccumulator<T> {
@@ -363,7 +363,7 @@ impl SelectorType for StringSelector {
     }
 }
 
-/// Accumulates `min`, `max`, `first` and `last`, as the selected point of each slot.
+/// Accumulates `min`, `max`, `first` and `last`. Stores the selected point for each slot.
 struct SelectorAccumulator<P: SelectorType> {
     selector: SelectorKind,
     points: Vec<Option<(i64, P::Value)>>,
@@ -377,8 +377,8 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         }
     }
 
-    /// Returns true if `new` is preferred over `current`: the earlier of equal extremes, or the larger of two values at
-    /// the same time.
+    /// Returns true if `new` should replace `current`. On a tie, `min` and `max` prefer the earlier point, and `first`
+    /// and `last` prefer the larger value.
     fn prefers(&self, new: (i64, &P::Value), current: (i64, &P::Value)) -> bool {
         let ((time, value), (current_time, current_value)) = (new, current);
         match self.selector {
@@ -412,7 +412,7 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         }
     }
 
-    /// The preferred row of a slice with ascending times.
+    /// Returns the row that the selector picks from `range`. The times of the rows must be ascending.
     fn best_row(&self, array: &P::Array, range: Range<usize>) -> Option<usize> {
         let mut valid = range.clone().filter(|row| array.is_valid(*row));
         match self.selector {

@@ -24,7 +24,7 @@ use crate::scan::{AggregateCall, BucketInterval, Scan};
 /// The approximate size of one call's state in a slot, in bytes.
 const SLOT_BYTES: usize = 40;
 
-/// The bytes counted as read for a row in memory: its series and its time.
+/// The bytes charged to the scan budget for the series and time of each in-memory row.
 const ROW_BYTES: u64 = 12;
 const VALUE_BYTES: u64 = 8;
 
@@ -49,7 +49,7 @@ struct AggregatePlan<'a> {
     groups: SeriesGroups,
     row_count: u64,
     bounds: TimeSpan,
-    /// True if rows need not be read when their number is known.
+    /// True if the scan only counts values and has no filter, so that row counts from file footers can replace reading.
     is_count_only: bool,
 }
 
@@ -196,7 +196,8 @@ impl AggregatePlan<'_> {
         Ok(total)
     }
 
-    /// Runs a second pass for the calls that can find the times of their results only after the values are known.
+    /// Runs a second pass to find the times of results. This is needed for calls such as `percentile`, whose value is
+    /// known only after the first pass.
     fn find_result_times(
         &self,
         total: &mut PartialAggregate,
@@ -239,7 +240,7 @@ impl AggregatePlan<'_> {
         Ok(times.collect())
     }
 
-    /// Aggregates a unit, in place if possible.
+    /// Aggregates a unit, without copying or reading its rows if possible.
     fn aggregate_unit(
         &self,
         partial: &mut PartialAggregate,
@@ -280,7 +281,7 @@ impl AggregatePlan<'_> {
         Ok(())
     }
 
-    /// Counts rows whose number is known without reading them.
+    /// Adds the row counts from a file footer to the accumulators.
     fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
         let start = self.scan.time.min;
         let (mut slots, mut rows) = (Vec::new(), Vec::new());
@@ -324,7 +325,7 @@ impl AggregatePlan<'_> {
         )
     }
 
-    /// Aggregates rows of one series and splits them at the ends of buckets.
+    /// Aggregates rows of one series, splitting them at bucket boundaries.
     fn aggregate_series(
         &self,
         partial: &mut PartialAggregate,
@@ -423,7 +424,7 @@ impl PartialAggregate {
     }
 }
 
-/// The values of some fields. Fields that the table lacks are null.
+/// Returns the values of each of `fields`. Fields that the table lacks are null.
 fn field_arrays(
     fields: &[Option<usize>],
     rows: &Rows,
@@ -440,8 +441,8 @@ fn field_arrays(
     arrays.map_err(|error| crate::expression::column::arrow_error(&error))
 }
 
-/// Counts the leading `times` (ascending) that are at most `last`. The buckets of a regular series have equal lengths,
-/// so the previous length is a good `guess`. The guess must not be 0.
+/// Counts how many of the ascending `times` are at most `last`. `guess` is tried first and must not be 0. The length of
+/// the previous bucket is a good guess, because all buckets of a regular series have the same number of rows.
 fn count_bucket_rows(times: &[i64], last: i64, guess: usize) -> usize {
     if matches!(times.get(guess - 1..), Some([inside, outside, ..]) if *inside <= last && last < *outside)
     {
@@ -459,7 +460,7 @@ fn count_bucket_rows(times: &[i64], last: i64, guess: usize) -> usize {
     from + times[from..upper.min(times.len())].partition_point(|time| *time <= last)
 }
 
-/// Builds a batch whose column names are never read.
+/// Builds a batch with placeholder column names. Consumers access the columns by position.
 pub fn batch_from_arrays(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryError> {
     let fields: Vec<Field> = arrays
         .iter()

@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 
 use storage::simd;
 
-/// The maximum number of counters, so that they stay in the cache.
+/// The maximum number of histogram counters, chosen so that they fit in the CPU cache.
 const MAX_COUNTERS: usize = 1 << 16;
-/// The number of counters that is allowed even for very few values.
+/// A histogram may always use this many counters, even if it holds very few values.
 const MIN_COUNTERS: usize = 16;
 
 pub trait NumericValue: Copy + Default + PartialOrd + Send + Sync + 'static {
@@ -67,10 +67,10 @@ impl NumericValue for f64 {
 /// An unordered collection of values.
 #[derive(Debug, Clone, Default)]
 pub struct ValueDistribution<V> {
-    /// The value of the first counter.
+    /// The value that `counts[0]` counts.
     low: V,
     counts: Vec<u64>,
-    /// All values, once they no longer fit the counters.
+    /// Holds all values in place of `counts` once their range is too wide for a histogram.
     list: Vec<V>,
     total: usize,
 }
@@ -123,8 +123,7 @@ impl<V: NumericValue> ValueDistribution<V> {
         self.total += other.total;
     }
 
-    /// Ensures that all values from `low` to `high` have counters. Returns false if values are stored one by one from
-    /// now on.
+    /// Extends the histogram to cover `low` to `high`. Returns false if the values must be stored in the list instead.
     fn ensure_counters(&mut self, low: V, high: V, new_values: usize) -> bool {
         if !self.list.is_empty() {
             return false;
@@ -165,7 +164,7 @@ impl<V: NumericValue> ValueDistribution<V> {
         })
     }
 
-    /// The value at an index in ascending order, and the number of smaller values. The index must exist.
+    /// Returns the value at index `rank` in ascending order, and the number of smaller values. `rank` must be in range.
     pub fn value_at_rank(&mut self, rank: usize) -> (V, usize) {
         if self.list.is_empty() {
             let mut smaller_count = 0;

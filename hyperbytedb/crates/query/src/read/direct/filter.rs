@@ -59,8 +59,9 @@ impl RowFilter {
         masks.fold(first, |combined, mask| &combined & &mask)
     }
 
-    /// Reads the matching rows of a file. Each column is read when a term needs it, only for the rows that still match;
-    /// columns outside the condition are read last. `None` if this would save nothing.
+    /// Reads the matching rows of a file. Each column is read when a term needs it, and only for the rows that still
+    /// match. Columns that the condition does not use are read last. Returns `None` if this is no cheaper than reading
+    /// everything.
     ///
     /// # Errors
     /// When the file is missing or corrupt.
@@ -92,7 +93,7 @@ impl RowFilter {
                 Some(rows) if needed_columns.is_empty() => rows,
                 previous => {
                     let new_columns = view.read_part(&part, &needed_columns)?;
-                    // Reading more columns of rows that were already counted adds no new rows.
+                    // The rows were counted when their first columns were read, so only the bytes are added now.
                     let new_rows = previous.as_ref().map_or(new_columns.len(), |_| 0);
                     budget.add(new_rows as u64, new_columns.data_bytes() as u64);
                     match previous {

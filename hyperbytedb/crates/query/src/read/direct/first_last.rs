@@ -25,7 +25,7 @@ pub enum SeriesEnd {
 }
 
 impl SeriesEnd {
-    /// How close a time is to the end; larger is closer.
+    /// Maps a time to a score that is higher the closer the time is to this end of the series.
     pub fn closeness(self, time: i64) -> i64 {
         match self {
             SeriesEnd::First => !time,
@@ -34,7 +34,7 @@ impl SeriesEnd {
     }
 }
 
-/// The end that contains every requested value; `None` if the scan needs other rows too.
+/// Returns the end of the series to read if all calls are `first` or all are `last`; `None` if other rows are needed.
 #[must_use]
 pub fn required_end(output: &ScanOutput) -> Option<SeriesEnd> {
     let ScanOutput::Aggregates {
@@ -72,8 +72,8 @@ pub enum RowSource {
 
 /// Reads the first or last rows of all series, and possibly more.
 ///
-/// Sources are read in order of how close they get to `end`. Once a series has a value in every column, sources that
-/// are further from `end` are skipped for it. If all hosts report regularly, only the last of many files is read.
+/// Sources are read starting with the one closest to `end`. Once a series has a value in every column, it is not read
+/// from sources that are further from `end`. If all hosts report regularly, only the last of many files is read.
 ///
 /// # Errors
 /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
@@ -186,7 +186,7 @@ pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
 struct CompletedSeries {
     end: SeriesEnd,
     column_count: usize,
-    /// For each series, the closeness at which all of its columns have a value.
+    /// For each series, how far from the end one must read to find a value in every column, given as a closeness.
     closeness: HashMap<SeriesId, i64>,
 }
 
@@ -221,7 +221,7 @@ impl CompletedSeries {
         }
     }
 
-    /// Removes and returns the series that cannot gain anything from a source of this closeness.
+    /// Removes and returns the series whose values are all closer to the end than `source_closeness`.
     fn take_completed(&mut self, source_closeness: i64) -> SeriesSet {
         let mut done = SeriesSet::new();
         self.closeness.retain(|series, closeness| {
@@ -235,8 +235,8 @@ impl CompletedSeries {
     }
 }
 
-/// Reads the first or last row of each series in a unit. `None` if these rows are not enough: a field is null there,
-/// the times are outside the query's range, or the rows must be merged with others.
+/// Reads the first or last row of each series in a unit. Returns `None` if these rows are not enough, which is the case
+/// if one of them has a null field, is outside the query's time range or is in a merge window.
 ///
 /// # Errors
 /// When the file is missing or corrupt.
@@ -324,7 +324,7 @@ mod tests {
         assert!(covers_all_series(&rows(vec![], vec![]), 0, &[]));
     }
 
-    /// A series is complete only for sources that are further from the end than the values of all its columns.
+    /// A source can be skipped for a series only if every column already has a value closer to the end than the source.
     #[test]
     fn series_completes_once_every_column_has_value() {
         let mut input = rows(vec![1, 1, 2, 3], vec![Some(1), None, None, Some(4)]);

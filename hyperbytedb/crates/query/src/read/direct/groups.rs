@@ -2,7 +2,7 @@
 
 use storage::{ReadView, SeriesId, SeriesIndex, SeriesSet};
 
-/// The groups of a scan: the values of its dimensions, in order.
+/// The groups of a scan. Each group is one combination of the values of the `GROUP BY` tags.
 #[derive(Debug, Default)]
 pub struct SeriesGroups {
     /// The values of each group's dimensions, sorted.
@@ -29,7 +29,7 @@ impl Default for GroupMap {
 }
 
 impl SeriesGroups {
-    /// Groups the selected series of the view by the values of some tags.
+    /// Groups the selected series of the view by the values of the tags in `dimensions`.
     #[must_use]
     pub fn new(view: &ReadView, dimensions: &[String]) -> Self {
         let build = |series: &SeriesIndex| Self::from_index(series, view.selection(), dimensions);

@@ -21,7 +21,7 @@ const GROWTH_FACTOR: u64 = 16;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitScan {
     end: SeriesEnd,
-    /// The number of rows of each group.
+    /// The maximum number of rows to return for each group.
     limit: u64,
 }
 
@@ -56,8 +56,8 @@ impl LimitScan {
 
     /// Reads the rows, and possibly more.
     ///
-    /// Sources are read in order of how close they get to the end. Once a group has enough rows, sources that are
-    /// further from the end are skipped for it.
+    /// Sources are read starting with the one closest to the requested end. Once a group has enough rows, it is not
+    /// read from sources that are further from that end.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
@@ -234,7 +234,7 @@ impl SourcePart for RunPart {
 struct GroupProgress<'a> {
     limit_scan: LimitScan,
     groups: &'a SeriesGroups,
-    /// The closeness of each group's best rows, closest first.
+    /// For each group, the closeness of the up to `limit` rows that are nearest to the end, closest first.
     closeness: HashMap<u32, Vec<i64>>,
     /// True for groups that need nothing from other sources.
     complete: Vec<bool>,
@@ -265,8 +265,8 @@ impl<'a> GroupProgress<'a> {
         }
     }
 
-    /// Marks the groups that cannot gain anything from a source of this closeness as complete. Returns true if there
-    /// were any.
+    /// Marks a group as complete if it already has `limit` rows that are closer to the end than `source_closeness`.
+    /// Returns true if any group was marked.
     fn mark_complete(&mut self, source_closeness: i64) -> bool {
         let open_groups = self.closeness.len();
         let (limit, complete) = (self.limit_scan.limit, &mut self.complete);

@@ -17,15 +17,15 @@ use crate::error::QueryError;
 use crate::read::cost::RANGE_ROWS;
 use crate::scan::{BatchStream, Scan, ScanOutput, TimeBounds};
 
-/// The maximum number of rows in a range that is filtered by fields. The filter usually removes most of them.
+/// The maximum number of rows in a range if the scan has a field filter. The filter usually removes most of them.
 const FILTERED_RANGE_ROWS: u64 = 8 * RANGE_ROWS;
 /// Ranges that exceed the memory limit are not split below this number of rows.
 const MIN_RANGE_ROWS: u64 = 1_000;
-/// The factor by which ranges shrink if the filtered rows of one exceed the memory limit.
+/// The factor by which a range shrinks if its rows still exceed the memory limit after filtering.
 const SHRINK_FACTOR: u64 = 4;
-/// The approximate number of rows in the first range if the rows of each group are limited.
+/// The approximate number of rows in the first range of a scan with a `LIMIT`.
 const FIRST_RANGE_ROWS: u64 = 50_000;
-/// The factor by which each next range of a limited scan may grow.
+/// In a scan with a `LIMIT`, each range may be this many times larger than the previous one.
 const GROWTH_FACTOR: u64 = 4;
 
 struct ScanRange {
@@ -47,7 +47,7 @@ struct RangeReader {
     pending: Vec<ScanRange>,
     /// The batches of the current range.
     batches: BatchStream,
-    /// The group that is read in time slices, and the number of rows that remain until its limit.
+    /// The group that is being read in time slices, and the number of rows that it may still return under its `LIMIT`.
     limited_group: Option<(usize, u64)>,
 }
 
@@ -167,7 +167,8 @@ impl RangeReader {
         Ok(())
     }
 
-    /// The row limit for the groups of a range; `None` if its group has reached the limit.
+    /// Returns the row limit for each group of a range. The outer `None` means that the range's only group has already
+    /// reached its limit.
     #[allow(clippy::option_option)]
     fn remaining_limit(&mut self, range: &ScanRange) -> Option<Option<u64>> {
         let ScanOutput::Rows {
@@ -189,7 +190,7 @@ impl RangeReader {
         }
     }
 
-    /// Splits a range that is too large, in reading order.
+    /// Splits a range that is too large. The parts are returned in the order in which they must be read.
     fn split(&self, range: &ScanRange, units: &ScanUnits, rows: u64) -> Vec<ScanRange> {
         let count = rows / range.max_rows + 1;
         let groups = range.groups.len();

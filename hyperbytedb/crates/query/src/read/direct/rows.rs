@@ -25,7 +25,7 @@ use crate::scan::{BatchStream, FieldRef, Scan, ScanOutput};
 /// The number of rows per batch, small enough to stay in the cache until the encoder reads them.
 const BATCH_ROWS: usize = 4_096;
 
-/// The memory of a row in addition to its fields: series, time and position.
+/// The bytes that a row needs in addition to its fields, for its series, time and position.
 const ROW_BYTES: usize = 40;
 
 /// The rows of one unit with the requested columns.
@@ -128,15 +128,15 @@ fn project_rows(
 }
 
 impl UnitRows {
-    /// The memory that the rows occupy, in bytes, including their sort keys. A column may be a slice of a run in
-    /// memory, the rest of which does not count.
+    /// The memory that the rows occupy, in bytes, including their sort keys. If a column is a slice of an in-memory
+    /// run, only the slice is counted.
     fn bytes(&self) -> usize {
         let fields = self.fields.iter();
         let fields = fields.map(|column| column.to_data().get_slice_memory_size().unwrap_or(0));
         self.times.len() * ROW_BYTES + fields.sum::<usize>()
     }
 
-    /// Removes rows without any of the fields.
+    /// Removes the rows in which all fields are null.
     fn without_empty_rows(self) -> Self {
         let fields = &self.fields;
         if fields.iter().any(|column| column.null_count() == 0) {
@@ -254,7 +254,8 @@ impl SeriesRanks {
     }
 }
 
-/// The leading text columns if all of them are tags. In that case they determine the order of the series themselves.
+/// Returns the tag keys of the leading text columns, or `None` if one of them is a field. If all are tags, ties between
+/// rows can be broken by ordering the series once.
 fn leading_tag_columns<'a>(
     output: &'a ScanOutput,
     text_indices: &[usize],

@@ -6,9 +6,9 @@ use storage::TimeSpan;
 
 use crate::scan::BucketInterval;
 
-/// The maximum size of a dense table that may be mostly empty.
+/// A dense table of up to this many cells is always allowed, even if it stays mostly empty.
 const MAX_MOSTLY_EMPTY_CELLS: usize = 1 << 22;
-/// The maximum size of a dense table for any number of rows.
+/// A dense table never has more cells than this, however many rows there are.
 const MAX_DENSE_CELLS: usize = 1 << 26;
 
 /// Assigns slot numbers to (group, bucket) pairs in the order in which they occur.
@@ -18,7 +18,8 @@ pub struct SlotTable {
     /// The start of the first bucket.
     origin: i64,
     bucket_count: usize,
-    /// The number of each slot plus one, or 0 for none. Untouched zero pages take no memory.
+    /// For each (group, bucket) pair, its slot number plus one, or 0 if it has no slot. Zeroed pages take no memory
+    /// until they are touched.
     dense: Vec<u32>,
     sparse: HashMap<(u32, i64), u32>,
     /// The group and the bucket start of each slot.
@@ -37,7 +38,7 @@ pub fn bucket_start(window: BucketInterval, time: i64) -> i64 {
 }
 
 impl SlotTable {
-    /// Creates slots for a number of groups and an approximate number of rows with times within `bounds`. Without a
+    /// Creates a table for `group_count` groups and about `rows` rows whose times are within `bounds`. Without a
     /// window, each group has a single bucket that starts at `min_time`.
     #[must_use]
     pub fn new(
@@ -82,8 +83,8 @@ impl SlotTable {
         }
     }
 
-    /// As [`SlotTable::bucket`], for a time after `last`, the end of another bucket. Faster if the time is in the next
-    /// bucket, which is the usual case.
+    /// Like [`SlotTable::bucket`], but faster if `time` is in the bucket right after `last`, which is the usual case.
+    /// `last` must be the last timestamp of an earlier bucket.
     #[must_use]
     pub fn bucket_after(&self, last: i64, time: i64) -> (i64, i64) {
         match self.window {
@@ -94,7 +95,7 @@ impl SlotTable {
         }
     }
 
-    /// The slot of a group and the bucket that starts at `start`.
+    /// Returns the slot for `group` and the bucket that starts at `start`. Assigns a new slot if there is none.
     pub fn slot(&mut self, group: u32, start: i64) -> usize {
         let next_slot = self.keys.len() as u32;
         let slot = if self.dense.is_empty() {

@@ -169,7 +169,7 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for DistributionAc
     }
 }
 
-/// The result of a slot, and its index among the equal values in scan order.
+/// The result value of a slot, and which occurrence of that value it is, counted from 0 in scan order.
 type TargetValue<V> = Option<(V, usize)>;
 
 /// Finds the times of results whose values are known already.
@@ -262,7 +262,8 @@ impl Moments {
         }
     }
 
-    /// Chan, Golub, LeVeque: Updating Formulae and a Pairwise Algorithm for Computing Sample Variances, 1979.
+    /// Merges the moments of two sets of values. The formula is from Chan, Golub and LeVeque, "Updating Formulae and a
+    /// Pairwise Algorithm for Computing Sample Variances", 1979.
     fn add(&mut self, other: Self) {
         if self.count == 0.0 {
             *self = other;

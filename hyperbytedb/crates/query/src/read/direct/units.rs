@@ -1,5 +1,5 @@
-//! Splits the filtered rows of a scan into units that threads process one by one: rows from files, from memory, and
-//! merged rows where sources overlap.
+//! Splits a scan into units of work that threads process independently. A unit holds rows from a file, rows from
+//! memory, or merged rows from sources that overlap.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,13 +26,13 @@ use crate::read::open::open_view;
 use crate::scan::{AggregateCall, Scan, ScanOutput};
 use crate::scan_budget::ScanBudget;
 
-/// The maximum factor by which a function is slower if it must retain the values.
+/// How much slower an aggregate is, at worst, if it must buffer its values.
 const SLOW_AGGREGATE_FACTOR: u64 = 8;
 
 /// A unit of work: rows that are read together.
 pub enum ScanUnit {
     File(FilePart),
-    /// Series of files that overlap with other sources.
+    /// Some series of files that overlap other sources and may need merging.
     Merge(MergePart),
     Run(RunPart),
     /// A time slice in which sources overlap.
@@ -43,13 +43,13 @@ pub enum ScanUnit {
 pub struct ScanUnits {
     pub view: ReadView,
     pub layout: ColumnLayout,
-    /// Empty if only rows at the ends of series are read, because those units are listed on demand.
+    /// Empty if only the first or last rows of each series are read. In that case units are created on demand.
     pub list: Vec<ScanUnit>,
     /// The approximate number of rows in all units.
     pub rows: u64,
     /// The number of threads that read the units.
     pub threads: usize,
-    /// The end of each series that contains every requested value.
+    /// Set if the scan needs only the first or only the last values of each series.
     end: Option<SeriesEnd>,
     /// Set if only the first or last rows of each group are needed.
     limit_scan: Option<LimitScan>,
@@ -58,8 +58,8 @@ pub struct ScanUnits {
 }
 
 impl ScanUnits {
-    /// Lists the units of a scan for at most `max_threads` threads, optionally restricted to some series in any order;
-    /// `None` if the measurement does not exist.
+    /// Lists the units of a scan for at most `max_threads` threads. If `series` is given, only those series are read;
+    /// the list need not be sorted. Returns `None` if the measurement does not exist.
     ///
     /// # Errors
     /// When the database or the policy does not exist, a file is missing or corrupt, or listing the units takes too
@@ -100,7 +100,7 @@ impl ScanUnits {
         let (list, rows) = match end {
             Some(_) => (Vec::new(), first_last::read_cost(view.series().len())),
             None if let Some(limit_scan) = limit_scan => (Vec::new(), limit_scan.max_rows(&view)),
-            // Rows that are only counted need not fit into the cache together.
+            // Counting reads few values, so its units can be larger than the CPU cache.
             None if filter.is_none() && counts::is_count_only(&scan.output) => {
                 Self::list_units(&view, view.separate_read_plan(), COUNT_UNIT_ROWS)?
             }
@@ -159,7 +159,7 @@ impl ScanUnits {
         Ok((list, rows))
     }
 
-    /// The cost of executing the scan, in rows that are added to a result.
+    /// The cost of executing the scan. One cost unit is the time to add one row to a result.
     #[must_use]
     pub fn cost(&self, output: &ScanOutput) -> u64 {
         match output {
@@ -172,7 +172,7 @@ impl ScanUnits {
         }
     }
 
-    /// The end of each series that contains every requested value.
+    /// The end of each series to read, if the scan needs only first or only last values.
     #[must_use]
     pub fn end(&self) -> Option<SeriesEnd> {
         self.end
@@ -190,8 +190,8 @@ impl ScanUnits {
         self.filter.is_some()
     }
 
-    /// Reads one unit: rows in the view's time range that match the filter, as lists that are each sorted by series and
-    /// time.
+    /// Reads the rows of one unit that are in the view's time range and match the filter. Each returned set of rows is
+    /// sorted by series and time.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -265,7 +265,8 @@ impl ScanUnits {
         ends.unwrap_or_else(|| unit.read(columns))
     }
 
-    /// Returns a unit that can be read in place: it is in memory, and none of its rows must be filtered.
+    /// Returns the unit's run part if it can be read in place, which requires that it is in memory and needs no
+    /// filtering.
     #[must_use]
     pub fn as_in_place_run<'a>(&self, unit: &'a ScanUnit) -> Option<&'a RunPart> {
         match unit {
@@ -290,7 +291,7 @@ impl ScanUnits {
 /// Applies `work` to every unit on up to `threads` threads, and returns the results in the order of the units.
 ///
 /// # Errors
-/// The first error of any unit, or that of a stopped query.
+/// Returns the first error of any unit. Also fails if the query is cancelled or times out.
 pub fn map_units<T: Send>(
     units: &[ScanUnit],
     threads: usize,

@@ -20,8 +20,9 @@ use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput};
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
-/// Returns true if the reader can compute a leaf call, given a statement that satisfies [`has_one_table_per_measurement`]. It
-/// cannot for subqueries, values that are cast after reading, or buckets shifted by a daylight saving change.
+/// Returns true if the reader can compute a leaf call. It cannot if a source is a subquery, if the values are cast
+/// after reading, or if a daylight saving change shifts the buckets. The statement must satisfy
+/// [`has_one_table_per_measurement`].
 pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
     let tables_only = select
         .sources
@@ -29,7 +30,8 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         .all(|source| matches!(source, PlanSource::Table(_)));
     let is_field = !matches!(leaf.input.data_type, None | Some(DataType::Tag));
     let is_supported = match &leaf.function {
-        // A bucket without a percentile ends the output, and that can only be decided across all tables.
+        // A bucket that has rows but no percentile can end the output. With several tables, no single scan can tell
+        // where that happens.
         ReduceFunction::Percentile(percent) => {
             let is_single_source = || percent.can_have_value() && select.sources.len() == 1;
             has_numeric_input(leaf) && (percent.always_has_value() || is_single_source())
@@ -118,7 +120,8 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
     }
 }
 
-/// Returns true if the time of the point is needed: always for `top`, for selectors only without buckets.
+/// Returns true if the time of the selected point is needed. `top` always needs it; other selectors need it only
+/// without `GROUP BY time`.
 fn needs_time(leaf: &LeafCall) -> bool {
     let is_top = matches!(leaf.function, ReduceFunction::Top { .. });
     let is_selector = || {
@@ -185,7 +188,8 @@ pub(super) fn compute_groups<'a>(
     ))
 }
 
-/// Returns `None` if a function cannot be computed without the rows of a bucket.
+/// Pushes the leaf calls down to the reader for one table. Returns `None` if the reader found no result for a bucket
+/// that has rows. The caller must then compute the calls from the rows.
 fn push_down_table<'a>(
     table: &SourceTable,
     condition: Option<&Expr>,
@@ -263,15 +267,15 @@ fn push_down_table<'a>(
     }))))
 }
 
-/// Returns the calls for the reader, the position of each leaf's values, and pairs of columns: values that may be
-/// missing, and their counts.
+/// Returns the calls for the reader, the position of each leaf's values, and a list of (value, count) column pairs.
+/// There is one pair for each function that may have no result in a bucket that has rows.
 #[allow(clippy::type_complexity)]
 fn plan_reader_calls(
     table: &SourceTable,
     leaves: &[LeafCall],
 ) -> (Vec<AggregateCall>, Vec<LeafColumns>, Vec<(usize, usize)>) {
     let mut calls = DistinctList::default();
-    // The first column of each call, and the end of the last one.
+    // The index of each call's first column, followed by the total number of columns.
     let mut offsets = vec![0];
     let (mut leaf_columns, mut value_count_pairs) = (Vec::new(), Vec::new());
     for leaf in leaves {

@@ -76,8 +76,8 @@ pub(super) fn compute_groups<'a>(
     ))
 }
 
-/// Converts the points of a finer group to rows of the statement's group: the value, then the tags at `tag_indices`
-/// of the finer group's key.
+/// Converts the points of a subgroup to rows of the statement's group. Each row holds the value, followed by the tags
+/// at `tag_indices` in the subgroup's key.
 fn group_to_block(group: &GroupValues, outer_dimensions: usize, tag_indices: &[usize]) -> Block {
     let GroupKey { name, values } = &*group.key;
     let series = &group.leaves[0];

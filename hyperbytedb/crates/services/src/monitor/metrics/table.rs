@@ -10,7 +10,7 @@ use super::scrape::names;
 use super::{WRITE_BYTES, WRITE_SECONDS};
 use crate::statement_summary::metrics as summary;
 
-/// The type of a metric. A histogram has the upper bounds of its buckets.
+/// The type of a metric. `Histogram` holds the upper bounds of its buckets.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum MetricKind {
     Counter,

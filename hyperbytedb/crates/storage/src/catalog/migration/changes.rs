@@ -44,7 +44,7 @@ impl PrivilegeEdit {
 }
 
 impl PolicyChange {
-    /// These options, with those of `base` where none is given.
+    /// Returns these options, with each omitted one taken from `base`.
     #[must_use]
     pub fn with_defaults(&self, base: &PolicyChange) -> PolicyChange {
         PolicyChange {
@@ -59,7 +59,7 @@ impl PolicyChange {
 }
 
 impl Migration {
-    /// The record after a change; `None` if the change leaves it as it is.
+    /// Returns the record as updated by `change`, or `None` if the change does not affect it.
     ///
     /// # Errors
     /// When the change must not be made now.
@@ -174,7 +174,7 @@ impl Migration {
         match change {
             SchemaChange::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
             SchemaChange::DropUser { name } => *self.user(name) = reset(Ownership::Dropped),
-            // With `expected_hash`, a login replaces the hash and not the password.
+            // If `expected_hash` is set, a login is only rehashing the same password, which is not a client change.
             SchemaChange::SetPassword {
                 name,
                 hash,

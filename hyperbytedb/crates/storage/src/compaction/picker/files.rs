@@ -65,7 +65,7 @@ pub(super) fn total_rows(files: &[FileInfo]) -> u64 {
     files.iter().map(|file| file.rows).sum()
 }
 
-/// The first and the last time of some files.
+/// Returns the time range that covers all of `files`.
 pub(super) fn time_span(files: &[FileInfo]) -> TimeSpan {
     let from = files.iter().map(|file| file.min_time).min();
     let to = files.iter().map(|file| file.max_time).max();

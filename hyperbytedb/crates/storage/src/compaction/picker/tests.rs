@@ -8,7 +8,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::clock::Version;
 
-/// Nanoseconds, short enough for small tests.
+/// The partition length in nanoseconds. It is short to keep the tests small.
 const PARTITION: i64 = 100;
 const MINUTE_MS: u64 = 60_000;
 
@@ -29,7 +29,7 @@ fn version(now_ms: u64, counter: u64) -> Version {
     Version(now_ms << 22 | counter << 10)
 }
 
-/// A table of files whose rows are times, each with the version of its write.
+/// A model of a table. Each file maps the times of its rows to the versions of their writes.
 #[derive(Default)]
 struct TableModel {
     files: Vec<(FileInfo, BTreeMap<i64, Version>)>,
@@ -89,7 +89,7 @@ impl TableModel {
             .partition(|(info, _)| job.inputs.contains(&info.id));
         self.files = others;
         assert_eq!(inputs.len(), job.inputs.len());
-        // All rows of a file count with its latest version.
+        // Every row counts as having its file's highest version.
         let mut merged: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
         for (info, rows) in inputs {
             for (time, write_version) in rows {
@@ -142,8 +142,8 @@ impl TableModel {
     }
 }
 
-/// Applies writes of a few points each in the given order, with compactions in between, until nothing is left to
-/// compact.
+/// Applies small writes in the given order, with compactions in between, then compacts until nothing is left to do.
+/// Also returns whether the visible rows were correct after every compaction.
 fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, bool) {
     let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
@@ -152,7 +152,7 @@ fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, boo
     for (counter, (times, action)) in (1..).zip(writes) {
         // Each write has one version, and a flush contains several writes.
         unflushed.extend(times.iter().map(|time| (*time, version(now_ms, counter))));
-        // Small partitions share a file, either some or all of them.
+        // Some flushes put several partitions, or all of them, into one file.
         let span = match action {
             3 => 64 * PARTITION,
             4 => i64::MAX,
@@ -220,7 +220,7 @@ proptest! {
     }
 }
 
-/// Files with overlapping times and the given versions. Ids start at 1.
+/// Creates files with the given version ranges and time ranges. Ids start at 1.
 fn files_with_versions(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<FileInfo> {
     let pairs = versions.iter().zip(times);
     let files = (1..).zip(pairs).map(|(id, (versions, time))| FileInfo {
@@ -307,7 +307,7 @@ fn interleaved_file_prevents_compaction() {
         &outside,
         false
     ));
-    // A file that was written together with an input is compacted with it, or separately from both.
+    // The third file was written together with one of the inputs, so it must not be left out.
     assert!(!can_compact(&[(10, 10), (30, 30), (30, 30)], &gap, false));
     assert!(!can_compact(&[(10, 10), (30, 30), (10, 10)], &gap, false));
 }

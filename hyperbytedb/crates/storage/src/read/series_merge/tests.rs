@@ -1,4 +1,4 @@
-//! A streaming merge writes the same rows into a file as one merge of all rows at once.
+//! Tests that a streaming merge writes the same rows to a file as merging all rows at once does.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -36,7 +36,8 @@ fn columns() -> Vec<ColumnDef> {
     ]
 }
 
-/// The rows of one write: some hosts at a few different times, and one host at very many.
+/// Generates the rows of one write: a few points each for a random subset of the hosts. With `with_long_series`, one
+/// host gets thousands of points.
 fn batch(version: u64, with_long_series: bool, rng: &mut SeededRng) -> Rows {
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for id in 0..HOSTS as SeriesId {
@@ -132,7 +133,7 @@ fn tombstone(rng: &mut SeededRng) -> Arc<DatabaseTombstone> {
     Arc::new(DatabaseTombstone::new(tombstone).unwrap())
 }
 
-/// The same tombstones, by the series ids of this test.
+/// The reference implementation of the tombstone filter. It relies on series id `n` being the host `h{n}`.
 struct ModelTombstones<'a>(&'a [Arc<DatabaseTombstone>]);
 
 fn is_hidden(tombstone: &DatabaseTombstone, series: SeriesId, time: i64, version: Version) -> bool {
@@ -164,7 +165,7 @@ impl TombstoneFilter for ModelTombstones<'_> {
     }
 }
 
-/// By series and time: the version of the row, and each value with its own version.
+/// Maps (series, time) to the row's version and its values, each with its own version.
 type PointMap = BTreeMap<(SeriesId, i64), (Version, Vec<(ColumnId, String, Version)>)>;
 
 fn point_map(rows: &Rows) -> PointMap {
@@ -207,7 +208,7 @@ fn read_all(data_files: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Ro
         .unwrap()
 }
 
-/// Merges files and a run into one file by a streaming merge, and returns its contents.
+/// Merges files and a run into one file by a streaming merge, and returns its catalog entry.
 fn merge_to_file(
     merge_spec: SeriesMergeSpec<'_>,
     path: &str,
@@ -231,7 +232,7 @@ fn merge_to_file(
         ),
         keep_versions,
         group_rows,
-        // Small enough that some groups have to wait in a scratch file.
+        // Small enough that some groups are spilled to a scratch file.
         group_bytes: 8 * group_rows,
         clean_seq: 0,
         partition_ns: None,

@@ -115,7 +115,7 @@ fn truncation_frees_disk_space() {
     assert_eq!(replayed_sequences(&wal, 601), [601]);
 }
 
-/// Creating the segment again would fail, since it exists.
+/// The WAL must reuse the segment, because creating a column family that already exists fails.
 #[test]
 fn empty_segment_left_by_crash_is_reused() {
     let directory = tempfile::tempdir().unwrap();

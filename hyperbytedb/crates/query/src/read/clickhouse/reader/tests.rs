@@ -103,7 +103,7 @@ fn read_view_is_held_until_scan_ends() {
     assert!(finished_view.upgrade().is_some());
     drop(batches);
 
-    // Drops this scan before it has been read.
+    // Drop the second scan before it has been read to the end.
     let (abandoned_view, mut batches) = start();
     assert!(batches.next().is_some_and(|batch| batch.is_ok()));
     assert!(abandoned_view.upgrade().is_some());
