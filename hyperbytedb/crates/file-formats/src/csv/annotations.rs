@@ -269,7 +269,7 @@ fn keep_single_role(columns: &mut [CsvColumn], role: ColumnRole, flux_name: &str
         if has_role(column) && Some(index) != retained_index {
             column.role = ColumnRole::Field;
             column.note = Some(format!(
-                "column {:?} is stored as a string field, because a later column has the same role",
+                "column {:?} is stored as a string field, because another column has the same role",
                 column.name
             ));
         }
