@@ -199,6 +199,39 @@ fn restore_replaces_only_its_own_bucket() {
     assert_eq!(query_results(&sandbox.start()), backed_up);
 }
 
+#[test]
+fn inspect_tells_evicted_files_from_missing_ones() {
+    let Some(service) = S3Service::s3s() else {
+        return;
+    };
+    let sandbox = s3_sandbox(&service).with("storage.s3", "cache_max_mb", "0");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1600000000000000000");
+    let marker = wait::until("the file is evicted", TIMEOUT, || {
+        let marker = sandbox.data_files(".parquet.away").pop();
+        marker.filter(|_| sandbox.data_files(".parquet").is_empty())
+    });
+    node.kill();
+    let (is_success, output) = run_offline(&sandbox, &["inspect", "orphans"]);
+    assert!(is_success && output.contains("missing: 0"), "{output}");
+    let (is_success, output) = run_offline(&sandbox, &["inspect", "verify"]);
+    assert!(output.contains("0 corrupt or missing"), "{output}");
+    assert!(
+        !is_success && output.contains("not checked: 1 file"),
+        "{output}"
+    );
+
+    fs::remove_file(marker).unwrap();
+    for subcommand in ["orphans", "verify"] {
+        let (is_success, output) = run_offline(&sandbox, &["inspect", subcommand]);
+        let is_named = output
+            .lines()
+            .any(|line| line.contains("missing") && line.contains(".parquet"));
+        assert!(!is_success && is_named, "{output}");
+    }
+}
+
 /// When data exceeds the local cache limit, the oldest files exist only in the bucket. Both executors must read them.
 #[test]
 fn evicted_files_are_read_from_bucket() {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
 use client::output::{
-    CommandError, fail, format_bytes, format_count, format_time, print, print_json,
+    CommandError, EXIT_PARTIAL, fail, format_bytes, format_count, format_time, print, print_json,
 };
 use config::Config;
 use influxql::format_duration;
@@ -76,15 +76,19 @@ pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
         InspectSubcommand::Bucket { read } => {
             s3_mirror::inspect_bucket(config, read).map(|report| {
                 print_report(command, &report, s3_mirror::BucketReport::to_text);
-                report.is_intact()
+                exit_code(report.is_intact())
             })
         }
         _ => inspect_local(command, &config.engine(), &scratch.0).map_err(CommandError::from),
     };
-    match result {
-        Ok(true) => ExitCode::SUCCESS,
-        Ok(false) => ExitCode::FAILURE,
-        Err(error) => fail(&error),
+    result.unwrap_or_else(|error| fail(&error))
+}
+
+fn exit_code(is_intact: bool) -> ExitCode {
+    if is_intact {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 
@@ -92,9 +96,9 @@ fn inspect_local(
     command: &InspectCommand,
     config: &EngineConfig,
     scratch: &Path,
-) -> Result<bool, StorageError> {
+) -> Result<ExitCode, StorageError> {
     let open = || Inspector::open(config, scratch);
-    Ok(match &command.subcommand {
+    let is_intact = match &command.subcommand {
         InspectSubcommand::Parquet { file } => {
             print_report(command, &inspect_file(file)?, format_file);
             true
@@ -113,10 +117,11 @@ fn inspect_local(
             print_report(command, &orphans, format_orphans);
             orphans.missing.is_empty()
         }
-        InspectSubcommand::Verify => verify(command, &open()?)?,
+        InspectSubcommand::Verify => return verify(command, &open()?),
         // The bucket is not on this disk.
         InspectSubcommand::Bucket { .. } => true,
-    })
+    };
+    Ok(exit_code(is_intact))
 }
 
 fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&T) -> String) {
@@ -127,13 +132,18 @@ fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&
     }
 }
 
-fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, StorageError> {
+fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, StorageError> {
     let (mut file_count, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
+    let mut evicted_count = 0_u64;
     inspector.verify(&mut |verification: FileVerification| {
+        if verification.verdict == FileVerdict::Evicted {
+            evicted_count += 1;
+            return true;
+        }
         file_count += 1;
         bytes_read += verification.bytes;
         let problem = match &verification.verdict {
-            FileVerdict::Good | FileVerdict::Readable => return true,
+            FileVerdict::Good | FileVerdict::Readable | FileVerdict::Evicted => return true,
             FileVerdict::Corrupt { message } => message.as_str(),
             FileVerdict::Missing => "missing",
         };
@@ -146,9 +156,9 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, Stora
     })?;
     let is_intact = bad_files.is_empty();
     if command.json {
-        print_json(
-            &serde_json::json!({ "files": file_count, "bytes": bytes_read, "damaged": bad_files }),
-        );
+        print_json(&serde_json::json!({
+            "files": file_count, "bytes": bytes_read, "damaged": bad_files, "evicted": evicted_count,
+        }));
     } else {
         let bad_count = bad_files.len();
         print(&format!(
@@ -156,8 +166,17 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<bool, Stora
             format_count(file_count, "file"),
             format_bytes(bytes_read)
         ));
+        if evicted_count > 0 {
+            print(&format!(
+                "not checked: {} only in the bucket; run `hyperbytedb inspect bucket --read`\n",
+                format_count(evicted_count, "file")
+            ));
+        }
     }
-    Ok(is_intact)
+    if is_intact && evicted_count > 0 {
+        return Ok(ExitCode::from(EXIT_PARTIAL));
+    }
+    Ok(exit_code(is_intact))
 }
 
 /// Appends a line to a string. Ignores the result, because writing to a string cannot fail.

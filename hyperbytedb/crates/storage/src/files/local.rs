@@ -198,6 +198,12 @@ impl LocalStore {
         self.path(&format!("{relative_path}{EVICTED_SUFFIX}"))
     }
 
+    /// Returns true if a file is recorded as being in the S3 bucket.
+    #[must_use]
+    pub fn has_eviction_marker(&self, relative_path: &str) -> bool {
+        self.marker_path(relative_path).is_file()
+    }
+
     /// Durably records that files exist in the S3 bucket, whether or not they are also on this disk.
     ///
     /// # Errors

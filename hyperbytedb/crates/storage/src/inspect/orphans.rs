@@ -63,7 +63,8 @@ impl Inspector {
                 report.recent.push(path);
             }
         }
-        let exists = |path: &&str| self.store.path(path).is_file();
+        let exists =
+            |path: &&str| self.store.path(path).is_file() || self.store.has_eviction_marker(path);
         let missing: Vec<&str> = cataloged
             .iter()
             .filter(|path| !exists(path))

@@ -37,6 +37,8 @@ pub enum FileVerdict {
     },
     /// The file is in the catalog but does not exist.
     Missing,
+    /// The file is only in the S3 bucket, so it was not checked.
+    Evicted,
 }
 
 impl Inspector {
@@ -69,6 +71,9 @@ impl Inspector {
     /// Returns `None` if the file was compacted or removed in the meantime.
     fn verify_file(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
         let Ok(reader) = self.store.open_file(&file.path) else {
+            if self.store.has_eviction_marker(&file.path) {
+                return Ok(Some(FileVerdict::Evicted));
+            }
             let records = CatalogRecords::load(&self.open_catalog()?)?;
             let is_in_catalog = records.paths().any(|path| path == file.path);
             return Ok(is_in_catalog.then_some(FileVerdict::Missing));
