@@ -238,7 +238,8 @@ impl FileReader<'_> {
             }
             // The rows belong to one series, so their times are ascending.
             let from = times[start..].partition_point(|row_time| *row_time < time.first);
-            let to = times[start..].partition_point(|row_time| *row_time <= time.last);
+            let to =
+                from + times[start + from..].partition_point(|row_time| *row_time <= time.last);
             times.truncate(start + to);
             times.drain(start..start + from);
             if from < to {

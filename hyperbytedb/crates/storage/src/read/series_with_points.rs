@@ -62,7 +62,7 @@ impl PointSources<'_> {
     }
 
     fn overlaps(&self, min: i64, max: i64) -> bool {
-        self.time.overlaps(TimeSpan::new(min, max))
+        !self.time.is_empty() && self.time.overlaps(TimeSpan::new(min, max))
     }
 
     /// Adds the candidate series that have a row in the time range.

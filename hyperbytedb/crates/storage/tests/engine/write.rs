@@ -503,3 +503,25 @@ fn points_are_flushed_after_flush_age() {
         std::thread::yield_now();
     }
 }
+
+#[test]
+fn reversed_time_range_finds_no_series_in_files() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| ());
+    for time in [0, 10, 20, 30, 40] {
+        write(
+            &engine,
+            batch("cpu", &[("a", time, &[("v", Value::Int(1))])]),
+        );
+    }
+    engine.flush().unwrap();
+    let view = engine
+        .read_view(&table("cpu"), TimeSpan::new(31, 9))
+        .unwrap()
+        .unwrap();
+    assert!(
+        view.series_with_points(&view.table.series())
+            .unwrap()
+            .is_empty()
+    );
+}
