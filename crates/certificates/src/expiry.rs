@@ -1,12 +1,19 @@
 //! Reads the expiry time of a certificate, which the TLS library checks but does not return.
 
-use x509_cert::certificate::{CertificateInner, Raw};
-use x509_cert::der::Decode;
+use x509_cert::der::{AnyRef, Decode, Encode, Tag, Tagged};
+use x509_cert::time::Time;
 
 /// The expiry time of a certificate in seconds since 1970; `None` if it cannot be read.
 pub fn expiry_time(certificate: &[u8]) -> Option<i64> {
-    let certificate = CertificateInner::<Raw>::from_der(certificate).ok()?;
-    let not_after = certificate.tbs_certificate.validity.not_after;
+    // Only this one field is decoded. The library's `Certificate` rejects some certificates that TLS clients accept,
+    // such as those that are valid from before 1970.
+    let elements = |sequence| AnyRef::decode_as::<Vec<AnyRef<'_>>>(sequence).ok();
+    let signed_part = *elements(AnyRef::from_der(certificate).ok()?)?.first()?;
+    // The signature algorithm and the issuer precede the validity (RFC 5280, section 4.1).
+    let fields = elements(signed_part)?.into_iter();
+    let validity = fields.filter(|field| field.tag() == Tag::Sequence).nth(2)?;
+    let not_after = elements(validity)?.get(1)?.to_der().ok()?;
+    let not_after = Time::from_der(&not_after).ok()?;
     i64::try_from(not_after.to_unix_duration().as_secs()).ok()
 }
 
@@ -50,5 +57,15 @@ UQIgCb+56byvIg6hAWtK1GALuIEbBQ==
                 assert_eq!(expiry_time(&certificate[..length]), None);
             }
         }
+    }
+
+    #[test]
+    fn expiry_is_read_when_validity_starts_before_1970() {
+        let mut der = CertificateDer::from_pem_slice(UTC_TIME.as_bytes())
+            .unwrap()
+            .to_vec();
+        let not_before = der.windows(6).position(|date| date == b"261226").unwrap();
+        der[not_before..not_before + 2].copy_from_slice(b"69");
+        assert_eq!(expiry_time(&der), Some(2_113_626_446));
     }
 }
