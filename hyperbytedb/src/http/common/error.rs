@@ -154,6 +154,7 @@ impl HttpError {
             HttpError::Auth(_) => StatusCode::UNAUTHORIZED,
             HttpError::Prometheus(error) => match error {
                 PrometheusError::Query(_) => StatusCode::INTERNAL_SERVER_ERROR,
+                PrometheusError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
                 _ => StatusCode::BAD_REQUEST,
             },
             HttpError::UnsupportedMediaType(_) | HttpError::UnsupportedEncoding(_) => {
@@ -344,6 +345,13 @@ fn replication_status(error: &ReplicationError) -> StatusCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn oversized_prometheus_request_gets_413() {
+        let error = HttpError::Prometheus(PrometheusError::TooLarge(1));
+        let response = error.to_response(ResponseFormat::default());
+        assert_eq!(response.status(), StatusCode::PAYLOAD_TOO_LARGE);
+    }
 
     #[test]
     fn backpressure_is_503_with_retryable_message() {

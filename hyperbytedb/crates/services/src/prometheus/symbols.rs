@@ -19,27 +19,32 @@ pub struct SymbolRequest {
     pub histograms: BTreeSet<String>,
 }
 
-/// `io.prometheus.write.v2.Request`.
-#[derive(Message)]
-struct WireRequest {
-    #[prost(string, repeated, tag = "4")]
-    symbols: Vec<String>,
-    /// Slices of the body. They are decoded one at a time, so that series without samples do not accumulate.
-    #[prost(bytes = "bytes", repeated, tag = "5")]
-    timeseries: Vec<Bytes>,
-}
+/// The messages, under the protocol's names because decoding errors quote them.
+mod v2 {
+    use super::{Bytes, Message, Sample};
 
-/// `io.prometheus.write.v2.TimeSeries`.
-#[derive(Message)]
-struct WireSeries {
-    /// Indices into the symbol table. Each label uses two: one for its name and one for its value.
-    #[prost(uint64, repeated, tag = "1")]
-    label_refs: Vec<u64>,
-    #[prost(message, repeated, tag = "2")]
-    samples: Vec<Sample>,
-    /// A repeated field in the protocol, but only its presence matters here.
-    #[prost(message, optional, tag = "3")]
-    histogram: Option<()>,
+    /// `io.prometheus.write.v2.Request`.
+    #[derive(Message)]
+    pub struct Request {
+        #[prost(string, repeated, tag = "4")]
+        pub symbols: Vec<String>,
+        /// Slices of the body. They are decoded one at a time, so that series without samples do not accumulate.
+        #[prost(bytes = "bytes", repeated, tag = "5")]
+        pub timeseries: Vec<Bytes>,
+    }
+
+    /// `io.prometheus.write.v2.TimeSeries`.
+    #[derive(Message)]
+    pub struct TimeSeries {
+        /// Indices into the symbol table. Each label uses two: one for its name and one for its value.
+        #[prost(uint64, repeated, tag = "1")]
+        pub label_refs: Vec<u64>,
+        #[prost(message, repeated, tag = "2")]
+        pub samples: Vec<Sample>,
+        /// A repeated field in the protocol, but only its presence matters here.
+        #[prost(message, optional, tag = "3")]
+        pub histogram: Option<()>,
+    }
 }
 
 impl SymbolRequest {
@@ -49,7 +54,7 @@ impl SymbolRequest {
     /// # Errors
     /// When the body is invalid or too large.
     pub fn decode(body: &[u8], limit: usize) -> Result<Self, PrometheusError> {
-        let wire = WireRequest::decode(Bytes::from(decompress(body, limit)?))?;
+        let wire = v2::Request::decode(Bytes::from(decompress(body, limit)?))?;
         let symbol = |reference: u64| {
             let symbol = usize::try_from(reference)
                 .ok()
@@ -59,7 +64,7 @@ impl SymbolRequest {
         let mut request = SymbolRequest::default();
         let mut label_bytes = 0;
         for series in &wire.timeseries {
-            let series = WireSeries::decode(&**series)?;
+            let series = v2::TimeSeries::decode(&**series)?;
             let (pairs, rest) = series.label_refs.as_chunks::<2>();
             if let [unpaired] = rest {
                 return Err(PrometheusError::MissingSymbol(*unpaired));
@@ -81,7 +86,7 @@ impl SymbolRequest {
         Ok(request)
     }
 
-    fn add(&mut self, series: WireSeries, labels: Vec<Label>) {
+    fn add(&mut self, series: v2::TimeSeries, labels: Vec<Label>) {
         if series.histogram.is_some() {
             let name = labels.iter().find(|label| label.name == NAME_LABEL);
             self.histograms
