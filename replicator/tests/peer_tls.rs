@@ -1,4 +1,4 @@
-//! Tests TLS between nodes, with certificates as operators create them.
+//! Tests TLS between nodes, with the kinds of certificates that operators create.
 
 #![allow(clippy::unwrap_used)]
 

@@ -57,7 +57,7 @@ A configuration file only needs the keys that differ from the defaults:
     bind_address = \"0.0.0.0\"
     port = 9086
 
-Unknown keys are errors. All errors are reported at once, each with its key. If you set a key that has no effect, both
+Unknown keys are errors. Each error names its key. If you set a key that has no effect, both
 the log and `config check` tell you so.
 
 - `hyperbytedb config check` checks a configuration.

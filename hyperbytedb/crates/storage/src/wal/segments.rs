@@ -354,7 +354,7 @@ impl Wal {
     }
 
     /// Records how far the WAL is truncated. The record itself hardly matters, but flushing it makes RocksDB start a
-    /// new file of its own log and remove the old ones that only dropped segments needed.
+    /// new internal log file and delete the old ones, which were needed only by segments that no longer exist.
     fn record_truncation(&self, through: u64, has_legacy: bool) -> Result<()> {
         let end = entry_key(through.saturating_add(1));
         let entries = has_legacy.then_some((entry_key(0), end));

@@ -116,7 +116,7 @@ fn time_patterns_are_applied_or_rejected() {
         ("%Y-%m-%d %M", "no hour"),
         ("%Y-%m-%d %H:%m:%S", "no minute"),
         ("%Y-%d", "month"),
-        ("%s %H", "whole time"),
+        ("%s %H", "complete timestamp"),
         ("soon", "with a year"),
     ] {
         assert_rejected(
