@@ -1,0 +1,216 @@
+//! The messages on the control socket.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use prost::{Enumeration, Message, Oneof};
+
+/// A message from the node.
+#[derive(Clone, PartialEq, Message)]
+pub struct NodeMessage {
+    #[prost(oneof = "Request", tags = "1, 2, 3")]
+    pub request: Option<Request>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub enum Request {
+    #[prost(message, tag = "1")]
+    Start(Start),
+    #[prost(message, tag = "2")]
+    Run(Run),
+    #[prost(message, tag = "3")]
+    ScanOpened(ScanOpened),
+}
+
+/// A message from the engine.
+#[derive(Clone, PartialEq, Message)]
+pub struct EngineMessage {
+    #[prost(oneof = "Event", tags = "1, 2, 3")]
+    pub event: Option<Event>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub enum Event {
+    #[prost(message, tag = "1")]
+    OpenScan(OpenScan),
+    /// The next bytes of the formatted result.
+    #[prost(bytes, tag = "2")]
+    Output(Bytes),
+    #[prost(message, tag = "3")]
+    Done(Done),
+}
+
+/// The first message. The engine's working directory is empty and is the only one that it may write to.
+#[derive(Clone, PartialEq, Message)]
+pub struct Start {
+    #[prost(uint32, tag = "1")]
+    pub protocol_version: u32,
+    /// Whether to confine the process with Landlock and seccomp, and to refuse to start without them.
+    #[prost(bool, tag = "2")]
+    pub sandbox: bool,
+    #[prost(uint64, tag = "3")]
+    pub memory_bytes_max: u64,
+    /// The most bytes that sorts, joins and aggregations may write to disk.
+    #[prost(uint64, tag = "4")]
+    pub spill_bytes_max: u64,
+    #[prost(uint32, tag = "5")]
+    pub threads: u32,
+    /// Turns off every check above the sandbox. Only tests of the sandbox set this; a node never does.
+    #[prost(bool, tag = "6")]
+    pub skip_statement_checks: bool,
+}
+
+/// Applies `changes`, then runs one statement.
+#[derive(Clone, PartialEq, Message)]
+pub struct Run {
+    #[prost(message, optional, tag = "1")]
+    pub changes: Option<CatalogChanges>,
+    /// The statement as the user sent it. Any `FORMAT` clause in it is replaced by `format`.
+    #[prost(string, tag = "2")]
+    pub text: String,
+    /// The name of a ClickHouse output format.
+    #[prost(string, tag = "3")]
+    pub format: String,
+    /// The current database, or empty for none.
+    #[prost(string, tag = "4")]
+    pub database: String,
+    /// Values for `{name:Type}` placeholders, in ClickHouse's escaped text format.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub parameters: BTreeMap<String, String>,
+    /// ClickHouse settings for this statement. They come from the user.
+    #[prost(btree_map = "string, string", tag = "6")]
+    pub settings: BTreeMap<String, String>,
+    /// Scans every row, whatever the statement's conditions are.
+    #[prost(bool, tag = "7")]
+    pub skip_pushdown: bool,
+}
+
+/// Changes to the engine's databases and views, applied in the order of the fields.
+#[derive(Clone, PartialEq, Message)]
+pub struct CatalogChanges {
+    /// The ids of tables to drop.
+    #[prost(uint32, repeated, tag = "1")]
+    pub drop_tables: Vec<u32>,
+    #[prost(string, repeated, tag = "2")]
+    pub drop_databases: Vec<String>,
+    #[prost(string, repeated, tag = "3")]
+    pub create_databases: Vec<String>,
+    #[prost(message, repeated, tag = "4")]
+    pub create_tables: Vec<Table>,
+}
+
+/// A measurement as SQL sees it.
+#[derive(Clone, PartialEq, Message)]
+pub struct Table {
+    /// Never reused within one engine process.
+    #[prost(uint32, tag = "1")]
+    pub id: u32,
+    #[prost(string, tag = "2")]
+    pub database: String,
+    #[prost(string, tag = "3")]
+    pub name: String,
+    /// The time column comes first. Other messages refer to a column by its index.
+    #[prost(message, repeated, tag = "4")]
+    pub columns: Vec<Column>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub struct Column {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(enumeration = "ColumnType", tag = "2")]
+    pub column_type: i32,
+}
+
+/// The type of a column, with its Arrow type in a scan and its type in SQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+pub enum ColumnType {
+    /// `Timestamp(Nanosecond, "UTC")` without nulls; `DateTime64(9, 'UTC')`.
+    Time = 0,
+    /// `Dictionary(Int32, Utf8)` without nulls; `LowCardinality(String)`. A missing tag is the empty string.
+    Tag = 1,
+    /// `Float64`; `Nullable(Float64)`.
+    Float = 2,
+    /// `Int64`; `Nullable(Int64)`.
+    Integer = 3,
+    /// `UInt64`; `Nullable(UInt64)`.
+    Unsigned = 4,
+    /// `Boolean`; `Nullable(Bool)`.
+    Boolean = 5,
+    /// `Utf8`; `Nullable(String)`.
+    String = 6,
+}
+
+/// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.
+#[derive(Clone, PartialEq, Message)]
+pub struct OpenScan {
+    /// Repeated in [`ScanOpened`].
+    #[prost(uint32, tag = "1")]
+    pub scan_id: u32,
+    #[prost(uint32, tag = "2")]
+    pub table_id: u32,
+    /// Column indexes, at least one. The stream has these columns in this order.
+    #[prost(uint32, repeated, tag = "3")]
+    pub columns: Vec<u32>,
+    /// A row is needed if it is in any of these ranges. They may overlap; each row is sent once.
+    #[prost(message, repeated, tag = "4")]
+    pub ranges: Vec<ScanRange>,
+}
+
+/// The rows in a time range whose tags satisfy all of the conditions.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct ScanRange {
+    /// In nanoseconds, inclusive.
+    #[prost(sint64, tag = "1")]
+    pub min_time: i64,
+    /// In nanoseconds, inclusive.
+    #[prost(sint64, tag = "2")]
+    pub max_time: i64,
+    #[prost(message, repeated, tag = "3")]
+    pub tags: Vec<TagCondition>,
+}
+
+impl ScanRange {
+    pub const ALL: Self = Self {
+        min_time: i64::MIN,
+        max_time: i64::MAX,
+        tags: Vec::new(),
+    };
+}
+
+/// A tag has one of `values`. The empty string stands for a missing tag.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct TagCondition {
+    #[prost(uint32, tag = "1")]
+    pub column: u32,
+    #[prost(string, repeated, tag = "2")]
+    pub values: Vec<String>,
+}
+
+/// Comes with the socket that carries the rows. If a scan fails, the node kills the engine before it closes that socket,
+/// since the engine would take the end of the stream for the end of the table.
+#[derive(Clone, PartialEq, Message)]
+pub struct ScanOpened {
+    #[prost(uint32, tag = "1")]
+    pub scan_id: u32,
+}
+
+/// Ends the start of the engine, or a statement.
+#[derive(Clone, PartialEq, Message)]
+pub struct Done {
+    #[prost(message, optional, tag = "1")]
+    pub error: Option<EngineError>,
+    /// The engine's state is uncertain, so it must not run another statement.
+    #[prost(bool, tag = "2")]
+    pub must_restart: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct EngineError {
+    /// ClickHouse's error code, such as 62 for a syntax error.
+    #[prost(uint32, tag = "1")]
+    pub code: u32,
+    /// Without the `Code: N. DB::Exception:` prefix. Positions refer to the text that the user sent.
+    #[prost(string, tag = "2")]
+    pub message: String,
+}
