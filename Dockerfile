@@ -1,4 +1,5 @@
-# Images of one file: `hyperbytedb` (the default), `replicator`, and `s3`, a service to try buckets with.
+# Images of one file: `hyperbytedb` (the default), `slim` (the same without SQL or a shell), `replicator`, and `s3`, a
+# service to try buckets with.
 #
 #   docker build .                                    compiles inside, which takes long
 #   make image                                        takes what `make build` made
@@ -61,10 +62,50 @@ EXPOSE 8014
 ENTRYPOINT ["/bin/sh", "-euc", "mkdir -p \"$S3_BUCKET\"; exec s3s-fs --host 0.0.0.0 --port 8014 \
     --access-key \"$S3_ACCESS_KEY_ID\" --secret-key \"$S3_SECRET_ACCESS_KEY\" ."]
 
+# The node and the few files of the base that it needs. All of Debian would take more than half of the 150 MB that this
+# image may have. The records of the packages are kept for their licences and for vulnerability scanners.
+FROM runtime AS slim-files
+USER root
+COPY --from=binaries /src/dist/hyperbytedb /slim/usr/bin/
+RUN cp --parents --dereference $(ldd /slim/usr/bin/hyperbytedb | grep -o '/[^ ]*') \
+        /etc/passwd /etc/group /etc/nsswitch.conf /etc/os-release /etc/debian_version \
+        /etc/ssl/certs/ca-certificates.crt /slim \
+    && install -d -m 1777 /slim/tmp \
+    && install -d /slim/run /slim/var/lib/dpkg/status.d \
+    && install -d -o 1500 -g 1500 /slim/var/lib/hyperbytedb /slim/var/lib/hyperbytedb-replicator \
+        /slim/var/lib/hyperbytedb-tls /slim/run/hyperbytedb \
+    && ln -s hyperbytedb /slim/var/lib/influxdb \
+    && for package in ca-certificates libc6 libgcc-s1 libstdc++6; do \
+        dpkg-query --status $package >/slim/var/lib/dpkg/status.d/$package || exit; \
+        licence=/usr/share/doc/$package/copyright; \
+        [ ! -e $licence ] || install -D -m 644 $licence /slim$licence || exit; \
+    done
+
+# A stage inherits from one base only, so this repeats the settings of `runtime` and `hyperbytedb`. A test compares them.
+FROM scratch AS slim
+COPY --from=slim-files /slim/ /
+WORKDIR /var/lib/hyperbytedb
+USER 1500:1500
+STOPSIGNAL SIGTERM
+LABEL org.opencontainers.image.title="HyperbyteDB" \
+      org.opencontainers.image.licenses="Apache-2.0"
+ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
+    HYPERBYTEDB__CLUSTER__REPLICATOR_DIR=/var/lib/hyperbytedb-replicator \
+    HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
+    INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
+    INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \
+    INFLUXDB_META_DIR=/var/lib/hyperbytedb/meta
+EXPOSE 8086 8089/udp
+HEALTHCHECK --interval=10s --timeout=5s --start-period=600s --retries=3 \
+    CMD ["hyperbytedb", "health"]
+ENTRYPOINT ["hyperbytedb"]
+CMD ["serve"]
+
 FROM runtime AS hyperbytedb
-# In a layer of its own: an upgrade moves the program, not half a gigabyte.
+# In a layer of its own: an upgrade moves the programs, not half a gigabyte.
 COPY --from=binaries /src/dist/libchdb.so /usr/lib/hyperbytedb/
-COPY --from=binaries /src/dist/hyperbytedb /usr/lib/hyperbytedb/
+COPY --from=binaries /src/dist/hyperbytedb /src/dist/hyperbytedb-engine /usr/lib/hyperbytedb/
 USER root
 RUN ln -s /usr/lib/hyperbytedb/hyperbytedb /usr/bin/hyperbytedb
 USER 1500:1500

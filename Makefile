@@ -17,12 +17,16 @@ setup: ## install what a build needs
 # compiles a dependency anew. For the same reason, with the feature that tests turn on.
 BUILD := cargo build --release --workspace --features storage/injected-bugs --bins
 
-build: setup ## build both programs
-	$(BUILD)
+# Leaves the SQL engine out if scripts/setup could not fetch its library, which setup then says. Make expands a whole
+# recipe before it runs the first line, so this is only for targets that have `setup` as a prerequisite.
+WITHOUT_ENGINE = $(shell test -f .cargo/chdb.toml || echo --exclude hyperbytedb-engine)
+
+build: setup ## build the database, its SQL engine and the replicator
+	$(BUILD) $(WITHOUT_ENGINE)
 
 # A node on 127.0.0.1:8086 with its data in ./data. A node alone needs no replicator, which takes minutes to compile.
 run: setup ## build and start a node
-	$(BUILD:--bins=--bin hyperbytedb)
+	$(BUILD:--bins=--bin hyperbytedb) $(or $(WITHOUT_ENGINE),--bin hyperbytedb-engine)
 	@scripts/run $(TARGET)/release/hyperbytedb
 
 # Builds the programs as well. Tests that need root would fail much later, so this says it first.
@@ -34,7 +38,7 @@ test: ## all tests, with real clients, containers and crashes; needs root
 	COMPAT_ONLY=fuzz scripts/compat
 
 test-quick: build ## unit and API tests; needs neither root nor Docker
-	cargo test --release --workspace --lib --test layout --test api
+	cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test layout --test api
 
 check: ## formatting, lints, documentation and licences
 	@scripts/setup checks
@@ -77,17 +81,17 @@ cluster: ## three nodes under killed processes and network failures (an hour)
 
 # Replicators in simulated time, under faults that a seed decides: SIM_SEED=7 repeats one.
 sim: setup ## a thousand clusters in simulated time, each with different faults
-	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace --test simulation -- --nocapture
+	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --test simulation -- --nocapture
 
 # Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run.
 laws: PROPTEST_RNG_SEED ?= $(shell date +%s)
 laws: PROPTEST_CASES ?= 1000
 laws: setup ## every property test on a thousand new cases
-	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace --lib --test engine
+	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test engine
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
 damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
-	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --lib --test engine -- damage corrupt
+	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test engine -- damage corrupt
 
 # Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
 bucket: ## nodes whose S3 service fails
@@ -116,16 +120,17 @@ compose: ## the cluster of docker-compose.yml in its own Docker engine; needs ro
 installed: setup ## check that `cargo install` gives a working program
 	@scripts/installed
 
-# Both programs with the engine library; ARCH=arm64 makes them for such machines.
-dist: ## both programs and the chDB library for other machines; ARCH=arm64 for arm64
+# The three programs with the engine library; ARCH=arm64 makes them for such machines.
+dist: ## the programs and the chDB library for other machines; ARCH=arm64 for arm64
 	@scripts/setup dist
 	@scripts/dist
 
 # BINARIES=compiled makes the programs in the image's own system, which a newer one here needs.
 # IMAGE_ARGS: more for `docker build`, such as another base or labels.
 BINARIES := prebuilt
-image: $(if $(filter prebuilt,$(BINARIES)),dist) ## container images of both programs
+image: $(if $(filter prebuilt,$(BINARIES)),dist) ## container images: the database with and without SQL, and the replicator
 	docker build --target hyperbytedb --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb .
+	docker build --target slim --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb-slim .
 	docker build --target replicator --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb-replicator .
 
 # The service of the profile s3.
@@ -133,7 +138,7 @@ image-s3: ## the image of the S3 service in docker-compose.yml
 	cargo install --locked --features binary --root dist/s3 s3s-fs@0.14.1
 	docker build --target s3 --build-arg BINARIES=prebuilt --tag hyperbytedb-s3 .
 
-# Debian packages of both and of the engine library, with units for systemd.
+# Debian packages of the programs and of the engine library, with units for systemd.
 package: dist ## Debian packages with systemd units
 	@scripts/package
 
@@ -145,12 +150,13 @@ tarball: dist ## an archive for other systems
 repository: ## an apt repository of the packages, as static files
 	@scripts/repository
 
-# What both programs are made of, for those who watch over that. It depends on the machine, so its name says which.
+# What the programs are made of, for those who watch over that. It depends on the machine, so its name says which.
 sbom: ## software bills of materials
 	cargo install --locked --root dist/tools cargo-cyclonedx@0.5.10
 	PATH="$(CURDIR)/dist/tools/bin:$$PATH" cargo cyclonedx --quiet --format json --spec-version 1.5 \
 		--describe binaries --manifest-path hyperbytedb/Cargo.toml
 	mv hyperbytedb/hyperbytedb_bin.cdx.json dist/hyperbytedb-linux-$$(uname -m).cdx.json
+	mv engine/hyperbytedb-engine_bin.cdx.json dist/hyperbytedb-engine-linux-$$(uname -m).cdx.json
 	mv replicator/hyperbytedb-replicator_bin.cdx.json dist/hyperbytedb-replicator-linux-$$(uname -m).cdx.json
 	rm tests/bench-client_bin.cdx.json
 

@@ -38,6 +38,7 @@ x-replicator: &replicator
 # The replicators read the same configuration.
 x-environment: &environment
   HYPERBYTEDB__CLUSTER__SECRET: ${CLUSTER_SECRET:-}
+  HYPERBYTEDB__SQL__MEMORY_MAX_MB: ${SQL_MEMORY_MB:-1024}
   HYPERBYTEDB__STORAGE__BACKEND: ${STORAGE_BACKEND:-local}
   HYPERBYTEDB__STORAGE__S3__BUCKET: ${S3_BUCKET:-}
   HYPERBYTEDB__STORAGE__S3__REGION: ${S3_REGION:-}

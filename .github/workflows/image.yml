@@ -40,6 +40,8 @@ jobs:
             --label org.opencontainers.image.version=${{ github.ref_name }}
             --label org.opencontainers.image.revision=${{ github.sha }}
             --label org.opencontainers.image.source=${{ github.server_url }}/${{ github.repository }}
+      - name: Check the size of the slim image
+        run: test "$(docker image inspect --format '{{.Size}}' hyperbytedb-slim)" -lt 150000000
       - name: Push
         if: env.REGISTRY != '' && github.ref_type == 'tag'
         env:
@@ -47,7 +49,7 @@ jobs:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
-          for image in hyperbytedb hyperbytedb-replicator; do
+          for image in hyperbytedb hyperbytedb-slim hyperbytedb-replicator; do
               docker tag "$image" "$REGISTRY/$image:${GITHUB_REF_NAME#v}-${{ matrix.machine }}"
               docker push --quiet "$REGISTRY/$image:${GITHUB_REF_NAME#v}-${{ matrix.machine }}"
           done
@@ -71,7 +73,7 @@ jobs:
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
           version=${GITHUB_REF_NAME#v}
           latest=$(scripts/latest-release)
-          for image in hyperbytedb hyperbytedb-replicator; do
+          for image in hyperbytedb hyperbytedb-slim hyperbytedb-replicator; do
               tags=(--tag "$REGISTRY/$image:$version")
               [ "$GITHUB_REF_NAME" != "$latest" ] || tags+=(--tag "$REGISTRY/$image:latest")
               docker buildx imagetools create "${tags[@]}" \

@@ -5,10 +5,10 @@ BUILT=$TARGET/${CROSS:+$MACHINE-unknown-linux-gnu/}release
 # Counts fit the compiler that asked for them.
 COUNTS=$TARGET/counts/$(rustc -vV | sha256sum | cut -c 1-16).profdata
 
-# build NAME FLAG [ARGUMENT…]: dependencies are those of the usual build; of our own crates, cargo keeps what each NAME
-# gives apart.
+# build NAME FLAG ARGUMENT…: the arguments tell cargo which programs to build. Dependencies are those of the usual build;
+# of our own crates, cargo keeps what each NAME gives apart.
 build() {
-    local wrapper=$TARGET/counts/$1/rustc arguments=()
+    local wrapper=$TARGET/counts/$1/rustc arguments=("${@:3}")
     mkdir -p "$(dirname "$wrapper")"
     # What only builds others is not for users.
     cat >"$wrapper" <<END
@@ -19,10 +19,9 @@ END
     chmod +x "$wrapper"
     if [ -n "$CROSS" ]; then
         arguments+=(--target "$MACHINE-unknown-linux-gnu" --config ".cargo/rocksdb-$DEBIAN.toml"
-            --config "target.$MACHINE-unknown-linux-gnu.linker='$CROSS-gcc'")
+            --config ".cargo/chdb-$DEBIAN.toml" --config "target.$MACHINE-unknown-linux-gnu.linker='$CROSS-gcc'")
         # Debian keeps the headers of other machines apart.
         export BINDGEN_EXTRA_CLANG_ARGS="-I/usr/$CROSS/include"
     fi
-    RUSTC_WORKSPACE_WRAPPER=$wrapper cargo build --release --workspace --bins --config scripts/dist.toml \
-        ${arguments[@]+"${arguments[@]}"}
+    RUSTC_WORKSPACE_WRAPPER=$wrapper cargo build --release --workspace --config scripts/dist.toml "${arguments[@]}"
 }

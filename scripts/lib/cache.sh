@@ -2,8 +2,8 @@
 
 CACHE=${HYPERBYTEDB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hyperbytedb}
 
-# The engine library; the database looks for it there, too.
-ENGINE=$(sed -n 's/^const ENGINE_VERSION: &str = "\(.*\)";/\1/p' hyperbytedb/crates/chdb/src/library.rs)
+# The library that hyperbytedb-engine links; a node looks for it there, too.
+ENGINE=$(sed -n 's/^pub const CHDB_VERSION: &str = "\(.*\)";/\1/p' crates/sql-protocol/src/lib.rs)
 ENGINE_DIR=$CACHE/libchdb/$ENGINE-$MACHINE
 
 DENY_VERSION=0.20.2

@@ -15,6 +15,19 @@ pub fn replicator() -> PathBuf {
     locate("hyperbytedb-replicator", "HYPERBYTEDB_REPLICATOR_BIN")
 }
 
+/// The SQL engine, which a node looks for next to its own executable.
+#[must_use]
+pub fn engine() -> PathBuf {
+    let server = hyperbytedb().canonicalize().expect("the server's path");
+    let path = server.with_file_name("hyperbytedb-engine");
+    assert!(
+        path.is_file(),
+        "{} does not exist: build it first (make build)",
+        path.display()
+    );
+    path
+}
+
 fn locate(name: &str, variable: &str) -> PathBuf {
     if let Some(path) = std::env::var_os(variable) {
         let path = PathBuf::from(path);

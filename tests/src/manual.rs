@@ -168,7 +168,9 @@ impl IsolatedShell {
             .env("no_proxy", "*");
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
-            if text.starts_with("HYPERBYTEDB_") || text.starts_with("INFLUXDB_") {
+            let is_setting = text.starts_with("HYPERBYTEDB_") || text.starts_with("INFLUXDB_");
+            // A node finds the engine library in the cache.
+            if is_setting && text != "HYPERBYTEDB_CACHE" {
                 command.env_remove(name);
             }
         }

@@ -7,16 +7,22 @@ use std::time::{Duration, Instant};
 
 use process_tests::compose::ServiceRunner;
 use process_tests::compose::docker::DockerRunner;
+use process_tests::compose::image;
 use process_tests::compose::processes::ProcessRunner;
 use process_tests::manual::page_blocks;
 use process_tests::{tools, wait};
 use serde_json::Value;
+
+use crate::sql;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for which a node is disconnected.
 const OUTAGE_DURATION: Duration = Duration::from_secs(20);
 /// The size limit for the replicator image, in MB. Debian accounts for half of it.
 const MAX_REPLICATOR_IMAGE_MB: u64 = 120;
+/// The size that the manual promises for the image without SQL, in MB. The published image takes the same few files
+/// from its base as the one here, so only the compiler's settings for the node differ.
+const MAX_SLIM_IMAGE_MB: u64 = 150;
 
 /// Small machines cannot run two clusters at once.
 static EXCLUSIVE: Mutex<()> = Mutex::new(());
@@ -199,6 +205,60 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
     Deployment::start(with_s3.services, "tls", &["certificates"]).check_tls();
 }
 
+/// Starts a single node from `image` as the manual does, runs `check`, and removes the node.
+fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(sql::Shell)) {
+    let blocks = page_blocks("docs/install.md");
+    let block = blocks.iter().find(|block| block.is_tagged("sh docker"));
+    let (run, rest) = block.unwrap().text.split_once('\n').unwrap();
+    let run = run.strip_suffix(" hyperbytedb").unwrap();
+    let output = containers.shell(&format!("{run} {image}\n{rest}"));
+    assert!(output.contains("ready for queries and writes"), "{output}");
+    check(&|commands: &str| containers.shell(commands));
+    let _removed =
+        containers.shell("docker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb");
+}
+
+/// The slim image has another base than the full one, so the Dockerfile states their settings twice.
+fn check_slim_settings(containers: &DockerRunner) {
+    let [full, slim] = ["hyperbytedb", "hyperbytedb-slim"].map(|name| {
+        let inspect = format!("docker image inspect --format '{{{{json .Config}}}}' {name}");
+        serde_json::from_str::<Value>(&containers.shell(&inspect)).unwrap()
+    });
+    for key in [
+        "Cmd",
+        "Entrypoint",
+        "ExposedPorts",
+        "Healthcheck",
+        "Labels",
+        "StopSignal",
+        "User",
+        "WorkingDir",
+    ] {
+        assert!(!full[key].is_null(), "{key}: {full}");
+        assert_eq!(slim[key], full[key], "{key}");
+    }
+    assert_eq!(
+        image::read("slim").variables,
+        image::read("hyperbytedb").variables
+    );
+}
+
+/// A node of the slim image refuses SQL, but stores points and finds them again after a restart.
+fn check_slim_node(shell: sql::Shell) {
+    sql::check_missing_engine(shell);
+    shell(
+        "echo 'm v=12345.5' | docker exec --interactive hyperbytedb hyperbytedb write --db demo
+         docker exec hyperbytedb hyperbytedb compact --wait
+         docker restart hyperbytedb",
+    );
+    wait::until("the slim node is ready again", TIMEOUT, || {
+        let health = "docker exec hyperbytedb hyperbytedb health --ready >/dev/null 2>&1; echo $?";
+        (shell(&format!("set +e; {health}")).trim() == "0").then_some(())
+    });
+    let output = shell("docker exec hyperbytedb hyperbytedb query --db demo 'SELECT v FROM m'");
+    assert!(output.contains("12345.5"), "{output}");
+}
+
 #[test]
 fn services_running_as_containers_survive_restarts() {
     let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
@@ -210,22 +270,29 @@ fn services_running_as_containers_survive_restarts() {
     let database_mb = containers.image_size("hyperbytedb");
     eprintln!("images: {database_mb} and {replicator_mb} MB");
     assert!(replicator_mb < MAX_REPLICATOR_IMAGE_MB);
-    // A single node, as in the manual.
-    let blocks = page_blocks("docs/install.md");
-    let block = blocks
-        .iter()
-        .find(|block| block.is_tagged("sh docker"))
-        .unwrap();
-    let output = containers.shell(&format!(
-        "{}\ndocker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb",
-        block.text
-    ));
-    assert!(output.contains("ready for queries and writes"), "{output}");
+    let slim_mb = containers.image_size("hyperbytedb-slim");
+    eprintln!("slim image: {slim_mb} MB");
+    assert!(slim_mb < MAX_SLIM_IMAGE_MB);
+    check_slim_settings(&containers);
+    check_single_node(&containers, "hyperbytedb", |shell| {
+        let in_container = |commands: &str| {
+            let quoted = commands.replace('\'', r"'\''");
+            shell(&format!("docker exec hyperbytedb sh -ec '{quoted}'"))
+        };
+        sql::check_confined_engine(shell, &in_container, 1);
+    });
+    check_single_node(&containers, "hyperbytedb-slim", check_slim_node);
     run_all(containers, |containers| {
         eprintln!("{}", containers.memory_usage());
         let node = containers.inspect("node1");
         assert_eq!(node["HostConfig"]["ReadonlyRootfs"], true);
         assert_eq!(node["Config"]["User"], "1500:1500");
+        // Unlike the single node, this one has a read-only root and no capabilities.
+        sql::check_confined_engine(
+            &|commands: &str| containers.shell(commands),
+            &|commands: &str| tools::run(&mut containers.exec("node1", &["sh", "-ec", commands])),
+            1,
+        );
     });
 }
 

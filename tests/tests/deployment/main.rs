@@ -5,3 +5,4 @@
 
 mod compose;
 mod packaging;
+mod sql;

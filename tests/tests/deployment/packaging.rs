@@ -8,6 +8,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
 use process_tests::{MachineGroup, dist, tools};
 
+use crate::sql;
+
 fn script(name: &str) -> Command {
     Command::new(process_tests::tests_path(&format!("../scripts/{name}")))
 }
@@ -65,11 +67,16 @@ fn tarball_is_reproducible_and_relocatable() {
         .iter()
         .find(|block| block.is_tagged("sh tarball"))
         .unwrap();
+    // Without a cache, the engine has only the library from the tarball.
     let output = shell.run(&format!(
-        "( {} ) >node.log 2>&1 &\n{WAIT_UNTIL_READY}\nls -d hyperbytedb-*/data/wal",
-        block.text
+        "( export HYPERBYTEDB_CACHE=$PWD/no-cache; {} ) >node.log 2>&1 &\n{WAIT_UNTIL_READY}\n\
+         test -d hyperbytedb-*/data/wal\nhyperbytedb query 'CREATE DATABASE demo' >/dev/null 2>&1\n{}",
+        block.text,
+        sql::request("SELECT 6 * 7 AS answer")
     ));
-    assert_eq!(output.lines().count(), 1, "{output}");
+    let (status, body) = sql::parse_response(&output);
+    assert_eq!(status, 200, "{body}");
+    assert_eq!(body["data"][0]["answer"], 42, "{body}");
 }
 
 /// Runs a shell command in the Debian installation and returns its output.
@@ -111,8 +118,11 @@ fn install_from_repository(dist_dir: &Path, root: &Path) {
     let blocks = page_blocks("docs/install.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh repository"));
     let _installed = machine.run(1, &block.unwrap().text);
-    // The engine library is installed as a recommended package.
-    let _output = machine.run(1, "hyperbytedb version; ls /usr/lib/hyperbytedb/libchdb.so");
+    // The engine is installed as a recommended package, and brings its library.
+    let _output = machine.run(
+        1,
+        "hyperbytedb version; cd /usr/lib/hyperbytedb; ls hyperbytedb-engine libchdb.so",
+    );
 }
 
 /// Creates a small Debian installation with a non-interactive apt.
@@ -127,20 +137,24 @@ fn bootstrap_debian(root: &Path) {
     std::fs::create_dir_all(root.join("var/cache/apt/archives/partial")).unwrap();
 }
 
-/// Copies the packages to root's home directory. The real database package goes into `new/`. A repacked copy with an
-/// older version number takes its place in the home directory.
+/// Copies the packages to root's home directory. The real packages of the database and the engine go into `new/`.
+/// Repacked copies with an older version number take their place in the home directory.
 fn copy_packages(package_files: &[PathBuf], root: &Path) {
     let to = root.join("root");
     std::fs::create_dir_all(to.join("new")).unwrap();
     for package in package_files {
         let name = package.file_name().unwrap();
-        let is_database = name.to_string_lossy().starts_with("hyperbytedb_");
-        let subdir = if is_database { "new" } else { "" };
+        let is_upgraded = ["hyperbytedb_", "hyperbytedb-engine_"]
+            .iter()
+            .any(|prefix| name.to_string_lossy().starts_with(prefix));
+        let subdir = if is_upgraded { "new" } else { "" };
         std::fs::copy(package, to.join(subdir).join(name)).unwrap();
     }
-    let repack_script = "cd root; dpkg-deb --raw-extract new/*.deb x; \
-                 sed -i \"s/^Version: .*/Version: 0.0.1/\" x/DEBIAN/control; \
-                 dpkg-deb -Znone --build x hyperbytedb_0.0.1.deb; rm -r x";
+    let repack_script = "cd root; for name in hyperbytedb hyperbytedb-engine; do \
+                 dpkg-deb --raw-extract new/${name}_*.deb x; \
+                 sed -i -E \"s/^Version: .*/Version: 0.0.1/; s/(hyperbytedb(-engine)? [(]= )[^)]*/\\10.0.1/\" \
+                 x/DEBIAN/control; \
+                 dpkg-deb -Znone --build x ${name}_0.0.1.deb; rm -r x; done";
     run_in_chroot(root, repack_script);
 }
 
@@ -164,18 +178,25 @@ fn check_package_lifecycle(root: &Path) {
     assert_version("old");
     let _output = machine.run(
         1,
-        "echo '# mine' >>/etc/hyperbytedb/node.toml; mkdir old; mv hyperbytedb_*.deb old; mv new/* .",
+        "echo '# mine' >>/etc/hyperbytedb/node.toml; mkdir old; mv *_0.0.1.deb old; mv new/* .",
     );
     machine.run_blocks([upgrade]);
     assert_version("new");
     let last_config_line = machine.run(1, "tail -n 1 /etc/hyperbytedb/node.toml");
     assert_eq!(last_config_line, "# mine\n");
+    let shell = |commands: &str| machine.run(1, commands);
+    shell("hyperbytedb query 'CREATE DATABASE demo'");
+    let node_pid = shell("systemctl show --property=MainPID --value hyperbytedb");
+    sql::check_confined_engine(&shell, &shell, node_pid.trim().parse().unwrap());
     machine.run_blocks([downgrade]);
     assert_version("old");
-    // Small machines can run without libchdb. Removing a program's package stops its service but keeps its data.
+    // Small machines can run without the library. apt removes the engine with it.
+    shell("apt-get remove hyperbytedb-libchdb; systemctl restart hyperbytedb");
+    sql::check_missing_engine(&shell);
+    // Removing a program's package stops its service but keeps its data.
     let _output = machine.run(
         1,
-        "apt-get remove hyperbytedb-libchdb; hyperbytedb version; apt-get remove hyperbytedb; \
+        "apt-get remove hyperbytedb; \
          ! curl --silent localhost:8086/ping; test -d /var/lib/hyperbytedb/files",
     );
     machine.run_blocks([remove]);
@@ -259,7 +280,7 @@ fn packages_and_services_match_manual() {
     }
     tools::run(&mut script("package"));
     let package_files = find_packages(&dist_dir);
-    assert_eq!(package_files.len(), 3, "{package_files:?}");
+    assert_eq!(package_files.len(), 4, "{package_files:?}");
     let temp_dir = tempfile::tempdir().unwrap();
     let root = temp_dir.path();
     bootstrap_debian(root);
@@ -268,7 +289,7 @@ fn packages_and_services_match_manual() {
     check_package_lifecycle(root);
 
     install_from_repository(&dist_dir, root);
-    let install_all = "cd root; rm hyperbytedb_*; mv new/* .; \
+    let install_all = "cd root; rm *_0.0.1.deb; mv new/* .; \
                apt-get install --no-install-recommends ./hyperbytedb_*.deb ./hyperbytedb-replicator_*.deb";
     run_in_chroot(root, install_all);
     let output = run_in_chroot(

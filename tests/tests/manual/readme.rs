@@ -28,6 +28,7 @@ fn quick_start_works_in_fresh_clone() {
     let release_dir = tree.join("target/release");
     std::fs::create_dir_all(&release_dir).unwrap();
     std::os::unix::fs::symlink(binary::hyperbytedb(), release_dir.join("hyperbytedb")).unwrap();
+    std::os::unix::fs::symlink(binary::engine(), release_dir.join("hyperbytedb-engine")).unwrap();
     shell.run_blocks(&page_blocks("README.md"), |shell, commands| {
         shell.run(&format!(
             "cd hyperbytedb\n\
