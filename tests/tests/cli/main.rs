@@ -12,3 +12,4 @@ mod import;
 mod inspect;
 mod migrate;
 mod migrate_model;
+mod sql;

@@ -1,5 +1,7 @@
 //! The HTTP connection through which commands talk to a running node.
 
+mod streaming;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,8 +26,10 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use url::Url;
 
+pub use self::streaming::{StreamingError, StreamingRequest};
 use super::server_url::parse_database_url;
 
+const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -205,11 +209,10 @@ impl HttpSession {
         form: String,
         time_limit: Duration,
     ) -> Result<Vec<u8>, ConnectionError> {
-        let content_type = "application/x-www-form-urlencoded";
         let response = self.send(
             Method::POST,
             "/query",
-            content_type,
+            FORM_CONTENT_TYPE,
             form.into(),
             time_limit,
         )?;
@@ -267,11 +270,15 @@ impl HttpSession {
             return Ok(response.body);
         }
         let body = self.read_to_end(response.body)?;
-        let value: Option<Value> = serde_json::from_slice(&body).ok();
-        let message = value.and_then(|value| value["error"].as_str().map(str::to_string));
-        let text = || String::from_utf8_lossy(&body).trim().to_string();
-        Err(self.rejection_error(response.status, &message.unwrap_or_else(text)))
+        Err(self.rejection_error(response.status, &error_message(&body)))
     }
+}
+
+/// The message in the body of a failure response.
+fn error_message(body: &[u8]) -> String {
+    let value: Option<Value> = serde_json::from_slice(body).ok();
+    let message = value.and_then(|value| value["error"].as_str().map(str::to_string));
+    message.unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_string())
 }
 
 impl Connection {
@@ -350,15 +357,18 @@ impl Connection {
             })?;
             connection.password = Some(text.trim_end_matches(['\r', '\n']).to_string());
         }
-        let runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .map_err(|error| self.unreachable_error(error))?;
         Ok(HttpSession {
             connection,
-            runtime,
+            runtime: self.build_runtime()?,
             sender: None,
         })
+    }
+
+    fn build_runtime(&self) -> Result<Runtime, ConnectionError> {
+        tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(|error| self.unreachable_error(error))
     }
 
     /// Sends a request, with a JSON body if there is one, and returns the JSON response. Waits for up to `time_limit`.

@@ -69,7 +69,8 @@ fn escape_controls(text: &str, is_allowed: impl Fn(char) -> bool) -> Cow<'_, str
 }
 
 /// Keeps line breaks, but escapes everything else that would manipulate a terminal.
-fn escape_multiline(text: &str) -> Cow<'_, str> {
+#[must_use]
+pub fn escape_multiline(text: &str) -> Cow<'_, str> {
     escape_controls(text, |character| matches!(character, '\n' | '\t'))
 }
 
@@ -168,7 +169,9 @@ pub fn format_table(rows: &[Vec<String>]) -> String {
     let mut text = String::new();
     for row in &rows {
         let cells = row.iter().zip(&widths);
-        let cells = cells.map(|(cell, width)| format!("{cell:width$}"));
+        // A width in a format string panics above 65,535.
+        let padding = |cell: &str, width: usize| " ".repeat(width - cell.chars().count());
+        let cells = cells.map(|(cell, width)| format!("{cell}{}", padding(cell, *width)));
         let line = cells.collect::<Vec<_>>().join("  ");
         text.push_str(line.trim_end());
         text.push('\n');
@@ -238,6 +241,13 @@ mod tests {
         assert_eq!(escape_multiline(text), "a\\u{1b}[2Jb\nc\\u{9b}2J\\u{202e}");
         let rows = [["a\nb".to_string(), "ä".to_string()].to_vec()];
         assert_eq!(format_table(&rows), "a\\nb  ä\n");
+    }
+
+    #[test]
+    fn table_pads_to_a_cell_of_any_width() {
+        let rows = [100_000, 0].map(|width| vec!["x".repeat(width), "y".to_string()]);
+        let table = format_table(&rows);
+        assert!(table.lines().map(str::len).eq([100_003, 100_003]));
     }
 
     #[test]

@@ -16,5 +16,6 @@ pub mod manual;
 pub mod query;
 mod rate_limit;
 pub mod restore;
+pub mod sql;
 pub mod store;
 mod synced_file;

@@ -18,7 +18,7 @@ use serde_json::Value;
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
 
 /// The timeout is long because the node sends nothing until the query has produced its first result.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
+pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The characters that make a spreadsheet treat a text as a formula.
 const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
@@ -111,16 +111,8 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
             let size = (width, height.saturating_sub(2).clamp(8, 30));
             print_raw(&draw(&chart_lines(&document), size, terminal.is_term()));
         }
-        _ => {
-            let text = format_results(&document, output);
-            // A pipe gets the full text.
-            print(&match Term::stdout().size_checked() {
-                Some((_, width)) if output == OutputFormat::Table => {
-                    truncate_lines(&text, width.into())
-                }
-                _ => text,
-            });
-        }
+        OutputFormat::Table => print(&fit_to_terminal(format_results(&document, output))),
+        OutputFormat::Csv | OutputFormat::Spreadsheet => print(&format_results(&document, output)),
     }
     let results = document["results"].as_array().into_iter().flatten();
     let messages = results
@@ -134,6 +126,14 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
+}
+
+/// Truncates the lines of a table to the width of the terminal. A pipe gets the full text.
+pub(crate) fn fit_to_terminal(table: String) -> String {
+    match Term::stdout().size_checked() {
+        Some((_, width)) => truncate_lines(&table, width.into()),
+        None => table,
+    }
 }
 
 /// Rejects `--rp` for statements that would ignore it. Like InfluxDB, the node applies `rp` only to `SELECT` and
