@@ -9,12 +9,13 @@ import * as origins from './browser/origins.mjs'
 import * as pages from './browser/pages.mjs'
 import * as prefix from './browser/prefix.mjs'
 import * as signingIn from './browser/signing-in.mjs'
+import * as sql from './browser/sql.mjs'
 import * as writing from './browser/writing.mjs'
 
 async function run(url, rows) {
   const node = new Node(url)
   const tests = Object.entries(
-    node.user ? signingIn : { ...pages, ...asking, ...writing, ...prefix, ...origins, ...large },
+    node.user ? signingIn : { ...pages, ...asking, ...sql, ...writing, ...prefix, ...origins, ...large },
   )
   const browser = await openBrowser()
   const remove = await fill(node, Number(rows))

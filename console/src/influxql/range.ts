@@ -1,3 +1,4 @@
+import type { Language } from '../language'
 import { tokens } from './tokens'
 
 /** The times that `$time` stands for: a duration until now, or two times in milliseconds since 1970. */
@@ -31,14 +32,26 @@ export function intervalOf(range: Range): string {
   return `${step / size}${unit}`
 }
 
+function sqlConditionOf(range: Range): string {
+  const time = (ms: number) => `fromUnixTimestamp64Milli(${ms})`
+  if ('from' in range) return `(time >= ${time(Math.floor(range.from))} AND time < ${time(Math.ceil(range.to))})`
+  const seconds = secondsOf(range)
+  return seconds === undefined ? 'true' : `(time >= now() - INTERVAL ${seconds} SECOND)`
+}
+
 export const VARIABLES = ['$time', '$interval']
 
-export const usesRange = (text: string) => tokens(text).some((token) => VARIABLES.includes(token.text))
+export const usesRange = (text: string, language?: Language) =>
+  tokens(text, language).some((token) => VARIABLES.includes(token.text))
 
 /** Puts the range into a text, where that has `$time` and `$interval`. */
-export function withRange(text: string, range: Range): string {
-  const values: Record<string, string> = { $time: conditionOf(range), $interval: intervalOf(range) }
-  return tokens(text)
+export function withRange(text: string, range: Range, language?: Language): string {
+  const interval = intervalOf(range)
+  const values: Record<string, string> =
+    language === 'sql'
+      ? { $time: sqlConditionOf(range), $interval: `INTERVAL ${secondsOf({ last: interval })} SECOND` }
+      : { $time: conditionOf(range), $interval: interval }
+  return tokens(text, language)
     .map((token) => (token.kind === 'variable' && values[token.text]) || token.text)
     .join('')
 }

@@ -1,3 +1,5 @@
+import type { Language } from '../language'
+import { SQL_KEYWORDS, SQL_PATTERNS } from '../sql/syntax'
 import { KEYWORDS } from './words'
 
 export type Kind =
@@ -33,19 +35,20 @@ function endsValue(token: Token | undefined): boolean {
 }
 
 /** Splits a text into tokens that together are the whole text. What is not closed reaches to the end of its line. */
-export function tokens(text: string): Token[] {
+export function tokens(text: string, language: Language = 'influxql'): Token[] {
+  const [patterns, keywords] = language === 'sql' ? [SQL_PATTERNS, SQL_KEYWORDS] : [PATTERNS, KEYWORDS]
   const found: Token[] = []
   let before: Token | undefined
   for (let at = 0; at < text.length;) {
     let token: Token = { kind: 'symbol', text: text[at]!, from: at, to: at + 1 }
-    for (const [kind, pattern] of PATTERNS) {
+    for (const [kind, pattern] of patterns) {
       const part = match(pattern, text, at)
       if (!part) continue
-      const isKeyword = kind === 'word' && KEYWORDS.has(part.toUpperCase())
+      const isKeyword = kind === 'word' && keywords.has(part.toUpperCase())
       token = { kind: isKeyword ? 'keyword' : kind, text: part, from: at, to: at + part.length }
       break
     }
-    if (token.text === '/' && !endsValue(before)) {
+    if (language === 'influxql' && token.text === '/' && !endsValue(before)) {
       const part = match(REGEX, text, at)!
       token = { kind: 'regex', text: part, from: at, to: at + part.length }
     }

@@ -1,9 +1,11 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText, usesRange, withRange } from '../influxql/range'
 import { explained, hasPassword } from '../influxql/statements'
+import { type Language, languageOf, rememberLanguage } from '../language'
 import { askFirst } from '../parts/change'
 import { Editor } from '../parts/editor'
 import { History, type Question, remember } from '../parts/history'
+import { LanguageSelect } from '../parts/language'
 import { Overview } from '../parts/overview'
 import { RangeSelect } from '../parts/range'
 import { Results } from '../parts/results'
@@ -14,25 +16,39 @@ import { choicesAt } from '../server/choices'
 import { needsConfirmation } from '../server/query'
 
 const RANGE = '1h'
-const EXAMPLE = 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"'
+const EXAMPLES: Record<Language, string> = {
+  influxql: 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"',
+  sql: 'SELECT toStartOfInterval(time, $interval) AS t, host, avg(usage) FROM cpu WHERE $time GROUP BY t, host ORDER BY t',
+}
 
 /** Only a click on Run or Explain opens the confirmation. A link or the history just fills the editor. */
 type OnChange = 'ask' | 'skip'
 
 const rangeIn = (question: Question) => rangeOf(question.range ?? RANGE) ?? { last: RANGE }
 
+/** Fixes the language of a draft, so that typing into an empty editor does not change it. */
+const draftOf = (question: Question): Question => ({ ...question, lang: languageOf(question) })
+
+/** The statement that Explain runs, if there is one. */
+function explanationOf(text: string, language: Language): string | undefined {
+  if (language === 'influxql') return explained(text)
+  return /^\s*(explain\b|$)/i.test(text) ? undefined : `EXPLAIN ${text}`
+}
+
 export function Query({ parameters }: { parameters: Question }) {
-  const [draft, setDraft] = useState<Question>(parameters)
+  const [draft, setDraft] = useState(() => draftOf(parameters))
   const [run, setRun] = useState<Run>()
   const { database, databases } = useDatabase(draft.db)
   const address = useRef('')
   const { q: text = '', rp: policy = '' } = draft
   const range = rangeIn(draft)
+  const language = languageOf(draft)
 
   /** Runs a text read-only. If the node says that it would change something, `onChange` decides what follows. */
   const start = async (text: string, question: Question, onChange: OnChange) => {
-    const statements = withRange(text, rangeIn(question))
-    const target = { database: question.db ?? database, policy: question.rp }
+    const language = languageOf(question)
+    const statements = withRange(text, rangeIn(question), language)
+    const target = { database: question.db ?? database, policy: question.rp, language }
     const attempt = new Run(statements, target, false)
     setRun(attempt)
     await attempt.go()
@@ -50,7 +66,8 @@ export function Query({ parameters }: { parameters: Question }) {
     void start(text, question, onChange)
     // Neither the address nor the history may have a password.
     if (hasPassword(text)) return
-    const whole = { ...question, db: question.db ?? database }
+    const lang = languageOf(question) === 'sql' ? 'sql' : undefined
+    const whole = { ...question, lang, db: question.db ?? database }
     remember(whole)
     address.current = link('query', { ...whole })
     go('query', { ...whole })
@@ -60,7 +77,7 @@ export function Query({ parameters }: { parameters: Question }) {
     const given = link('query', { ...parameters })
     if (given === address.current) return
     address.current = given
-    setDraft(parameters)
+    setDraft(draftOf(parameters))
     if (!parameters.q) {
       setRun(undefined)
       return
@@ -78,20 +95,29 @@ export function Query({ parameters }: { parameters: Question }) {
   }
   /** Asks once more, unless that would change something. */
   const recall = (question: Question) => {
-    setDraft(question)
+    setDraft(draftOf(question))
     submit(question, 'skip')
   }
-  const explain = explained(text)
+  const switchTo = (lang: Language) => {
+    rememberLanguage(lang)
+    // SQL names the policy in the statement.
+    setDraft({ ...draft, lang, rp: '' })
+    setRun(undefined)
+  }
+  const explain = explanationOf(text, language)
   return (
     <>
       <h1 class="hidden">Query</h1>
       <form class="ask" onSubmit={(event) => (event.preventDefault(), submit(draft, 'ask'))}>
         <div class="tools">
+          <LanguageSelect language={language} onChange={switchTo} />
           <DatabaseSelect database={database} all={databases.value ?? []} onChange={(db) => choose({ db, rp: '' })} />
-          <PolicySelect database={database} policy={policy} onChange={(rp) => choose({ rp })} />
+          {language === 'influxql' && (
+            <PolicySelect database={database} policy={policy} onChange={(rp) => choose({ rp })} />
+          )}
           <RangeSelect
             range={range}
-            isUsed={!text || usesRange(text)}
+            isUsed={!text || usesRange(text, language)}
             onChange={(range) => choose({ range: rangeText(range) })}
           />
           <div class="tools actions">
@@ -107,16 +133,17 @@ export function Query({ parameters }: { parameters: Question }) {
         <Editor
           text={text}
           label="Statements"
-          placeholder={EXAMPLE}
+          language={language}
+          placeholder={EXAMPLES[language]}
           onChange={(q) => setDraft({ ...draft, q })}
           onRun={() => submit(draft, 'ask')}
-          choicesAt={(text, at) => choicesAt(text, at, database)}
+          choicesAt={async (text, at) => (language === 'sql' ? undefined : choicesAt(text, at, database))}
         />
       </form>
       {run ? (
         <Results
           run={run}
-          onRange={usesRange(text) ? (from, to) => choose({ range: rangeText({ from, to }) }) : undefined}
+          onRange={usesRange(text, language) ? (from, to) => choose({ range: rangeText({ from, to }) }) : undefined}
         />
       ) : (
         <Overview database={database} databases={databases} />

@@ -1,6 +1,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { px } from '../format'
 import { tokens } from '../influxql/tokens'
+import type { Language } from '../language'
 
 /** Choices for a part of the text. */
 export interface Choices {
@@ -11,6 +12,7 @@ export interface Choices {
 
 interface Props {
   text: string
+  language: Language
   label: string
   placeholder: string
   onChange(text: string): void
@@ -38,7 +40,7 @@ function placeOf(element: HTMLElement, at: number): { left: number; top: number 
 }
 
 /** A text field over its own coloured copy. */
-export function Editor({ text, label, placeholder, onChange, onRun, choicesAt }: Props) {
+export function Editor({ text, language, label, placeholder, onChange, onRun, choicesAt }: Props) {
   const field = useRef<HTMLTextAreaElement>(null)
   const copy = useRef<HTMLPreElement>(null)
   const asking = useRef<AbortController | undefined>(undefined)
@@ -94,7 +96,7 @@ export function Editor({ text, label, placeholder, onChange, onRun, choicesAt }:
   return (
     <div class="editor">
       <pre ref={copy} aria-hidden="true">
-        {tokens(text).map((token) => (
+        {tokens(text, language).map((token) => (
           <span key={token.from} class={token.kind}>
             {token.text}
           </span>

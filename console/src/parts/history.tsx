@@ -3,6 +3,7 @@ import { Modal } from './modal'
 
 /** A text and what it is asked of, as the address and the history have it. */
 export interface Question {
+  lang?: string
   db?: string
   rp?: string
   range?: string
@@ -16,7 +17,9 @@ const history = (): Question[] => JSON.parse(sessionStorage.getItem(KEPT) ?? '[]
 
 /** Keeps what was asked as long as this tab is open, the latest first. */
 export function remember(question: Question) {
-  const others = history().filter((other) => other.q !== question.q || other.db !== question.db)
+  const others = history().filter(
+    (other) => other.q !== question.q || other.db !== question.db || other.lang !== question.lang,
+  )
   sessionStorage.setItem(KEPT, JSON.stringify([question, ...others].slice(0, KEPT_MAX)))
 }
 
@@ -38,7 +41,8 @@ export function History({ onChoose }: { onChoose(question: Question): void }) {
             {history().map((question) => (
               <li key={JSON.stringify(question)}>
                 <button type="button" onClick={() => choose(question)}>
-                  <code>{question.q}</code> <small>{question.db}</small>
+                  <code>{question.q}</code>{' '}
+                  <small>{[question.lang === 'sql' && 'SQL', question.db].filter(Boolean).join(', ')}</small>
                 </button>
               </li>
             ))}

@@ -24,19 +24,26 @@ interface Line {
 
 const isNumber = (cell: Cell | undefined) => typeof cell === 'number' || typeof cell === 'bigint'
 
+const isTime = (cell: Cell | undefined) => typeof cell === 'string' && /^\d{4}-\d\d-\d\d(T[\d:.]+Z)?$/.test(cell)
+
 /** The columns of a series whose values are of one kind, each with its place in a row. */
 function columnsOf({ places, rows }: SeriesRows, isWanted: (cell: Cell | undefined) => boolean): [string, number][] {
-  return [...places].filter(([name, place]) => {
-    const first = name === 'time' ? undefined : rows.find((row) => row[place] !== null)
-    return isWanted(first?.[place])
-  })
+  return [...places].filter(([, place]) => isWanted(rows.find((row) => row[place] !== null)?.[place]))
+}
+
+/** The place of the column for the time axis. In SQL it may have any name. */
+function timePlaceOf(series: SeriesRows, { language }: Table): number | undefined {
+  const columns = columnsOf(series, isTime)
+  const named = columns.find(([name]) => name === 'time')
+  return (named ?? (language === 'sql' ? columns[0] : undefined))?.[1]
 }
 
 /** Without `GROUP BY`, tags are columns like others. Texts that repeat are taken for them, so that each gets its line. */
-function byTags(series: SeriesRows): SeriesRows[] {
+function byTags(series: SeriesRows, time: number, isSql: boolean): SeriesRows[] {
   const { label, places, rows } = series
   const texts = columnsOf(series, (cell) => typeof cell === 'string')
   const tags = texts.filter(([, place]) => {
+    if (place === time || (isSql && isTime(rows[0]?.[place]))) return false
     const values = new Set<Cell | undefined>()
     for (const row of rows) {
       values.add(row[place])
@@ -58,11 +65,12 @@ function byTags(series: SeriesRows): SeriesRows[] {
   })
 }
 
-function linesOf(series: SeriesRows): Line[] {
-  const { label, rows, places } = series
-  const time = places.get('time')!
+function linesOf(series: SeriesRows, time: number): Line[] {
+  const { label } = series
+  // An outer join can leave a row without a time.
+  const rows = series.rows.filter((row) => row[time] !== null)
   const times = Float64Array.from(rows, (row) => Date.parse(row[time] as string))
-  const valueOf = (cell: Cell | undefined) => (isNumber(cell) ? Number(cell) : null)
+  const valueOf = (cell: Cell | undefined) => (isNumber(cell) && Number.isFinite(Number(cell)) ? Number(cell) : null)
   const columns = columnsOf(series, isNumber).slice(0, LINES_MAX + 1)
   return columns.map(([column, place]) => ({
     series: label,
@@ -115,8 +123,10 @@ function align(lines: Line[]): { times: Float64Array; values: Value[][] } {
 export function chartOf(table: Table): Lines | undefined {
   const found: Line[] = []
   for (const series of table.series()) {
-    if (!series.places.has('time')) return undefined
-    for (const part of byTags(series).slice(0, LINES_MAX + 1)) found.push(...linesOf(part))
+    const time = timePlaceOf(series, table)
+    if (time === undefined) return undefined
+    const parts = byTags(series, time, table.language === 'sql')
+    for (const part of parts.slice(0, LINES_MAX + 1)) found.push(...linesOf(part, time))
     if (found.length > LINES_MAX) break
   }
   const lines = found.slice(0, LINES_MAX)

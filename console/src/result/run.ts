@@ -1,4 +1,5 @@
 import type { Target } from '../server/query'
+import { streamSql } from '../server/sql'
 import { stream } from '../server/stream'
 import { Shared } from '../shared'
 import { Table } from './table'
@@ -60,8 +61,10 @@ export class Run {
 
   private async read() {
     let shown = this.began
-    for await (const part of stream(this, this.leaving.signal)) {
-      const result = (this.results[part.statement_id] ??= { table: new Table(), messages: [] })
+    const { language } = this.target
+    const parts = language === 'sql' ? streamSql : stream
+    for await (const part of parts(this, this.leaving.signal)) {
+      const result = (this.results[part.statement_id] ??= { table: new Table(language), messages: [] })
       result.error = part.error
       result.messages.push(...(part.messages ?? []).map((message) => message.text))
       for (const series of part.series ?? []) {

@@ -1,4 +1,5 @@
 import { withoutCredentials } from '../credentials'
+import type { Language } from '../language'
 import type { Cell, Series } from '../server/query'
 
 export interface Column {
@@ -31,6 +32,8 @@ export class Table {
   private readonly tags = new Set<string>()
   private readonly values = new Set<string>()
   private last?: Owner
+
+  constructor(readonly language: Language = 'influxql') {}
 
   get size(): number {
     return this.cells.length
@@ -83,9 +86,10 @@ export class Table {
     return this.last
   }
 
-  /** The time first, then what names the series, then its values. */
+  /** The time first, then what names the series, then its values. SQL keeps the order of the statement. */
   private arranged(): Column[] {
     const values = [...this.values].map((name): Column => ({ kind: 'value', name }))
+    if (this.language === 'sql') return values
     const time = values.filter(({ name }) => name === 'time')
     const name: Column[] = this.names.size > 1 ? [{ kind: 'name', name: 'name' }] : []
     const tags = [...this.tags].map((name): Column => ({ kind: 'tag', name }))

@@ -1,3 +1,4 @@
+import type { Language } from '../language'
 import { type Call, request, RequestError } from './request'
 
 export type Cell = string | number | bigint | boolean | null | Cell[]
@@ -20,6 +21,8 @@ export interface Part {
 export interface Target {
   database?: string
   policy?: string
+  /** InfluxQL if it is missing. */
+  language?: Language
 }
 
 /** Statements, and whether they may change something. */

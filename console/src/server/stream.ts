@@ -6,25 +6,32 @@ const CHUNK_ROWS = '5000'
 /** How long documents are read before the page may answer to its user, in milliseconds. */
 const TURN_MS = 30
 
-async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
+/** The text of a response, piece by piece. */
+export async function* texts(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
   const reader = body.pipeThrough(new TextDecoderStream() as ReadableWritablePair<string, Uint8Array>).getReader()
-  let pieces: string[] = []
   try {
     for (;;) {
       const { done, value } = await reader.read()
       if (done) break
-      const parts = value.split('\n')
-      pieces.push(parts[0]!)
-      if (parts.length === 1) continue
-      yield pieces.join('')
-      yield* parts.slice(1, -1)
-      pieces = [parts.at(-1)!]
+      yield value
     }
-    yield pieces.join('')
   } finally {
     // Who stops reading stops the statement, too.
     await reader.cancel()
   }
+}
+
+async function* lines(body: ReadableStream<Uint8Array>): AsyncGenerator<string> {
+  let pieces: string[] = []
+  for await (const text of texts(body)) {
+    const parts = text.split('\n')
+    pieces.push(parts[0]!)
+    if (parts.length === 1) continue
+    yield pieces.join('')
+    yield* parts.slice(1, -1)
+    pieces = [parts.at(-1)!]
+  }
+  yield pieces.join('')
 }
 
 /** Runs statements and gives parts of their answers as they arrive. */

@@ -1,0 +1,35 @@
+import { CsvReader, columnNames } from '../sql/csv'
+import type { Part, Statements } from './query'
+import { RequestError, request } from './request'
+import { texts } from './stream'
+
+const INCOMPLETE = "The result is incomplete: the connection broke. The node's log may give the cause."
+
+/** Sends an SQL statement. SQL only reads, so it needs no confirmation. */
+export async function requestSql({ text, target }: Statements, format: string, signal?: AbortSignal) {
+  const parameters = { db: target.database || undefined, format }
+  try {
+    return await request('api/v1/sql', { method: 'POST', parameters, body: new URLSearchParams({ q: text }), signal })
+  } catch (error) {
+    if (!(error instanceof RequestError) || error.status !== 501) throw error
+    throw new RequestError(501, `This node cannot run SQL, only InfluxQL: ${error.message}`)
+  }
+}
+
+/** Runs an SQL statement, and yields its rows as they arrive, in the shape of an InfluxQL result. */
+export async function* streamSql(statement: Statements, signal: AbortSignal): AsyncGenerator<Part> {
+  const { body } = await requestSql(statement, 'csv', signal)
+  if (!body) return
+  const reader = new CsvReader()
+  let columns: string[] | undefined
+  try {
+    for await (const piece of texts(body)) {
+      const values = reader.push(piece)
+      if (!values.length) continue
+      columns ??= columnNames(values.shift() ?? [])
+      yield { statement_id: 0, series: [{ columns, values }] }
+    }
+  } catch (cause) {
+    throw new Error(INCOMPLETE, { cause })
+  }
+}
