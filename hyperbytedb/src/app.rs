@@ -108,6 +108,7 @@ impl App {
             authenticator,
             write,
             query,
+            sql,
         } = &services;
         let (engine, statistics) = (&components.engine, &components.statistics);
         let schema_changer = components.schema_changer();
@@ -146,6 +147,9 @@ impl App {
                 components.subscriber.clone(),
                 settings,
             )?);
+        }
+        if let Some(reaper) = sql.reaper() {
+            workers.start(reaper);
         }
         workers.start(MemoryPurger);
         let mut replication_server = None;

@@ -2,7 +2,7 @@
 //!
 //! - `common` defines requests, responses and errors.
 //! - `route_table` describes every route.
-//! - `v1`, `v2`, `admin`, `console` and `replicate` contain the handlers.
+//! - `v1`, `v2`, `sql`, `admin`, `console` and `replicate` contain the handlers.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
 
@@ -14,6 +14,7 @@ mod layers;
 mod replicate;
 pub mod route_table;
 mod service;
+mod sql;
 mod v1;
 mod v2;
 

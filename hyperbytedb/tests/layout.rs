@@ -22,7 +22,7 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &["common", "service"],
             &["route_table"],
-            &["console", "replicate", "v1", "v2"],
+            &["console", "replicate", "sql", "v1", "v2"],
             &["admin"],
             &["dispatch"],
             &["layers"],
@@ -31,7 +31,7 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "src/http/common",
         &[
-            &["cors", "format", "response"],
+            &["cors", "format", "query_cost", "response"],
             &["compress", "error"],
             &["gzip"],
             &["request"],
@@ -93,9 +93,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("http-server", &["config"]),
     ("auth", &["http-server", "influxql", "query", "storage"]),
     ("replication", &["http-server", "points", "query", "storage"]),
+    ("sql", &["auth", "export-formats", "points", "query", "storage"]),
+    ("clickhouse-http", &[]),
     ("services", &[
         "auth", "chdb", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
-        "query", "replication", "storage",
+        "query", "replication", "sql", "storage",
     ]),
     ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
     ("client", &["config", "http-client", "influxql"]),

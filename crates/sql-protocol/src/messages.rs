@@ -203,6 +203,9 @@ pub struct Done {
     /// The engine's state is uncertain, so it must not run another statement.
     #[prost(bool, tag = "2")]
     pub must_restart: bool,
+    /// The number of rows in the result, for the statement summary.
+    #[prost(uint64, tag = "3")]
+    pub rows: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, Message)]

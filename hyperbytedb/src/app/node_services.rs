@@ -19,9 +19,10 @@ use services::migration::MigrationService;
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
 use services::statement_summary::StatementRecorder;
-use services::statements::{QueryLimits, QueryService, QueryServiceParts};
+use services::statements::{QueryLimits, QueryService, QueryServiceParts, SqlService};
 use services::subscriber::Subscriber;
 use services::write::WriteService;
+use sql::EnginePool;
 use storage::{Engine, Environment, RemoteStore, SchemaChange};
 use tower::Layer;
 
@@ -75,6 +76,7 @@ pub struct NodeServices {
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) write: WriteService,
     pub(super) query: QueryService,
+    pub(super) sql: SqlService,
 }
 
 impl NodeServices {
@@ -117,9 +119,13 @@ impl NodeServices {
             config.write.unsigned_integers,
             (components.subscriber.clone(), components.statistics.clone()),
         );
+        let query = build_query_service(config, &components, write.clone());
+        // The storage engine has locked `meta_dir`, so no other node uses the pool's directory inside it.
+        let engines = settings::sql(config).map(EnginePool::new).map(Arc::new);
         Ok(Self {
             authenticator: Arc::new(build_authenticator(config, &components)),
-            query: build_query_service(config, &components, write.clone()),
+            sql: SqlService::new(query.clone(), engines),
+            query,
             write,
             components,
         })
@@ -165,6 +171,7 @@ impl NodeServices {
         Ok(Dispatcher::new(RouteBackends {
             write: AuthorizeLayer.layer(self.write.clone()),
             query: AuthorizeLayer.layer(self.query.clone()),
+            sql: AuthorizeLayer.layer(self.sql.clone()),
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
             statistics: components.statistics.clone(),

@@ -1,6 +1,7 @@
 //! Converts the configuration to the settings of the server's components, so that the crate `config` need not depend
 //! on them.
 
+use std::path::Path;
 use std::time::Duration;
 
 use auth::{AuthSettings, PublicRoutes};
@@ -12,6 +13,7 @@ use points::line_protocol::Precision;
 use query::read::ExecutorChoice;
 use services::statement_summary::StatementRecorder;
 use services::{subscriber, udp};
+use sql::{EngineLimits, PoolSettings};
 
 /// The lower bound of the default concurrency limit. It is this high because hundreds of clients that each send a
 /// single line are common, and a request costs a third more if it waits in the request queue than if it waits in the
@@ -173,4 +175,25 @@ pub fn executor(config: &Config) -> ExecutorChoice {
         "clickhouse" => ExecutorChoice::ClickHouse,
         _ => ExecutorChoice::Auto,
     }
+}
+
+/// The settings of the SQL engine processes, unless SQL is turned off.
+#[must_use]
+pub fn sql(config: &Config) -> Option<PoolSettings> {
+    let keys = &config.sql;
+    let threads = match config.chdb.max_threads {
+        0 => std::thread::available_parallelism().map_or(1, std::num::NonZero::get),
+        threads => threads,
+    };
+    keys.enabled.then(|| PoolSettings {
+        directory: Path::new(&config.storage.meta_dir).join("sql"),
+        processes_max: keys.processes_max,
+        idle_timeout: Duration::from_secs(keys.idle_secs),
+        limits: EngineLimits {
+            sandbox: keys.sandbox,
+            memory_bytes_max: keys.memory_max_mb << 20,
+            spill_bytes_max: keys.spill_max_mb << 20,
+            threads: u32::try_from(threads).unwrap_or(u32::MAX),
+        },
+    })
 }

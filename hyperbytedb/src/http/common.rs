@@ -5,6 +5,7 @@ pub mod cors;
 pub mod error;
 pub mod format;
 pub mod gzip;
+pub mod query_cost;
 pub mod request;
 pub mod response;
 pub mod target;

@@ -20,7 +20,7 @@ use services::migration::MigrationService;
 use services::monitor::metrics::ScrapeHandler;
 use services::monitor::{Diagnostics, Statistics, debug_vars};
 use services::statement_summary::StatementRecorder;
-use services::statements::QueryService;
+use services::statements::{QueryService, SqlService};
 use services::write::WriteService;
 use storage::Engine;
 use tower::Service;
@@ -37,7 +37,7 @@ use super::common::response::{HttpResponse, json, no_content};
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, prometheus, query, write};
 use super::v2::{buckets, delete};
-use super::{console, replicate};
+use super::{console, replicate, sql};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
@@ -47,6 +47,7 @@ pub struct Dispatcher(Arc<RouteBackends>);
 pub struct RouteBackends {
     pub write: Authorize<WriteService>,
     pub query: Authorize<QueryService>,
+    pub sql: Authorize<SqlService>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
@@ -172,6 +173,7 @@ impl RouteBackends {
             RouteAction::Query => {
                 query::handle(self.query.clone(), request, unknown_page, &self.statements).await
             }
+            RouteAction::Sql => Box::pin(sql::handle(self.sql.clone(), request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
                 replicate::handle(self.cluster.as_deref(), request).await
             }

@@ -33,6 +33,7 @@ pub struct Route {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteAction {
     Query,
+    Sql,
     Write,
     Ping,
     Status,
@@ -340,6 +341,21 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Answers Prometheus remote read requests from the database named by `db`. Example: `remote_read: \
         [{url: \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
         ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
+    },
+    Route {
+        description: "Executes one read-only [SQL](sql.md) statement. Parameters can be sent in the URL or in a \
+        form-encoded body. Unknown parameters are rejected.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `q` | The statement, at most 256 KiB. It can also be the whole body, with `Content-Type: text/plain`. |\n\
+        | `db` | The database of tables that the statement does not qualify: `database` or `database/policy`. |\n\
+        | `format` | `json` (the default), `jsonl`, `csv`, `arrow` or `parquet`. |\n\
+        | `param_NAME` | The value of the placeholder `{NAME:Type}`. |\n\
+        | `pushdown=false` | Sends every row to the engine, whatever the conditions are. The result is the same. |\n\n\
+        See [sql.md](sql.md#errors) for the status codes.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/sql?db=home&format=csv&param_city=Oslo" \
+    --data-urlencode 'q=SELECT max(temperature) FROM weather WHERE city = {city:String}'"#,
+        ..Route::new("/api/v1/sql", "OPTIONS, GET, POST", RouteAction::Sql)
     },
     Route {
         access: RouteAccess::Statements,

@@ -4,6 +4,5 @@ pub mod params;
 pub mod ping;
 pub mod prometheus;
 pub mod query;
-pub mod query_cost;
 pub mod read_only;
 pub mod write;

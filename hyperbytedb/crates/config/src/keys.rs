@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use proto::config::{Cluster, HintedHandoff};
 
 use super::monitoring::{Logging, Metrics, StatementSummary};
+use super::sql::Sql;
 
 /// The whole configuration.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -18,6 +19,7 @@ pub struct Config {
     pub udp: Udp,
     pub subscriptions: Subscriptions,
     pub query: Query,
+    pub sql: Sql,
     pub chdb: Chdb,
     pub cardinality: Cardinality,
     pub auth: Auth,

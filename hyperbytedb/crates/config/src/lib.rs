@@ -11,6 +11,7 @@ mod limits;
 mod monitoring;
 pub mod origins;
 pub mod reference;
+mod sql;
 mod validate;
 mod variables;
 
@@ -33,6 +34,7 @@ pub use keys::{
 };
 pub use monitoring::{Logging, Metrics, StatementSummary};
 pub use proto::config::{Cluster, HintedHandoff};
+pub use sql::Sql;
 pub use validate::parse_positive_duration;
 
 /// The errors in a configuration, one per line, each with its key.

@@ -8,7 +8,7 @@ use toml::{Table, Value};
 use super::keys::{Compaction, Retention};
 use super::{
     Auth, Cardinality, Chdb, Cluster, Config, Console, ContinuousQueries, ENV_PREFIX, Flush,
-    HintedHandoff, Logging, Metrics, Query, RateLimit, S3, Server, StatementSummary, Storage,
+    HintedHandoff, Logging, Metrics, Query, RateLimit, S3, Server, Sql, StatementSummary, Storage,
     Subscriptions, Udp, Wal,
 };
 
@@ -25,6 +25,7 @@ const SECTIONS: &[(&str, ConfigSection)] = &[
     ("udp", Udp::SECTION),
     ("subscriptions", Subscriptions::SECTION),
     ("query", Query::SECTION),
+    ("sql", Sql::SECTION),
     ("chdb", Chdb::SECTION),
     ("continuous_queries", ContinuousQueries::SECTION),
     ("cardinality", Cardinality::SECTION),

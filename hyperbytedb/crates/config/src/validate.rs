@@ -445,6 +445,7 @@ pub fn check_values(config: &Config, errors: &mut Vec<String>) {
     check_continuous_queries(&config.continuous_queries, &mut check);
     check_storage(config, &mut check);
     check_query(config, &mut check);
+    config.sql.check(&mut check);
     check_cluster(config, &mut check);
     check_observability(config, &mut check);
     check(

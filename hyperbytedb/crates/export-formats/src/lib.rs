@@ -16,7 +16,7 @@ use storage::{Database, Engine, Policy, StorageError, TableName, TimeSpan};
 
 pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
-    UsedNames, arrow_schema,
+    UsedNames, arrow_schema, name_columns,
 };
 pub use days::{MeasurementColumns, PolicyLifetime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};

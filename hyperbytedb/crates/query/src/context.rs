@@ -57,10 +57,10 @@ impl QueryContext {
         }
     }
 
-    /// The time left until the deadline, if there is one.
+    /// The time left until the deadline, if there is one and the clock is running.
     #[must_use]
     pub fn time_left(&self) -> Option<Duration> {
-        let deadline = self.deadline?;
+        let deadline = self.deadline.filter(|_| !self.scan_budget.is_waiting())?;
         Some((deadline + self.scan_budget.wait_time()).saturating_duration_since(Instant::now()))
     }
 }

@@ -14,4 +14,4 @@ mod plan;
 pub use choose::{DispatchingReader, ExecutorChoice};
 pub use clickhouse::ClickHouseReader;
 pub use cost::SERIES_PER_COST_UNIT;
-pub use direct::DirectReader;
+pub use direct::{DirectReader, TableColumn, TableRange, scan_table};

@@ -19,6 +19,8 @@ pub struct ScanBudget {
     exceeded: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
     waited_ns: AtomicU64,
+    /// Set during [`ScanBudget::exclude_wait`].
+    is_waiting: AtomicBool,
     /// The start of the statement.
     start: Option<Instant>,
     reads_expired: bool,
@@ -105,6 +107,20 @@ impl ScanBudget {
     pub fn add_wait(&self, duration: Duration) {
         let nanoseconds = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         self.waited_ns.fetch_add(nanoseconds, Ordering::Relaxed);
+    }
+
+    /// Stops the statement's clock while `wait` runs, for a statement whose other threads go on checking its deadline.
+    pub fn exclude_wait(&self, wait: impl FnOnce()) {
+        self.is_waiting.store(true, Ordering::Release);
+        let started = Instant::now();
+        wait();
+        self.add_wait(started.elapsed());
+        self.is_waiting.store(false, Ordering::Release);
+    }
+
+    #[must_use]
+    pub fn is_waiting(&self) -> bool {
+        self.is_waiting.load(Ordering::Acquire)
     }
 
     /// The time that does not count towards the statement's deadline.

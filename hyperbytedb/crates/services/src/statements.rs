@@ -1,4 +1,4 @@
-//! InfluxQL requests: admission, dispatch of each statement to its executor, and delivery of the encoded result to
+//! InfluxQL and SQL requests: admission, dispatch of each statement to its executor, and delivery of the encoded result to
 //! clients that may read slowly. The crate `query` reads the points and encodes the results.
 
 mod admission;
@@ -15,10 +15,12 @@ mod running;
 mod schema;
 mod service;
 pub mod shards;
+mod sql;
 mod stream;
 mod subscriptions;
 mod users;
 
+pub use self::sql::{EngineReaper, SqlRequest, SqlResponse, SqlService};
 pub use error::StatementError;
 pub use query_thread::spawn as spawn_query;
 pub use service::{QueryLimits, QueryRequest, QueryService, QueryServiceParts};

@@ -326,10 +326,8 @@ fn stream_response(
     let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     tokio::task::spawn_blocking(move || {
         write(&mut |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok());
+        let _disconnected = sender.blocking_send(ResponseChunk::Last(Bytes::new()));
     });
-    let body = ResponseBody::Chunks {
-        first_chunk: None,
-        chunks: receiver,
-    };
+    let body = ResponseBody::streamed(None, receiver);
     respond(StatusCode::OK, content_type, body)
 }

@@ -17,6 +17,7 @@ use replication::ReplicationError;
 use services::prometheus::PrometheusError;
 use services::statements::StatementError;
 use services::write::WriteError;
+use sql::SqlError;
 use storage::StorageError;
 
 use super::format::ResponseFormat;
@@ -107,6 +108,8 @@ pub enum HttpError {
     Write(#[from] WriteError),
     #[error("{0}")]
     Query(#[from] QueryError),
+    #[error("{0}")]
+    Sql(#[from] SqlError),
 }
 
 impl From<StatementError> for HttpError {
@@ -190,6 +193,7 @@ impl HttpError {
             HttpError::Replication(error) => replication_status(error),
             HttpError::Write(error) => write_status(error),
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
+            HttpError::Sql(error) => sql_status(error),
         }
     }
 
@@ -209,13 +213,14 @@ impl HttpError {
             HttpError::Auth(AuthError::AdminRequired { .. })
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
+            | HttpError::Sql(SqlError::Forbidden(_))
             | HttpError::Write(WriteError::Forbidden(_)) => "privileges",
             HttpError::Auth(_) => "credentials",
             HttpError::Origin(_) => "origin",
             HttpError::Head(HeadError::Timeout(_)) => "head_too_slow",
             HttpError::Head(_) => "head",
             HttpError::RateLimited(_) => "rate_limit",
-            HttpError::Overloaded(_) => "overloaded",
+            HttpError::Overloaded(_) | HttpError::Sql(SqlError::Busy(_)) => "overloaded",
             HttpError::OutcomeUnknown(_) => "timeout",
             HttpError::BodyTooLarge | HttpError::Receive(ReceiveError::TooLarge) => {
                 "body_too_large"
@@ -325,6 +330,28 @@ fn write_status(error: &WriteError) -> StatusCode {
             StorageError::PointTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         },
+    }
+}
+
+fn sql_status(error: &SqlError) -> StatusCode {
+    match error {
+        SqlError::Disabled
+        | SqlError::EngineMissing
+        | SqlError::LibraryMissing(_)
+        | SqlError::Unsupported(_) => StatusCode::NOT_IMPLEMENTED,
+        SqlError::TooLong(_) => StatusCode::PAYLOAD_TOO_LARGE,
+        SqlError::Syntax(_)
+        | SqlError::Statement { .. }
+        | SqlError::TooManyScans(_)
+        | SqlError::Query(QueryError::Invalid(_)) => StatusCode::BAD_REQUEST,
+        SqlError::Forbidden(_) => StatusCode::FORBIDDEN,
+        SqlError::Query(QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_)) => {
+            StatusCode::NOT_FOUND
+        }
+        SqlError::Query(QueryError::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+        SqlError::Start(_) | SqlError::Busy(_) | SqlError::EngineFailed(_) | SqlError::Query(_) => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
     }
 }
 

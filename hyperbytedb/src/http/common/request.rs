@@ -13,6 +13,11 @@ use super::gzip::inflate;
 /// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
 const BLOCKING_INFLATE_BYTES: usize = 16 << 10;
 
+const URL_ENCODED_FORM: &str = "application/x-www-form-urlencoded";
+
+/// The prefix of parameters that bind a `{name:Type}` placeholder in SQL.
+pub const BOUND_PARAMETER_PREFIX: &str = "param_";
+
 /// The first bytes of a gzip file.
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
@@ -153,15 +158,14 @@ impl RequestParameters {
     /// # Errors
     /// When a multipart body is invalid.
     pub fn add_form(&mut self, headers: &HeaderMap, body: &Bytes) -> Result<(), HttpError> {
-        let content_type = headers
-            .get(CONTENT_TYPE)
-            .and_then(|value| value.to_str().ok())
-            .unwrap_or_default();
-        if content_type.starts_with("application/x-www-form-urlencoded") {
+        let content_type = content_type(headers);
+        if content_type.starts_with(URL_ENCODED_FORM) {
             let form = url::form_urlencoded::parse(body).into_owned();
-            // Clients send empty values for unset parameters.
-            let form: Vec<_> = form.filter(|(_, value)| !value.is_empty()).collect();
-            self.0.splice(0..0, form);
+            // Clients send empty values for unset parameters. A bound value, however, may be the empty string.
+            let is_set = |(name, value): &(String, String)| {
+                !value.is_empty() || name.starts_with(BOUND_PARAMETER_PREFIX)
+            };
+            self.0.splice(0..0, form.filter(is_set));
         } else if let Some(boundary) = multipart_boundary(content_type) {
             let parts = parse_multipart(body, boundary)?;
             self.0.splice(0..0, parts);
@@ -198,11 +202,31 @@ impl RequestParameters {
         self.0.iter().map(|(name, _)| name.as_str())
     }
 
+    /// All names with their values, including empty ones.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
     /// All values of a parameter, including empty ones in the URL.
     pub fn get_all<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let pairs = self.0.iter().filter(move |(key, _)| key == name);
         pairs.map(|(_, value)| value.as_str())
     }
+}
+
+/// Returns true if the body of a request holds parameters.
+pub fn is_form(headers: &HeaderMap) -> bool {
+    let content_type = content_type(headers);
+    content_type.starts_with(URL_ENCODED_FORM) || multipart_boundary(content_type).is_some()
+}
+
+fn content_type(headers: &HeaderMap) -> &str {
+    let value = headers.get(CONTENT_TYPE);
+    value
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default()
 }
 
 fn multipart_boundary(content_type: &str) -> Option<&str> {

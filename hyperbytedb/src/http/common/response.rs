@@ -1,14 +1,13 @@
 //! Responses and their bodies, either complete or streamed in chunks.
 
-use std::convert::Infallible;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
-use services::statements::ResponseChunk;
+use services::statements::{ResponseChunk, SqlResponse};
 use tokio::sync::mpsc;
 
 /// A response to the client.
@@ -22,7 +21,14 @@ pub enum ResponseBody {
         first_chunk: Option<Bytes>,
         chunks: mpsc::Receiver<ResponseChunk>,
     },
+    /// The chunks ended before their last one.
+    Incomplete,
 }
+
+/// Breaks the connection. Once the status is sent, nothing else tells a client that it has only part of a result.
+#[derive(Debug, thiserror::Error)]
+#[error("the response is incomplete")]
+pub struct IncompleteResponse;
 
 /// Creates a response with a body of the given media type.
 #[must_use]
@@ -59,6 +65,14 @@ impl ResponseBody {
     pub fn empty() -> Self {
         ResponseBody::Full(None)
     }
+
+    #[must_use]
+    pub fn streamed(first_chunk: Option<Bytes>, chunks: mpsc::Receiver<ResponseChunk>) -> Self {
+        ResponseBody::Chunks {
+            first_chunk,
+            chunks,
+        }
+    }
 }
 
 impl From<Bytes> for ResponseBody {
@@ -79,36 +93,49 @@ impl From<String> for ResponseBody {
     }
 }
 
+impl From<SqlResponse> for ResponseBody {
+    fn from(response: SqlResponse) -> Self {
+        match response {
+            SqlResponse::Complete(bytes) => bytes.into(),
+            SqlResponse::Streaming {
+                first_chunk,
+                chunks,
+            } => Self::streamed(Some(first_chunk), chunks),
+        }
+    }
+}
+
 impl Body for ResponseBody {
     type Data = Bytes;
-    type Error = Infallible;
+    type Error = IncompleteResponse;
 
     fn poll_frame(
         self: Pin<&mut Self>,
         context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        match self.get_mut() {
-            ResponseBody::Full(bytes) => {
-                Poll::Ready(bytes.take().map(|bytes| Ok(Frame::data(bytes))))
-            }
+    ) -> Poll<Option<Result<Frame<Bytes>, IncompleteResponse>>> {
+        let body = self.get_mut();
+        let bytes = match body {
+            ResponseBody::Full(bytes) => bytes.take(),
             ResponseBody::Chunks {
-                first_chunk,
-                chunks,
-            } => {
-                if let Some(bytes) = first_chunk.take() {
-                    return Poll::Ready(Some(Ok(Frame::data(bytes))));
+                first_chunk: first_chunk @ Some(_),
+                ..
+            } => first_chunk.take(),
+            ResponseBody::Chunks { chunks, .. } => match ready!(chunks.poll_recv(context)) {
+                Some(ResponseChunk::Part(bytes)) => Some(bytes),
+                Some(ResponseChunk::Last(bytes)) => {
+                    *body = ResponseBody::empty();
+                    Some(bytes)
                 }
-                chunks.poll_recv(context).map(|chunk| {
-                    chunk.map(|chunk| match chunk {
-                        ResponseChunk::Part(bytes) | ResponseChunk::Last(bytes) => {
-                            Ok(Frame::data(bytes))
-                        }
-                        // This variant can only be the first chunk, which the handler has already consumed.
-                        ResponseChunk::Unavailable(_) => Ok(Frame::data(Bytes::new())),
-                    })
-                })
-            }
-        }
+                Some(ResponseChunk::Unavailable(_)) | None => {
+                    // Yielding first lets the connection flush the last chunk, which may state the reason.
+                    *body = ResponseBody::Incomplete;
+                    context.waker().wake_by_ref();
+                    return Poll::Pending;
+                }
+            },
+            ResponseBody::Incomplete => return Poll::Ready(Some(Err(IncompleteResponse))),
+        };
+        Poll::Ready(bytes.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -120,7 +147,7 @@ impl Body for ResponseBody {
             ResponseBody::Full(bytes) => {
                 SizeHint::with_exact(bytes.as_ref().map_or(0, |bytes| bytes.len() as u64))
             }
-            ResponseBody::Chunks { .. } => SizeHint::default(),
+            ResponseBody::Chunks { .. } | ResponseBody::Incomplete => SizeHint::default(),
         }
     }
 }

@@ -14,10 +14,10 @@ use services::statements::{QueryRequest, QueryService};
 use tower::{Service, ServiceExt};
 
 use super::params::parse_bound_params;
-use super::query_cost;
 use super::read_only;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
+use crate::http::common::query_cost;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody, no_content, respond};
 
@@ -110,10 +110,7 @@ pub async fn handle(
     }
     let body = match chunks.recv().await {
         Some(ResponseChunk::Last(bytes)) => ResponseBody::from(bytes),
-        Some(ResponseChunk::Part(bytes)) => ResponseBody::Chunks {
-            first_chunk: Some(bytes),
-            chunks,
-        },
+        Some(ResponseChunk::Part(bytes)) => ResponseBody::streamed(Some(bytes), chunks),
         Some(ResponseChunk::Unavailable(reason)) => {
             return Err(QueryError::Unavailable(reason).into());
         }

@@ -15,6 +15,7 @@ mod ranges;
 mod rows;
 mod slots;
 mod statistics;
+mod table_scan;
 mod top_n;
 mod units;
 
@@ -30,6 +31,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput};
 
+pub use table_scan::{TableColumn, TableRange, scan_table};
 pub(super) use units::ScanUnits;
 
 /// Reads files and memory directly.

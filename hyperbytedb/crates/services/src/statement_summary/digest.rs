@@ -25,6 +25,13 @@ impl StatementDigest {
         let text = influxql::normalise(statement);
         (Self::from_text(&text), text)
     }
+
+    /// As [`StatementDigest::from_statement`], for SQL. The digest differs from that of the same text in InfluxQL.
+    #[must_use]
+    pub fn from_sql(statement: &str) -> (Self, String) {
+        let text = sql_syntax::normalize(statement);
+        (Self::from_text(&format!("sql:{text}")), text)
+    }
 }
 
 impl fmt::Display for StatementDigest {

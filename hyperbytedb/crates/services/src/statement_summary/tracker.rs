@@ -26,11 +26,18 @@ pub struct StatementRecorder {
     slow_threshold: Option<Duration>,
 }
 
+/// A statement in either language.
+#[derive(Debug, Clone, Copy)]
+enum TrackedStatement<'a> {
+    InfluxQl(&'a Statement),
+    Sql(&'a str),
+}
+
 /// A running statement.
 #[derive(Debug)]
 pub struct StatementTracker<'a> {
     recorder: &'a StatementRecorder,
-    statement: &'a Statement,
+    statement: TrackedStatement<'a>,
     database: &'a str,
     request: Option<&'a RequestId>,
     digest: StatementDigest,
@@ -62,7 +69,29 @@ impl StatementRecorder {
         statement: &'a Statement,
         database: &'a str,
     ) -> StatementTracker<'a> {
-        let (digest, text) = StatementDigest::from_statement(statement);
+        self.track(
+            TrackedStatement::InfluxQl(statement),
+            StatementDigest::from_statement(statement),
+            database,
+        )
+    }
+
+    /// Records the start of an SQL statement.
+    #[must_use]
+    pub fn begin_sql<'a>(&'a self, statement: &'a str, database: &'a str) -> StatementTracker<'a> {
+        self.track(
+            TrackedStatement::Sql(statement),
+            StatementDigest::from_sql(statement),
+            database,
+        )
+    }
+
+    fn track<'a>(
+        &'a self,
+        statement: TrackedStatement<'a>,
+        (digest, text): (StatementDigest, String),
+        database: &'a str,
+    ) -> StatementTracker<'a> {
         StatementTracker {
             recorder: self,
             statement,
@@ -77,10 +106,6 @@ impl StatementRecorder {
     /// Counts a parse failure by its kind of error. The text itself is not stored, since any part of it may be a
     /// password.
     pub fn record_parse_error(&self, error: &ParseError) {
-        metrics::record_failure("invalid");
-        let Some(entries) = &self.entries else {
-            return;
-        };
         let (kind, reason) = match error {
             ParseError::Unexpected {
                 expected, position, ..
@@ -97,9 +122,17 @@ impl StatementRecorder {
                 ("condition in SELECT", format!("at {position}"))
             }
         };
+        self.record_invalid(kind, &reason);
+    }
+
+    fn record_invalid(&self, kind: &str, reason: &str) {
+        metrics::record_failure("invalid");
+        let Some(entries) = &self.entries else {
+            return;
+        };
         let text = format!("(not a statement: {kind})");
         let outcome = ExecutionOutcome {
-            error: Some(&reason),
+            error: Some(reason),
             ..ExecutionOutcome::default()
         };
         let describe = || (text.clone(), String::new(), "invalid");
@@ -126,10 +159,19 @@ impl<'a> StatementTracker<'a> {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// The name of the statement's [`StatementKind`](query::kind::StatementKind).
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), or `sql`.
     #[must_use]
     pub fn kind(&self) -> &'static str {
-        statement_kind(self.statement).name
+        match self.statement {
+            TrackedStatement::InfluxQl(statement) => statement_kind(statement).name,
+            TrackedStatement::Sql(_) => "sql",
+        }
+    }
+
+    /// Records that the text was no SQL query. As for a parse error, the text itself is not stored.
+    pub fn end_without_text(self) {
+        self.recorder
+            .record_invalid("SQL", "not a valid read-only statement");
     }
 
     /// Records the end of the statement.
@@ -160,7 +202,7 @@ impl<'a> StatementTracker<'a> {
             let (statement, text) = (self.statement, self.text);
             let describe = || {
                 let sample = sample(statement, &text);
-                (text, sample, statement_kind(statement).name)
+                (text, sample, kind)
             };
             entries.record(self.digest, self.database, now(), outcome, describe);
         }
@@ -183,10 +225,11 @@ impl<'a> StatementTracker<'a> {
 
 /// Returns the sample text of a statement, which normally includes its literals. Formatting always hides user
 /// passwords, but a subscription's URL may also contain one, so subscriptions use the normalised text.
-fn sample(statement: &Statement, normalised: &str) -> String {
+fn sample(statement: TrackedStatement<'_>, normalised: &str) -> String {
     match statement {
-        Statement::CreateSubscription(_) => normalised.to_string(),
-        other => other.to_string(),
+        TrackedStatement::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
+        TrackedStatement::InfluxQl(other) => other.to_string(),
+        TrackedStatement::Sql(text) => text.to_string(),
     }
 }
 

@@ -22,15 +22,42 @@ struct QueryRegistry {
     running: BTreeMap<u64, RunningEntry>,
 }
 
+/// The statements of a running request.
+#[derive(Debug)]
+pub enum RunningText {
+    InfluxQl(Arc<Query>),
+    Sql(String),
+}
+
 #[derive(Debug)]
 struct RunningEntry {
-    query: Arc<Query>,
+    query: RunningText,
     database: String,
     /// Empty for anonymous requests.
     user: String,
     started: Instant,
     cancelled: Arc<AtomicBool>,
     killed: bool,
+}
+
+impl RunningEntry {
+    /// Returns the text, if `identity` may see it. InfluxQL is shown to those who may read every database that it refers
+    /// to. Only the engine knows what an SQL statement refers to, so it is shown to admins and to its own user.
+    fn visible_text(&self, identity: &Identity) -> Option<String> {
+        match &self.query {
+            RunningText::InfluxQl(query) => {
+                let database = &self.database;
+                let is_visible =
+                    identity.can_read(database) && may_see_query(identity, query, database);
+                let statements = query.statements.iter().map(ToString::to_string);
+                is_visible.then(|| statements.collect::<Vec<_>>().join(";\n"))
+            }
+            RunningText::Sql(text) => {
+                let is_visible = identity.is_admin() || identity.name() == Some(&self.user);
+                is_visible.then(|| text.clone())
+            }
+        }
+    }
 }
 
 /// Removes its request from the list on drop.
@@ -49,7 +76,7 @@ impl RunningQueries {
     /// Lists a request until the returned guard is dropped. The executor must check `cancelled` regularly.
     pub fn register(
         self: &Arc<Self>,
-        query: Arc<Query>,
+        query: RunningText,
         database: &str,
         user: Option<&str>,
         cancelled: Arc<AtomicBool>,
@@ -83,20 +110,17 @@ impl RunningQueries {
         true
     }
 
-    /// Executes `SHOW QUERIES`. A request is listed only if `identity` may read every database that it refers to.
+    /// Executes `SHOW QUERIES`.
     pub fn show(&self, identity: &Identity) -> Vec<SeriesChunk> {
         const COLUMNS: [&str; 6] = ["qid", "query", "database", "duration", "status", "user"];
         let mut table = TableBuilder::new("", &COLUMNS);
         for (id, entry) in &self.0.lock().running {
-            let database = &entry.database;
-            if !identity.can_read(database) || !may_see_query(identity, &entry.query, database) {
+            let Some(text) = entry.visible_text(identity) else {
                 continue;
-            }
-            let statements = entry.query.statements.iter();
-            let statements: Vec<String> = statements.map(ToString::to_string).collect();
+            };
             table.push(vec![
                 count_cell(*id),
-                text_cell(statements.join(";\n")),
+                text_cell(text),
                 Value::String(entry.database.clone()),
                 text_cell(format_elapsed(entry.started.elapsed())),
                 text_cell(if entry.killed { "killed" } else { "running" }),
@@ -134,7 +158,12 @@ mod tests {
 
     fn register(queries: &Arc<RunningQueries>, cancelled: &Arc<AtomicBool>) -> RunningGuard {
         let query = influxql::parse_query("SHOW QUERIES; SELECT v FROM m").unwrap();
-        queries.register(Arc::new(query), "db", Some("ann"), cancelled.clone())
+        queries.register(
+            RunningText::InfluxQl(Arc::new(query)),
+            "db",
+            Some("ann"),
+            cancelled.clone(),
+        )
     }
 
     #[test]
@@ -174,7 +203,12 @@ mod tests {
         let queries = Arc::new(RunningQueries::default());
         let register = |text: &str| {
             let query = influxql::parse_query(text).unwrap();
-            queries.register(Arc::new(query), "db", None, Arc::default())
+            queries.register(
+                RunningText::InfluxQl(Arc::new(query)),
+                "db",
+                None,
+                Arc::default(),
+            )
         };
         let _running = [
             register("SELECT v FROM m"),

@@ -34,7 +34,7 @@ use super::query_thread;
 use super::request::{
     InlineBudget, RunningQuery, may_run_inline, may_run_non_blocking, run, run_inline,
 };
-use super::running::RunningQueries;
+use super::running::{RunningQueries, RunningText};
 use super::schema;
 use super::shards::ShardIds;
 use super::stream::{MAX_PENDING_CHUNKS, ResponseChunk, ResultStream};
@@ -45,7 +45,7 @@ use crate::write::WriteService;
 
 /// A client that leaves its pending chunks unread for this long is treated as disconnected. A stalled connection is
 /// closed sooner than this, but a stalled HTTP/2 stream has no other timeout.
-const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
+pub(super) const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits of one statement.
 #[derive(Debug, Clone, Copy)]
@@ -112,7 +112,7 @@ pub struct QueryService {
     pub(super) write: WriteService,
     pub(super) limits: QueryLimits,
     admission: AdmissionControl,
-    running: Arc<RunningQueries>,
+    pub(super) running: Arc<RunningQueries>,
     pub(super) shards: Arc<ShardIds>,
     pub(super) statistics: Arc<Statistics>,
     diagnostics: Arc<Diagnostics>,
@@ -304,9 +304,12 @@ impl QueryService {
             statements: vec![Statement::Select(Box::new(select.clone()))],
         });
         let cancelled = context.cancelled.clone();
-        let guard = self
-            .running
-            .register(query.clone(), &context.database, None, cancelled);
+        let guard = self.running.register(
+            RunningText::InfluxQl(query.clone()),
+            &context.database,
+            None,
+            cancelled,
+        );
         let tracker = self
             .statements
             .begin(&query.statements[0], &context.database);
@@ -410,7 +413,7 @@ impl Service<QueryRequest> for QueryService {
         let service = self.clone();
         let cancelled = Arc::new(AtomicBool::new(false));
         let guard = service.running.register(
-            request.query.clone(),
+            RunningText::InfluxQl(request.query.clone()),
             &request.database,
             request.identity.name(),
             cancelled.clone(),

@@ -17,7 +17,7 @@ pub const MAX_PENDING_CHUNKS: usize = 4;
 /// The interval at which a query that waits for its client checks for cancellation.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A part of the encoded response.
+/// A part of the encoded response. A response that ends without `Last` is incomplete.
 #[derive(Debug)]
 pub enum ResponseChunk {
     Part(Bytes),

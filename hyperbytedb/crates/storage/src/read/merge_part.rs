@@ -256,6 +256,7 @@ impl ReadView {
                     columns: Some(columns),
                     time: self.time,
                     tombstones: &self.tombstones,
+                    keep_empty_rows: self.keep_empty_rows,
                 },
             ));
         }

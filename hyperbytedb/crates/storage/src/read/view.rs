@@ -52,6 +52,7 @@ pub struct ReadView {
     pub(crate) overlaps: Vec<TimeSpan>,
     pub(crate) tombstones: Tombstones,
     selection: Option<SeriesSet>,
+    pub(crate) keep_empty_rows: bool,
     pub(crate) data_files: Arc<DataFiles>,
 }
 
@@ -85,6 +86,7 @@ impl ReadView {
                 .collect(),
             tombstones: inner.tombstones.clone(),
             selection: None,
+            keep_empty_rows: false,
             time,
             files,
             runs,
@@ -217,6 +219,7 @@ impl ReadView {
             columns: Some(columns),
             time: slice,
             tombstones: &self.tombstones,
+            keep_empty_rows: self.keep_empty_rows,
         };
         Ok(self
             .multi_type_fields
@@ -320,6 +323,32 @@ impl ReadView {
         let mut view = self.clone();
         view.selection = Some(series);
         view
+    }
+
+    /// Returns a copy of the view restricted to `time`.
+    #[must_use]
+    pub fn within(&self, time: TimeSpan) -> ReadView {
+        let mut view = self.clone();
+        let time = self.time.intersect(time);
+        let is_needed = |source: TimeSpan| !source.intersect(time).is_empty();
+        view.time = time;
+        view.files.retain(|file| is_needed(file.time_span()));
+        view.runs.retain(|run| is_needed(run.time_span()));
+        view.overlaps = source_overlaps(&view.files, &view.runs, time);
+        view.windows = view.find_windows(&[]);
+        view
+    }
+
+    /// Makes merges return the points that have no value in the requested columns, as reads outside the windows do.
+    pub fn keep_points_without_columns(&mut self) {
+        self.keep_empty_rows = true;
+    }
+
+    /// Returns true if sources may still hold values of a dropped field, and so points that have no value left.
+    #[must_use]
+    pub fn has_dropped_fields(&self) -> bool {
+        let mut tombstones = self.tombstones.iter();
+        tombstones.any(|tombstone| tombstone.definition.fields().is_some())
     }
 
     /// All series that may have rows in the view.

@@ -56,6 +56,8 @@ pub struct MergeOptions<'a> {
     /// Only rows in this inclusive time range are kept.
     pub time: TimeSpan,
     pub tombstones: &'a dyn TombstoneFilter,
+    /// Keeps a row that has no value in `columns`, on the assumption that it has one in another column.
+    pub keep_empty_rows: bool,
 }
 
 impl Default for MergeOptions<'_> {
@@ -65,6 +67,7 @@ impl Default for MergeOptions<'_> {
             columns: None,
             time: TimeSpan::ALL,
             tombstones: &NoTombstones,
+            keep_empty_rows: false,
         }
     }
 }
@@ -102,7 +105,7 @@ pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
     if has_no_duplicates && !options.tombstones.may_hide() {
         return gather(sources, &row_refs, &ids);
     }
-    resolve(sources, &row_refs, &starts, &ids, options.tombstones)
+    resolve(sources, &row_refs, &starts, &ids, options)
 }
 
 fn sorted_row_refs(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<RowRef> {
@@ -236,7 +239,7 @@ fn resolve(
     row_refs: &[RowRef],
     starts: &[usize],
     ids: &[ColumnId],
-    tombstones: &dyn TombstoneFilter,
+    options: &MergeOptions<'_>,
 ) -> Rows {
     let row_count = starts.len() - 1;
     let mut row_versions = vec![Version::ZERO; row_count];
@@ -249,7 +252,7 @@ fn resolve(
         winners[index] = (0..row_count)
             .map(|row| {
                 let group = &row_refs[starts[row]..starts[row + 1]];
-                let winner = find_winner(sources, &source_columns, group, tombstones);
+                let winner = find_winner(sources, &source_columns, group, options.tombstones);
                 if let Some((_, _, version)) = winner {
                     row_versions[row] = row_versions[row].max(version);
                 }
@@ -258,7 +261,9 @@ fn resolve(
             .collect();
     }
     let live_rows: Vec<usize> = (0..row_count)
-        .filter(|row| winners.iter().any(|winners| winners[*row].is_some()))
+        .filter(|row| {
+            options.keep_empty_rows || winners.iter().any(|winners| winners[*row].is_some())
+        })
         .collect();
     let columns = ids
         .iter()

@@ -81,6 +81,21 @@ impl ScanUnits {
             }
             view.select(series);
         }
+        Self::from_view(view, scan, fully_filtered, max_threads, budget).map(Some)
+    }
+
+    /// As [`ScanUnits::open`], for a view whose series are already selected. `fully_filtered` is true if that selection
+    /// covers the scan's whole filter.
+    ///
+    /// # Errors
+    /// As [`ScanUnits::open`].
+    pub fn from_view(
+        mut view: ReadView,
+        scan: &Scan,
+        fully_filtered: bool,
+        max_threads: usize,
+        budget: &ScanBudget,
+    ) -> Result<Self, QueryError> {
         let layout = ColumnLayout::new(scan, &view)?;
         let filter = match scan.filter.as_ref().filter(|_| !fully_filtered) {
             Some(filter) => Some(RowFilter::new(filter, &layout)?),
@@ -116,7 +131,7 @@ impl ScanUnits {
             }
         };
         let threads = thread_count(rows);
-        Ok(Some(Self {
+        Ok(Self {
             view,
             layout,
             list,
@@ -125,7 +140,7 @@ impl ScanUnits {
             end,
             limit_scan,
             filter,
-        }))
+        })
     }
 
     /// Lists all units of the view, with about `max_rows` rows each, and returns the approximate total row count.

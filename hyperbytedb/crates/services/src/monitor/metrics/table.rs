@@ -441,6 +441,19 @@ pub const METRICS: &[Metric] = &[
         "Duration in seconds of a scan in the embedded ClickHouse. Includes the time spent waiting for a connection \
          and reading the result.",
     ),
+    gauge(
+        sql::metrics::PROCESSES,
+        "SQL engine processes, busy or idle (at most `sql.processes_max`).",
+    ),
+    gauge(
+        sql::metrics::STATEMENTS_WAITING,
+        "SQL statements waiting for an engine process.",
+    ),
+    counter(sql::metrics::ENGINE_STARTS, "SQL engine processes started."),
+    counter(
+        sql::metrics::ENGINE_FAILURES,
+        "SQL statements that failed because their engine process died or was stopped.",
+    ),
     gauge(names::STATEMENTS, "Entries in the statement summary."),
     gauge(
         names::STATEMENTS_MAX,

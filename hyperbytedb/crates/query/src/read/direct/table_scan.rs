@@ -1,0 +1,237 @@
+//! Reads a measurement as a relational table, for SQL: one row for each point, in no particular order.
+//!
+//! An InfluxQL scan skips the points that lack the requested fields. Here the rows must not depend on the columns, or
+//! `count(*)` would change with the select list. A point exists as long as any of its fields has a value.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, TimestampNanosecondArray};
+use storage::{ReadView, Rows, SeriesFilter, SeriesSet, TimeSpan, tag_array};
+
+use super::units::{ScanUnits, has_any_value};
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::expression::column::arrow_error;
+use crate::read::field::field_array;
+use crate::scan::{FieldRef, Scan, ScanOutput};
+
+/// The contents of a column.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum TableColumn {
+    /// A nanosecond timestamp in UTC.
+    Time,
+    /// A dictionary of strings. A missing tag is the empty string.
+    Tag(String),
+    Field(FieldRef),
+}
+
+/// The points of some series in a time range.
+#[derive(Debug, Clone)]
+pub struct TableRange {
+    pub time: TimeSpan,
+    /// `None` selects all series.
+    pub series: Option<SeriesFilter>,
+}
+
+/// A time range that overlaps no other segment of its scan, and the series to read in it.
+#[derive(Debug, PartialEq)]
+struct Segment {
+    time: TimeSpan,
+    series: Option<SeriesSet>,
+}
+
+/// Passes each point that lies in any of `ranges` to `visit`, once, in non-empty batches with one array for each of
+/// `columns`. Stops early if `visit` returns false.
+///
+/// # Errors
+/// When a file is missing or corrupt, or the query is cancelled.
+pub fn scan_table(
+    view: &ReadView,
+    columns: &[TableColumn],
+    ranges: &[TableRange],
+    context: &QueryContext,
+    mut visit: impl FnMut(Vec<ArrayRef>) -> bool,
+) -> Result<(), QueryError> {
+    let budget = &context.scan_budget;
+    let select = |range: &TableRange| {
+        let series = range.series.as_ref();
+        (range.time, series.map(|filter| view.table.select(filter)))
+    };
+    let segments = disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>());
+    let scan = field_scan(view, columns);
+    for segment in segments {
+        let mut segment_view = view.within(segment.time);
+        segment_view.keep_points_without_columns();
+        let series_count = segment.series.as_ref().map(SeriesSet::len);
+        if let Some(series) = segment.series {
+            segment_view.select(series);
+        }
+        if let Some(stats) = budget.stats() {
+            let series_count = series_count.unwrap_or_else(|| view.table.series_count() as u64);
+            stats.record_scan(false, segment_view.files.len() as u64, series_count);
+        }
+        let units = ScanUnits::from_view(segment_view, &scan, true, 1, budget)?;
+        for unit in &units.list {
+            context.check()?;
+            for mut rows in units.read(unit, budget)? {
+                if view.has_dropped_fields() {
+                    rows = without_empty_rows(rows);
+                }
+                if !rows.is_empty() && !visit(project(&rows, columns, &units)?) {
+                    return Ok(());
+                }
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Splits ranges that may overlap at each of their bounds. Each segment gets the series of all ranges that cover it.
+fn disjoint_segments(ranges: &[(TimeSpan, Option<SeriesSet>)]) -> Vec<Segment> {
+    let bounds = ranges
+        .iter()
+        .flat_map(|(time, _)| [Some(time.first), time.last.checked_add(1)]);
+    let starts: Vec<i64> = bounds
+        .flatten()
+        .collect::<BTreeSet<_>>()
+        .into_iter()
+        .collect();
+    let mut segments: Vec<Segment> = Vec::new();
+    for (index, &first) in starts.iter().enumerate() {
+        let last = starts.get(index + 1).map_or(i64::MAX, |next| next - 1);
+        let mut covering = ranges.iter().filter(|(time, _)| time.contains(first));
+        let series = covering.try_fold(SeriesSet::new(), |all, (_, series)| {
+            Some(all | series.as_ref()?)
+        });
+        if series.as_ref().is_some_and(SeriesSet::is_empty) {
+            continue;
+        }
+        match segments.last_mut() {
+            Some(previous) if previous.time.last == first - 1 && previous.series == series => {
+                previous.time.last = last
+            }
+            _ => segments.push(Segment {
+                time: TimeSpan::new(first, last),
+                series,
+            }),
+        }
+    }
+    segments
+}
+
+/// The scan of the fields among `columns`. Until compaction has removed a dropped field, files contain points that had
+/// no other field, and only reading all fields tells them apart.
+fn field_scan(view: &ReadView, columns: &[TableColumn]) -> Scan {
+    let requested = columns.iter().filter_map(|column| match column {
+        TableColumn::Field(field) => Some(field.clone()),
+        TableColumn::Time | TableColumn::Tag(_) => None,
+    });
+    let mut fields: Vec<FieldRef> = requested.collect();
+    if view.has_dropped_fields() {
+        fields.extend(view.columns.iter().map(|column| FieldRef {
+            name: column.name.clone(),
+            field_type: column.field_type,
+        }));
+    }
+    Scan {
+        table: view.table.name().as_ref().clone(),
+        time: view.time.into(),
+        filter: None,
+        dimensions: Vec::new(),
+        descending: false,
+        output: ScanOutput::Rows {
+            fields,
+            tags: Vec::new(),
+            limit: None,
+            top_n: None,
+        },
+    }
+}
+
+fn without_empty_rows(rows: Arc<Rows>) -> Arc<Rows> {
+    let values: Vec<ArrayRef> = rows
+        .columns
+        .iter()
+        .map(|column| column.values.clone())
+        .collect();
+    if values.iter().any(|column| column.null_count() == 0) {
+        return rows;
+    }
+    let positions = (0..rows.len()).filter(|row| has_any_value(&values, *row));
+    let positions: Vec<u32> = positions.map(|row| row as u32).collect();
+    Arc::new(rows.take(&positions, None))
+}
+
+fn project(
+    rows: &Rows,
+    columns: &[TableColumn],
+    units: &ScanUnits,
+) -> Result<Vec<ArrayRef>, QueryError> {
+    let to_array = |column: &TableColumn| match column {
+        TableColumn::Time => {
+            let times = TimestampNanosecondArray::from(rows.times.clone());
+            Ok(Arc::new(times.with_timezone("UTC")) as ArrayRef)
+        }
+        TableColumn::Tag(key) => Ok(units.view.table.with_series(|index| {
+            let runs = rows
+                .by_series()
+                .map(|(series, range)| (index.tag(series, key), range.len()));
+            let runs: Vec<_> = runs.collect();
+            tag_array(runs.iter().map(|(value, length)| (value.as_ref(), *length)))
+        })),
+        TableColumn::Field(FieldRef { name, field_type }) => {
+            let index = units.layout.field_index(name, *field_type);
+            let index = index.ok_or_else(|| {
+                QueryError::Internal(format!("field {name} is missing from the scan layout"))
+            })?;
+            field_array(&units.layout.fields[index], rows).map_err(|error| arrow_error(&error))
+        }
+    };
+    columns.iter().map(to_array).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const TIMES: [i64; 9] = [
+        i64::MIN,
+        i64::MIN + 1,
+        -1,
+        0,
+        1,
+        2,
+        5,
+        i64::MAX - 1,
+        i64::MAX,
+    ];
+
+    fn range() -> impl Strategy<Value = (TimeSpan, Option<SeriesSet>)> {
+        let time = || prop::sample::select(&TIMES[..]);
+        let series = prop::option::weighted(0.8, prop::collection::vec(0_u32..3, 0..3));
+        (time(), time(), series).prop_map(|(first, last, series)| {
+            (
+                TimeSpan::new(first, last),
+                series.map(|ids| ids.into_iter().collect()),
+            )
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn each_point_of_overlapping_ranges_is_in_exactly_one_segment(ranges in prop::collection::vec(range(), 0..5)) {
+            let segments = disjoint_segments(&ranges);
+            for (time, id) in TIMES.into_iter().flat_map(|time| (0..4).map(move |id| (time, id))) {
+                let contains = |span: TimeSpan, series: &Option<SeriesSet>| {
+                    span.contains(time) && series.as_ref().is_none_or(|series| series.contains(id))
+                };
+                let is_needed = ranges.iter().any(|(span, series)| contains(*span, series));
+                let count = segments.iter().filter(|segment| contains(segment.time, &segment.series)).count();
+                prop_assert_eq!(count, usize::from(is_needed));
+            }
+        }
+    }
+}

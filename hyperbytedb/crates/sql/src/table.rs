@@ -1,0 +1,116 @@
+//! The columns of a measurement in SQL.
+
+use export_formats::{ColumnSource, FileContext, UsedNames, name_columns};
+use points::FieldType;
+use query::read::TableColumn;
+use query::scan::FieldRef;
+use sql_protocol::ColumnType;
+use storage::Table;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct SqlColumn {
+    pub name: String,
+    pub source: TableColumn,
+}
+
+impl SqlColumn {
+    pub fn column_type(&self) -> ColumnType {
+        match &self.source {
+            TableColumn::Time => ColumnType::Time,
+            TableColumn::Tag(_) => ColumnType::Tag,
+            TableColumn::Field(field) => match field.field_type {
+                FieldType::Float => ColumnType::Float,
+                FieldType::Integer => ColumnType::Integer,
+                FieldType::Unsigned => ColumnType::Unsigned,
+                FieldType::String => ColumnType::String,
+                FieldType::Boolean => ColumnType::Boolean,
+            },
+        }
+    }
+}
+
+/// The current columns of a table.
+pub(crate) fn table_columns(table: &Table) -> Vec<SqlColumn> {
+    list_columns(&table.tag_keys(), &table.fields(), table.other_types())
+}
+
+/// Lists the time, the tags and the fields, named as in a Parquet export.
+///
+/// A field can have different types in different shard groups. Integers are read as floats if the field is a float
+/// anywhere. Values of any other additional type get a column such as `level_string`, so that none is hidden.
+fn list_columns(
+    tags: &[String],
+    fields: &[(String, FieldType)],
+    other_types: Vec<(String, FieldType)>,
+) -> Vec<SqlColumn> {
+    let field_column = |name, field_type| TableColumn::Field(FieldRef { name, field_type });
+    let time = SqlColumn {
+        name: ColumnSource::Time.key().to_string(),
+        source: TableColumn::Time,
+    };
+    let tag_sources = tags.iter().cloned().map(TableColumn::Tag);
+    let field_sources = fields
+        .iter()
+        .map(|(name, field_type)| field_column(name.clone(), *field_type));
+    let named = name_columns(tags, fields, FileContext::Standalone).into_iter();
+    let named = named.zip(tag_sources.chain(field_sources));
+    let named = named.map(|(column, source)| SqlColumn {
+        name: column.name,
+        source,
+    });
+    let mut list: Vec<SqlColumn> = std::iter::once(time).chain(named).collect();
+
+    let mut used_names = UsedNames::new(list.iter().map(|column| column.name.as_str()));
+    for (field, field_type) in other_types {
+        let is_integer = matches!(field_type, FieldType::Integer | FieldType::Unsigned);
+        if is_integer
+            && fields
+                .binary_search(&(field.clone(), FieldType::Float))
+                .is_ok()
+        {
+            continue;
+        }
+        let type_name = export_formats::ColumnType::from(field_type).name();
+        let name = used_names.insert_unique(format!("{field}_{type_name}"));
+        list.push(SqlColumn {
+            name,
+            source: field_column(field, field_type),
+        });
+    }
+    list
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clashing_names_and_additional_types_get_columns_of_their_own() {
+        let field = |name: &str, field_type| (name.to_string(), field_type);
+        let fields = [
+            field("n", FieldType::Integer),
+            field("v", FieldType::Float),
+            field("v_string", FieldType::Float),
+        ];
+        let other_types = vec![
+            field("n", FieldType::Unsigned),
+            field("v", FieldType::Integer),
+            field("v", FieldType::String),
+        ];
+        let columns = list_columns(&["host".into(), "v".into()], &fields, other_types);
+        let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
+        assert_eq!(
+            names,
+            [
+                "time",
+                "host",
+                "tag_v",
+                "n",
+                "v",
+                "v_string",
+                "n_unsigned",
+                "v_string_"
+            ]
+        );
+    }
+}
