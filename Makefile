@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-quick check lint bench tune compat cluster sim laws damage bucket migration spark compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -63,6 +63,9 @@ bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (
 	@scripts/dist
 	@scripts/bench
 
+bench-sql: $(if $(HYPERBYTEDB_BIN),,dist) ## only SQL, beside DuckDB (minutes); HYPERBYTEDB_BIN measures given programs
+	@BENCH_ONLY=sql scripts/bench
+
 # How often each piece of code runs, which the next `make dist` optimises by; it counts by itself where nobody has.
 tune: ## measure which code runs often, for `make dist` to optimize
 	@scripts/setup dist
@@ -110,6 +113,13 @@ spark: ## read exports and data files with Spark; needs Java
 	@scripts/setup tests
 	$(BUILD)
 	WITH_SPARK=1 COPY_SEEDS=$${COPY_SEEDS:-10} cargo test --release --workspace --test parquet -- --test-threads 1
+
+# The random tests of SQL at full size and with a new seed: TEST_SEED=7 repeats a run.
+sql: ## SQL against InfluxQL, with and without pushdown, and under engine faults
+	@scripts/setup tests
+	$(BUILD)
+	TEST_SEED=$${TEST_SEED:-$$(date +%s)} SQL_AGGREGATES=$${SQL_AGGREGATES:-900} SQL_STATEMENTS=$${SQL_STATEMENTS:-2000} \
+		SQL_FAULTS=$${SQL_FAULTS:-50} cargo test --release --workspace --test sql -- --show-output model:: pushdown:: faults::
 
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
 compose: ## the cluster of docker-compose.yml in its own Docker engine; needs root

@@ -24,6 +24,7 @@ from . import (
     report,
     scaling,
     small_writes,
+    sql,
     startup,
     summary,
     tsbs,
@@ -46,6 +47,7 @@ PARTS = {
     "scaling": scaling.run,
     "compaction": compaction.run,
     "wide": wide.run,
+    "sql": sql.run,
     "startup": startup.run,
     "cluster": cluster.run,
     "bucket": bucket.run,
@@ -77,7 +79,7 @@ def main():
                 print(f"bench: {name} failed, so its tables stay as they were")
             # At once: a later part that fails takes nothing from it.
             elif document:
-                report.write(document, section, list(PARTS), versions())
+                report.write(document, section, list(PARTS), section.versions or versions())
                 if document == page.DEFAULT_REPORT:
                     failures += page.update(document, [name])
             print(f"bench: {name} took {time.monotonic() - began:.0f} s\n", flush=True)

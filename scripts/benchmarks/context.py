@@ -18,6 +18,8 @@ class Context:
         self.repetitions = number("BENCH_REPS", 7)
         self.series = number("BENCH_SERIES", 1_000_000)
         self.files = number("BENCH_FILES", 10_000)
+        self.sql_days = number("BENCH_SQL_DAYS", 10)
+        self.sql_files = number("BENCH_SQL_FILES", 3_653)
         self.cache = cache
         self.cache.mkdir(parents=True, exist_ok=True)
 

@@ -17,6 +17,8 @@ class Section:
 
     def __init__(self, part, title):
         self.part, self.lines, self.failures = part, [], []
+        # Of the programs that the part measured, if they are not the usual three servers.
+        self.versions = []
         self.text(f"## {title}")
 
     def text(self, text):
@@ -64,6 +66,9 @@ def write(path, section, order, versions):
     if not text:
         text = HEAD + "\n".join(f"{_begin(part)}\n{_end(part)}\n" for part in order) 
     begin, end = _begin(section.part), _end(section.part)
+    # The report may be older than the part.
+    if begin not in text and end not in text:
+        text += f"\n{begin}\n{end}\n"
     if text.count(begin) != 1 or text.count(end) != 1:
         raise SystemExit(f"{path} lacks the marks {begin} and {end}; nothing was written")
     head, rest = text.split(begin)

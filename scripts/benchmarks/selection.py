@@ -125,6 +125,18 @@ def wide(part: ReportPart) -> Rows:
     yield "other", ("Peak memory during these queries, MB", part.find(r"node was ([\d,]+) MB at most"))
 
 
+def sql(part: ReportPart) -> Rows:
+    yield "workloads", (f"{part.find(r'Data: (.*)[.]')}; {part.find(r'Each engine has ([0-9]+ threads?)')} per engine",)
+    for block, heading, columns in (
+        ("sql_queries", "Joins and windows", ("hyperbytedb, ms", "DuckDB, ms", "ratio")),
+        ("sql_panel", "A panel", ("SQL, ms", "InfluxQL, ms", "series", "files", "rows")),
+        ("sql_engine", "The engine process", ("figure",)),
+    ):
+        table = part.under(heading)
+        for label, _ in table.column(columns[0]):
+            yield block, (label, *table.cells(label, *columns))
+
+
 def scaling(part: ReportPart) -> Rows:
     headings = ("More days", "More measurements", "More hosts", "More files")
     cells = [cell for heading in headings for cell in part.under(heading).column("100\N{MULTIPLICATION SIGN}")]
@@ -191,6 +203,6 @@ SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
         *(ingest, small_writes, compare, compare_large, clients, cardinality, floats, startup, formats),
-        *(wide, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
+        *(wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
     )
 }
