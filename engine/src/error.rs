@@ -1,0 +1,176 @@
+//! Turns chDB's error texts into messages for the user.
+
+use sql_protocol::{EngineError, Start};
+use sql_syntax::Position;
+
+/// ClickHouse's error codes.
+pub mod code {
+    pub const THERE_IS_NO_COLUMN: u32 = 8;
+    pub const CANNOT_READ_ALL_DATA: u32 = 33;
+    pub const BAD_ARGUMENTS: u32 = 36;
+    pub const UNKNOWN_TABLE: u32 = 60;
+    pub const SYNTAX_ERROR: u32 = 62;
+    pub const UNKNOWN_FORMAT: u32 = 73;
+    pub const READONLY: u32 = 164;
+    pub const CANNOT_ALLOCATE_MEMORY: u32 = 173;
+    pub const MEMORY_LIMIT_EXCEEDED: u32 = 241;
+    pub const NOT_ENOUGH_SPACE: u32 = 243;
+    pub const TOO_MANY_ROWS_OR_BYTES: u32 = 396;
+    pub const SYSTEM_ERROR: u32 = 425;
+    pub const SETTING_CONSTRAINT_VIOLATION: u32 = 452;
+    pub const ACCESS_DENIED: u32 = 497;
+    pub const STD_EXCEPTION: u32 = 1001;
+}
+
+#[must_use]
+pub fn engine_error(code: u32, message: impl Into<String>) -> EngineError {
+    EngineError {
+        code,
+        message: message.into(),
+    }
+}
+
+#[must_use]
+pub fn read_only(reason: &str) -> EngineError {
+    engine_error(code::READONLY, format!("SQL here is read-only: {reason}"))
+}
+
+#[must_use]
+pub fn spill_limit_exceeded(limits: &Start) -> EngineError {
+    let megabytes = limits.spill_bytes_max >> 20;
+    let message =
+        format!("the statement ran out of temporary disk space (sql.spill_max_mb is {megabytes})");
+    engine_error(code::NOT_ENOUGH_SPACE, message)
+}
+
+/// Splits chDB's text into code and message, without prefixes, stack trace, version and the code's name.
+#[must_use]
+pub fn parse(text: &str) -> EngineError {
+    let mut message = text.split(", Stack trace (").next().unwrap_or(text).trim();
+    let mut code = None;
+    // An exception that was thrown again has the prefix and the suffixes twice.
+    while let Some((number, rest)) = strip_code(message) {
+        code = code.or(Some(number));
+        message = strip_suffixes(rest);
+    }
+    engine_error(code.unwrap_or(code::STD_EXCEPTION), strip_suffixes(message))
+}
+
+fn strip_code(message: &str) -> Option<(u32, &str)> {
+    let (number, rest) = message.strip_prefix("Code: ")?.split_once(". ")?;
+    let class = rest.split_once(": ");
+    let class = class.filter(|(class, _)| class.starts_with("DB::") && !class.contains(' '));
+    Some((number.parse().ok()?, class.map_or(rest, |(_, rest)| rest)))
+}
+
+fn strip_suffixes(mut message: &str) -> &str {
+    loop {
+        message = message.trim_end_matches(['.', ' ', '\n']);
+        let suffix = message.strip_suffix(')').and_then(|m| m.rsplit_once(" ("));
+        let Some((before, inner)) = suffix else {
+            return message;
+        };
+        let is_name = before.ends_with(['.', ')'])
+            && inner.len() > 4
+            && (inner.bytes()).all(|byte| byte.is_ascii_uppercase() || byte == b'_');
+        if !is_name && !inner.starts_with("version ") {
+            return message;
+        }
+        message = before;
+    }
+}
+
+/// Restates the position in a syntax error, a byte offset in `text`, as a line and a column.
+#[must_use]
+pub fn locate_syntax_error(error: &EngineError, text: &str) -> EngineError {
+    let message = &error.message;
+    let message = [
+        ": In scope SELECT formatQuery",
+        ": while executing 'FUNCTION formatQuery",
+    ]
+    .iter()
+    .fold(message.as_str(), |message, context| {
+        message.split(context).next().unwrap_or(message)
+    });
+    let located = message
+        .split_once("failed at position ")
+        .and_then(|(before, after)| {
+            let rest = after.trim_start_matches(|c: char| c.is_ascii_digit());
+            let offset: usize = after[..after.len() - rest.len()].parse().ok()?;
+            let position = Position::at_offset(text, offset.saturating_sub(1));
+            Some(format!(
+                "{before}failed at {position}{}",
+                without_line_and_column(rest)
+            ))
+        });
+    engine_error(error.code, located.as_deref().unwrap_or(message))
+}
+
+/// ClickHouse adds its own line and column, counted in bytes, when the text has several lines.
+fn without_line_and_column(message: &str) -> String {
+    let parts = message.split_once(" (line ").and_then(|(before, rest)| {
+        let (inner, after) = rest.split_once(')')?;
+        inner.contains(", col ").then(|| format!("{before}{after}"))
+    });
+    parts.unwrap_or_else(|| message.to_owned())
+}
+
+/// Names the configuration key or the rule behind an error, where ClickHouse's own words would mislead.
+#[must_use]
+pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {
+    let EngineError { code, message } = &error;
+    let is_allocation = *code == code::STD_EXCEPTION && message.contains("bad_alloc");
+    let is_spill = matches!(*code, code::NOT_ENOUGH_SPACE | code::TOO_MANY_ROWS_OR_BYTES)
+        && message.to_lowercase().contains("temporary");
+    if is_allocation
+        || matches!(
+            *code,
+            code::MEMORY_LIMIT_EXCEEDED | code::CANNOT_ALLOCATE_MEMORY
+        )
+    {
+        let megabytes = limits.memory_bytes_max >> 20;
+        let advice = format!("the statement ran out of memory (sql.memory_max_mb is {megabytes})");
+        engine_error(code::MEMORY_LIMIT_EXCEEDED, format!("{advice}: {message}"))
+    } else if is_spill || message.contains("strerror: File too large") {
+        let advice = spill_limit_exceeded(limits).message;
+        engine_error(*code, format!("{advice}: {message}"))
+    } else if *code == code::ACCESS_DENIED {
+        let grant = message.split_once("the grant ");
+        let needs = grant.map_or(String::new(), |(_, grant)| {
+            format!(" (the statement needs {grant})")
+        });
+        read_only(&format!(
+            "it reaches no files, programs or other servers{needs}"
+        ))
+    } else {
+        error
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn error_thrown_twice_loses_both_prefixes_and_suffixes() {
+        let text = "Code: 452. DB::Exception: Code: 452. DB::Exception: No sum(X). (SETTING_VIOLATION) \
+                    (version 26.7.2.1). (SETTING_VIOLATION)";
+        assert_eq!(parse(text), engine_error(452, "No sum(X)"));
+        assert_eq!(
+            parse("std::bad_alloc"),
+            engine_error(1001, "std::bad_alloc")
+        );
+    }
+
+    #[test]
+    fn position_of_a_syntax_error_counts_characters() {
+        let error = engine_error(
+            62,
+            "Syntax error: failed at position 13 (x) (line 2, col 6): x",
+        );
+        assert_eq!(
+            locate_syntax_error(&error, "SELECT\n'é' x").message,
+            "Syntax error: failed at line 2, column 5 (x): x"
+        );
+    }
+}

@@ -1,0 +1,370 @@
+//! Reads the output of `EXPLAIN json = 1, actions = 1, header = 1`.
+//!
+//! A plan is a tree of steps. The filters that count for a scan are those that it reaches through `Expression` and
+//! `Filter` steps alone, since both treat each row by itself. Each of these steps has a program over registers that are
+//! reused; running it on [`Value`]s tells which rows can pass.
+
+use std::collections::{BTreeMap, HashMap};
+
+use serde_json::Value as Json;
+use sql_protocol::ColumnType;
+
+use super::constant::{Constant, base_type};
+use super::rows::RowSet;
+use super::time::TimeExpression;
+use super::value::{Scope, Value};
+use super::{ScanPlan, TableScan, Tables};
+use crate::schema::parse_stream_column_name;
+
+/// Sources that read no table behind the plan's back, as a recursive CTE and `loop` do.
+const PLAIN_SOURCES: [&str; 5] = [
+    "ReadFromStorage",
+    "ReadFromSystem",
+    "ReadFromMemoryStorage",
+    "ReadFromCommonBuffer",
+    "ReadNothing",
+];
+
+type Columns<'a> = BTreeMap<&'a str, Value>;
+
+/// A scan, and what is known at the step that it has reached.
+struct Flow<'a> {
+    table_id: u32,
+    scan: TableScan,
+    columns: Columns<'a>,
+}
+
+pub(super) struct Plan(Json);
+
+impl Plan {
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut document: Json = serde_json::from_str(text).ok()?;
+        Some(Self(document.get_mut(0)?.get_mut("Plan")?.take()))
+    }
+
+    /// Returns `None` if the plan may not show every scan.
+    pub fn scans(&self, tables: &Tables, scope: &mut Scope) -> Option<ScanPlan> {
+        let mut walker = Walker {
+            tables,
+            scope,
+            scans: ScanPlan::default(),
+        };
+        let flow = walker.visit(&self.0)?;
+        walker.finish(flow);
+        Some(walker.scans)
+    }
+
+    /// The types of the result's columns.
+    pub fn result_types(&self) -> Vec<&str> {
+        let mut step = &self.0;
+        while list(step, "Header").is_empty()
+            && let Some(child) = list(step, "Plans").first()
+        {
+            step = child;
+        }
+        list(step, "Header")
+            .iter()
+            .map(|column| text(column, "Type"))
+            .collect()
+    }
+
+    /// The values that the last step computes, in the order of the result's columns.
+    pub fn result_values(&self) -> Option<Vec<Value>> {
+        let outputs = evaluate(
+            &self.0["Expression"],
+            &Columns::new(),
+            &mut Scope::new(false),
+        )?;
+        Some(outputs.into_iter().map(|(_, value)| value).collect())
+    }
+
+    /// Returns true if the result depends only on the rows of our tables, not on their order.
+    pub fn is_repeatable(&self) -> bool {
+        is_repeatable(&self.0)
+    }
+}
+
+fn is_repeatable(step: &Json) -> bool {
+    let is_extreme = |aggregate: &Json| {
+        matches!(text(&aggregate["Function"], "Name"), "min" | "max")
+            && base_type(text(&aggregate["Function"], "Result Type")).starts_with("Date")
+    };
+    let is_known = match text(step, "Node Type") {
+        "Expression" | "Filter" | "Union" => true,
+        "Aggregating" => list(step, "Aggregates").iter().all(is_extreme),
+        _ => is_stream(step),
+    };
+    is_known && list(step, "Plans").iter().all(is_repeatable)
+}
+
+struct Walker<'a> {
+    tables: &'a Tables,
+    scope: &'a mut Scope,
+    scans: ScanPlan,
+}
+
+impl Walker<'_> {
+    /// Returns the scan whose rows leave `step` one by one, if there is one, or `None` if the step is not understood.
+    fn visit<'p>(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
+        match (text(step, "Node Type"), list(step, "Plans")) {
+            (_, []) if is_stream(step) => self.start(step).map(Some),
+            (kind, []) => PLAIN_SOURCES
+                .iter()
+                .any(|source| kind.starts_with(source))
+                .then_some(None),
+            ("Expression" | "Filter", [child]) => {
+                let flow = self.visit(child)?;
+                Some(flow.map(|flow| self.advance(flow, step, child)))
+            }
+            (_, children) => {
+                for child in children {
+                    let flow = self.visit(child)?;
+                    self.finish(flow);
+                }
+                Some(None)
+            }
+        }
+    }
+
+    fn start<'p>(&self, step: &'p Json) -> Option<Flow<'p>> {
+        let names = || {
+            list(step, "Header")
+                .iter()
+                .map(|column| text(column, "Name"))
+        };
+        let (table_id, _) = parse_stream_column_name(names().next()?)?;
+        let table = self.tables.get(&table_id)?;
+        let mut flow = Flow {
+            table_id,
+            scan: TableScan {
+                rows: RowSet::all(),
+                ..TableScan::default()
+            },
+            columns: Columns::new(),
+        };
+        for name in names() {
+            let (_, index) = parse_stream_column_name(name)?;
+            let value = match table.columns.get(index as usize)?.column_type() {
+                ColumnType::Time => {
+                    Value::Time(TimeExpression::column(self.scope.has_session_zone))
+                }
+                ColumnType::Tag => Value::Tag(index),
+                _ => Value::Unknown,
+            };
+            flow.scan.columns.insert(index);
+            flow.columns.insert(name, value);
+        }
+        Some(flow)
+    }
+
+    fn advance<'p>(&mut self, mut flow: Flow<'p>, step: &'p Json, child: &Json) -> Flow<'p> {
+        let header = list(step, "Header");
+        // To count rows, ClickHouse reads the narrowest column, which may be a sparse field, and drops it at once.
+        let drops_everything = text(step, "Node Type") == "Expression" && header.is_empty();
+        let computes_nothing = (list(&step["Expression"], "Actions").iter())
+            .all(|action| matches!(text(action, "Node Type"), "INPUT" | "ALIAS" | "COLUMN"));
+        let is_one_field = flow.columns.values().eq([&Value::Unknown]);
+        if is_stream(child) && drops_everything && computes_nothing && is_one_field {
+            flow.scan.placeholders = std::mem::take(&mut flow.scan.columns);
+        }
+
+        let outputs = evaluate(&step["Expression"], &flow.columns, self.scope).unwrap_or_default();
+        let mut columns = Columns::new();
+        for (name, value) in outputs {
+            // Two columns of one name cannot be told apart.
+            let entry = columns.entry(name);
+            entry
+                .and_modify(|known| *known = Value::Unknown)
+                .or_insert(value);
+        }
+        if let Some(condition) = step["Filter Column"]
+            .as_str()
+            .and_then(|name| columns.get(name))
+        {
+            flow.scan.rows = flow.scan.rows.intersection(&condition.rows());
+        }
+        let mut counts = HashMap::new();
+        for column in header {
+            *counts.entry(text(column, "Name")).or_insert(0) += 1;
+        }
+        columns.retain(|name, _| counts.get(name) == Some(&1));
+        Flow { columns, ..flow }
+    }
+
+    fn finish(&mut self, flow: Option<Flow<'_>>) {
+        if let Some(flow) = flow {
+            self.scans.add(flow.table_id, flow.scan);
+        }
+    }
+}
+
+/// Runs a step's program and returns its named outputs.
+fn evaluate<'p>(
+    program: &'p Json,
+    inputs: &Columns<'_>,
+    scope: &mut Scope,
+) -> Option<Vec<(&'p str, Value)>> {
+    let mut registers: HashMap<u64, Value> = HashMap::new();
+    for action in list(program, "Actions") {
+        let (name, result_type) = (text(action, "Result Name"), text(action, "Result Type"));
+        let arguments = || -> Option<Vec<&Value>> {
+            let indexes = list(action, "Arguments").iter();
+            indexes
+                .map(|index| registers.get(&index.as_u64()?))
+                .collect()
+        };
+        let value = match text(action, "Node Type") {
+            "INPUT" => inputs.get(name).cloned(),
+            "COLUMN" => Constant::parse(name, result_type).map(Value::Constant),
+            "ALIAS" => arguments()?.first().map(|value| (*value).clone()),
+            "FUNCTION" => scope.call(text(action, "Function"), &arguments()?, result_type),
+            _ => None,
+        };
+        registers.insert(action["Result"].as_u64()?, value.unwrap_or(Value::Unknown));
+    }
+    let outputs = list(program, "Outputs")
+        .iter()
+        .zip(list(program, "Positions"));
+    outputs
+        .map(|(output, position)| {
+            Some((
+                text(output, "Name"),
+                registers.get(&position.as_u64()?)?.clone(),
+            ))
+        })
+        .collect()
+}
+
+fn is_stream(step: &Json) -> bool {
+    text(step, "Node Type") == "ReadFromStorage" && text(step, "Description") == "ArrowStream"
+}
+
+fn text<'a>(object: &'a Json, key: &str) -> &'a str {
+    object[key].as_str().unwrap_or_default()
+}
+
+fn list<'a>(object: &'a Json, key: &str) -> &'a [Json] {
+    object[key].as_array().map_or(&[], Vec::as_slice)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use proptest::prelude::*;
+    use proptest::sample::select;
+    use serde_json::json;
+    use sql_protocol::{Column, ScanRange, Table};
+
+    use super::*;
+
+    fn ranges(step: &Json) -> Option<Vec<ScanRange>> {
+        let column = |column_type: ColumnType| Column {
+            name: String::new(),
+            column_type: column_type.into(),
+        };
+        let table = Table {
+            columns: vec![column(ColumnType::Time), column(ColumnType::Tag)],
+            ..Table::default()
+        };
+        let tables = Tables::from([(0, Arc::new(table))]);
+        let plan = Plan::parse(&json!([{ "Plan": step }]).to_string())?;
+        Some(
+            plan.scans(&tables, &mut Scope::new(false))?
+                .ranges(0, false),
+        )
+    }
+
+    fn scan() -> Json {
+        json!({"Node Type": "ReadFromStorage", "Description": "ArrowStream", "Header": [{"Name": "t0_0"}, {"Name": "t0_1"}]})
+    }
+
+    fn filter(actions: &[Json], position: u64) -> Json {
+        let program =
+            json!({"Actions": actions, "Outputs": [{"Name": "f"}], "Positions": [position]});
+        json!({"Node Type": "Filter", "Filter Column": "f", "Expression": program, "Plans": [scan()]})
+    }
+
+    fn actions() -> impl Strategy<Value = Json> {
+        let types = select(vec![
+            "DateTime",
+            "DateTime64(9)",
+            "Date",
+            "Int64",
+            "Float64",
+            "String",
+            "IntervalYear",
+            "Set",
+        ]);
+        let literal = "-?[0-9]{1,20}|'-?[0-9]{1,21}(\\.[0-9é]{0,11})?'|'[0-9]{4}-[01][0-9]-[0-3][0-9]'|1e[0-9]{1,3}|nan|\\PC{0,6}";
+        let constant = (literal, types.clone()).prop_map(|(literal, data_type)| {
+            json!({"Node Type": "COLUMN", "Result Name": format!("{literal}_{data_type}"), "Result Type": data_type})
+        });
+        let functions = select(vec![
+            "and",
+            "or",
+            "less",
+            "equals",
+            "greater",
+            "in",
+            "toDate",
+            "toStartOfInterval",
+            "toUnixTimestamp",
+            "dateTrunc",
+            "CAST",
+        ]);
+        let call = (functions, types, prop::collection::vec(0..3_u64, 0..3)).prop_map(|(function, data_type, arguments)| {
+            json!({"Node Type": "FUNCTION", "Function": function, "Result Type": data_type, "Arguments": arguments})
+        });
+        (prop_oneof![constant, call], 1..3_u64).prop_map(|(mut action, register)| {
+            action["Result"] = register.into();
+            action
+        })
+    }
+
+    fn input(name: &str, register: u64) -> Json {
+        json!({"Node Type": "INPUT", "Result Name": name, "Result": register})
+    }
+
+    #[test]
+    fn register_that_is_reused_holds_its_last_value() {
+        let actions = [
+            input("t0_0", 0),
+            json!({"Node Type": "COLUMN", "Result Name": "5_UInt8", "Result Type": "UInt8", "Result": 1}),
+            json!({"Node Type": "FUNCTION", "Function": "less", "Arguments": [1, 0], "Result": 0}),
+        ];
+        let expected = ScanRange {
+            min_time: 5_000_000_001,
+            ..ScanRange::ALL
+        };
+        assert_eq!(ranges(&filter(&actions, 0)), Some(vec![expected]));
+    }
+
+    #[test]
+    fn unknown_source_beside_a_scan_gives_no_plan() {
+        let step = json!({"Node Type": "Union", "Plans": [scan(), {"Node Type": "ReadFromLoop"}]});
+        assert_eq!(ranges(&step), None);
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(1000))]
+
+        #[test]
+        fn any_program_gives_well_formed_ranges(random in prop::collection::vec(actions(), 0..8), position in 0..4_u64) {
+            let actions = [vec![input("t0_0", 0), input("t0_1", 1), input("other", 2)], random].concat();
+            for range in ranges(&filter(&actions, position)).expect("the scan is visible") {
+                prop_assert!(range.min_time <= range.max_time);
+                prop_assert!(range.tags.iter().all(|tag| tag.column == 1 && !tag.values.is_empty()));
+            }
+        }
+
+        #[test]
+        fn damaged_plan_without_a_condition_never_narrows(offset in 0..200_usize, damage in "[\\[\\]{}\",:0-9a-z]{0,3}") {
+            let mut text = filter(&[input("t0_0", 0)], 0).to_string();
+            text.replace_range(offset..offset + 1, &damage);
+            if let Some(ranges) = serde_json::from_str(&text).ok().as_ref().and_then(ranges) {
+                prop_assert_eq!(ranges, [ScanRange::ALL]);
+            }
+        }
+    }
+}

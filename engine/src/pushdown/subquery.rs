@@ -1,0 +1,221 @@
+//! Keeps scalar subqueries from running inside `EXPLAIN`.
+//!
+//! ClickHouse runs a scalar subquery while it plans, and folds the result into the plan. The subquery's own scans then
+//! do not show, and its result may be another one when the statement runs: `any`, a `LIMIT` and a sum of floats all
+//! depend on the order of rows. So each is planned by itself, innermost first, and replaced in the text that gets
+//! explained. The replacement is an opaque value of the same type, unless the subquery gives a time that is the same on
+//! every run, such as `max(time)`. Then it is run, and the replacement is its result.
+//!
+//! A subquery that is missed here, or cannot be planned by itself, stays in place. If it then reads a table during
+//! planning, planning fails and the statement reads everything.
+
+use std::ops::Range;
+
+use sql_syntax::{Token, quote_string, tokenize};
+
+use super::constant::base_type;
+use super::plan::Plan;
+use super::{ClockUse, Planner, ScanPlan};
+use crate::statement::{is_any_keyword, is_name};
+
+const SUBQUERIES_MAX: usize = 32;
+const OPAQUE_INDEX: &str = "rand('opaque') % 2";
+
+/// A query in brackets after one of these is a table or a set.
+const BEFORE_TABLE: [&str; 11] = [
+    "any",
+    "some",
+    "from",
+    "join",
+    "in",
+    "as",
+    "materialized",
+    "union",
+    "all",
+    "except",
+    "intersect",
+];
+
+/// Returns the query without its scalar subqueries, and the scans of those. `None` means that it cannot be planned.
+pub(super) fn hide_scalars(
+    planner: &Planner<'_>,
+    query: &str,
+    narrows: bool,
+) -> Option<(String, ScanPlan)> {
+    let (mut query, mut scans) = (query.to_owned(), ScanPlan::default());
+    let mut skipped = 0;
+    for _ in 0..SUBQUERIES_MAX {
+        let tokens: Vec<_> = tokenize(&query).collect();
+        let Some(scalar) = scalars(&tokens).into_iter().nth(skipped) else {
+            return Some((query, scans));
+        };
+        if planner.has_nested_settings || has_uncertain_scope(planner, &tokens) {
+            return None;
+        }
+        let alone = format!(
+            "{}SELECT * FROM {}",
+            with_clause(&query, &tokens),
+            &query[scalar.query.clone()]
+        );
+        let Some(plan) = planner.explain(&alone) else {
+            skipped += 1;
+            continue;
+        };
+        let own_scans = planner.scans(&plan, &alone, narrows)?;
+        let replacement = if scalar.is_exists {
+            opaque("1")
+        } else {
+            let time = narrows.then(|| repeatable_time(planner, &plan, &alone, &own_scans));
+            time.flatten().unwrap_or_else(|| opaque_value(&plan))
+        };
+        scans.merge(own_scans);
+        query.replace_range(scalar.start..scalar.query.end, &format!(" {replacement} "));
+    }
+    None
+}
+
+struct Scalar {
+    /// The offset of the bracket, or of `EXISTS` before it.
+    start: usize,
+    /// The query with its brackets.
+    query: Range<usize>,
+    is_exists: bool,
+}
+
+/// The subqueries that have a `FROM` and seem to be values, in the order in which they end.
+fn scalars(tokens: &[Token<'_>]) -> Vec<Scalar> {
+    let (mut scalars, mut open) = (Vec::new(), Vec::new());
+    for (index, token) in tokens.iter().enumerate() {
+        if token.is_symbol('(') {
+            open.push(index);
+        } else if token.is_symbol(')')
+            && let Some(start) = open.pop()
+            && is_any_keyword(&tokens[start + 1], &["select", "with"])
+            && tokens[start..index]
+                .iter()
+                .any(|token| token.is_keyword("from"))
+            && let Some(before) = tokens[..start].iter().rfind(|token| !token.is_symbol('('))
+            && !is_any_keyword(before, &BEFORE_TABLE)
+            && !follows_table(&tokens[..start])
+        {
+            let is_exists = tokens[start - 1].is_keyword("exists");
+            scalars.push(Scalar {
+                start: tokens[start - usize::from(is_exists)].offset,
+                query: tokens[start].offset..token.span().end,
+                is_exists,
+            });
+        }
+    }
+    scalars
+}
+
+/// Returns true if the tokens end with the comma in `FROM a,`, or with `UNION DISTINCT`.
+fn follows_table(tokens: &[Token<'_>]) -> bool {
+    match tokens {
+        [.., before, last] if last.is_keyword("distinct") => return !before.is_keyword("select"),
+        [.., last] if last.is_symbol(',') => {}
+        _ => return false,
+    }
+    let mut depth = 0;
+    for token in tokens.iter().rev() {
+        depth += i32::from(token.is_symbol(')')) - i32::from(token.is_symbol('('));
+        if depth < 0 || (depth == 0 && is_any_keyword(token, &["select", "with", "by", "from"])) {
+            return token.is_keyword("from");
+        }
+    }
+    false
+}
+
+/// Returns true if a name in a subquery could mean something else once the subquery stands alone.
+fn has_uncertain_scope(planner: &Planner<'_>, tokens: &[Token<'_>]) -> bool {
+    let is_table = |name: &Token<'_>| {
+        planner
+            .tables
+            .values()
+            .any(|table| table.name == name.value())
+    };
+    let has_leading_with = tokens.first().is_some_and(|token| token.is_keyword("with"));
+    tokens.windows(3).any(|window| {
+        let [first, second, third] = window else {
+            return false;
+        };
+        let is_inner_with = second.is_keyword("with")
+            && !is_any_keyword(third, &["fill", "ties", "totals", "rollup", "cube"]);
+        let hides_table = is_name(first)
+            && second.is_keyword("as")
+            && (third.is_symbol('(') || third.is_keyword("materialized"))
+            && is_table(first);
+        is_inner_with || hides_table || (has_leading_with && second.is_keyword("recursive"))
+    })
+}
+
+/// The `WITH` clause that starts the query, whose names subqueries may use.
+fn with_clause<'a>(query: &'a str, tokens: &[Token<'_>]) -> &'a str {
+    let mut depth = 0;
+    let select = tokens.iter().find(|token| {
+        depth += i32::from(token.is_symbol('(')) - i32::from(token.is_symbol(')'));
+        depth == 0 && token.is_keyword("select")
+    });
+    match (tokens.first(), select) {
+        (Some(first), Some(select)) if first.is_keyword("with") => &query[..select.offset],
+        _ => "",
+    }
+}
+
+/// An expression with the type of `value` that is not a constant.
+fn opaque(value: &str) -> String {
+    format!("arrayElement([{value}], {OPAQUE_INDEX})")
+}
+
+/// The clause with which to explain `query`. ClickHouse decides whether it can simplify an outer join by evaluating the
+/// filter, and would take an opaque value for the real one.
+pub(super) fn settings_clause(query: &str) -> &'static str {
+    if query.contains(OPAQUE_INDEX) {
+        "SETTINGS query_plan_convert_outer_join_to_inner_join = 0, query_plan_convert_any_join_to_semi_or_anti_join = 0"
+    } else {
+        ""
+    }
+}
+
+/// An opaque value of the subquery's type.
+fn opaque_value(plan: &Plan) -> String {
+    let value = |data_type: &str| format!("defaultValueOfTypeName({})", quote_string(data_type));
+    match plan.result_types().as_slice() {
+        [data_type] if matches!(base_type(data_type), "Array" | "Map" | "Tuple") => {
+            opaque(&value(data_type))
+        }
+        [data_type] => opaque(&format!("toNullable({})", value(data_type))),
+        types => opaque(&value(&format!("Tuple({})", types.join(", ")))),
+    }
+}
+
+/// Runs a subquery that gives the same time on every run, and returns that time as an expression.
+fn repeatable_time(
+    planner: &Planner<'_>,
+    plan: &Plan,
+    query: &str,
+    scans: &ScanPlan,
+) -> Option<String> {
+    let types = plan.result_types();
+    let [data_type] = types.as_slice() else {
+        return None;
+    };
+    // An opaque value in the text stands for an inner subquery, whose real result is not known.
+    let is_repeatable =
+        plan.is_repeatable() && !ClockUse::of(query).is_read && !query.contains(OPAQUE_INDEX);
+    if !is_repeatable || !base_type(data_type).starts_with("DateTime") {
+        return None;
+    }
+    let sql = format!("SELECT toUnixTimestamp64Nano(toDateTime64(({query}), 9))");
+    let nanoseconds: i64 = planner
+        .runner
+        .query(&sql, Some(scans))?
+        .trim()
+        .parse()
+        .ok()?;
+    let time = format!("fromUnixTimestamp64Nano(toInt64({nanoseconds}), 'UTC')");
+    Some(format!(
+        "toNullable(CAST({time}, {}))",
+        quote_string(data_type)
+    ))
+}

@@ -1,0 +1,143 @@
+//! What the planner knows about a column of a plan, and how functions carry that knowledge along.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::constant::{Constant, base_type};
+use super::rows::RowSet;
+use super::time::{Comparison, TimeExpression};
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Value {
+    Unknown,
+    Time(TimeExpression),
+    /// The tag with this column index.
+    Tag(u32),
+    Constant(Constant),
+    /// A condition that holds for no row outside this set.
+    Condition(RowSet),
+    /// The result of `IN` on something other than a tag, with the name of the set.
+    Membership(String),
+}
+
+impl Value {
+    /// The rows for which the value can be true.
+    pub fn rows(&self) -> RowSet {
+        match self {
+            Self::Condition(rows) => rows.clone(),
+            _ => RowSet::all(),
+        }
+    }
+
+    fn as_constant(&self) -> Option<&Constant> {
+        match self {
+            Self::Constant(constant) => Some(constant),
+            _ => None,
+        }
+    }
+}
+
+/// What holds for all expressions of a plan.
+#[derive(Debug)]
+pub(super) struct Scope {
+    pub has_session_zone: bool,
+    /// The values of sets, by name.
+    pub sets: BTreeMap<String, BTreeSet<String>>,
+    /// Whether a tag was tested against a set that is not in `sets`.
+    pub has_unknown_set: bool,
+}
+
+impl Scope {
+    pub fn new(has_session_zone: bool) -> Self {
+        Self {
+            has_session_zone,
+            sets: BTreeMap::new(),
+            has_unknown_set: false,
+        }
+    }
+
+    /// The result of a function, or `None` if nothing is known about it.
+    pub fn call(
+        &mut self,
+        function: &str,
+        arguments: &[&Value],
+        result_type: &str,
+    ) -> Option<Value> {
+        let conditions = || arguments.iter().map(|argument| argument.rows());
+        if let Some(comparison) = Comparison::of_function(function) {
+            return match arguments {
+                [value, Value::Constant(constant)] => compare(value, comparison, constant),
+                [Value::Constant(constant), value] => {
+                    compare(value, comparison.flipped(), constant)
+                }
+                _ => None,
+            };
+        }
+        match (function, arguments) {
+            ("and", _) => conditions()
+                .reduce(|a, b| a.intersection(&b))
+                .map(Value::Condition),
+            // ClickHouse leaves this of a chain that it has turned into a set.
+            (
+                "or",
+                [
+                    value @ (Value::Condition(_) | Value::Membership(_)),
+                    Value::Constant(Constant::Integer(0)),
+                ],
+            ) => Some((*value).clone()),
+            ("or", _) => conditions()
+                .reduce(|a, b| a.union(&b))
+                .map(Value::Condition),
+            ("materialize" | "toNullable" | "toLowCardinality", [value]) => Some((*value).clone()),
+            ("CAST" | "_CAST" | "toString", [Value::Tag(column), ..]) => {
+                (base_type(result_type) == "String").then_some(Value::Tag(*column))
+            }
+            ("CAST" | "_CAST", [value @ (Value::Condition(_) | Value::Membership(_)), _]) => {
+                matches!(base_type(result_type), "UInt8" | "Bool").then(|| (*value).clone())
+            }
+            ("in", [Value::Tag(column), Value::Constant(Constant::Set(name))]) => {
+                let values = self.sets.get(name);
+                self.has_unknown_set |= values.is_none();
+                Some(Value::Condition(RowSet::with_tag(*column, values?.clone())))
+            }
+            ("in", [_, Value::Constant(Constant::Set(name))]) => {
+                Some(Value::Membership(name.clone()))
+            }
+            ("dateTrunc", [unit, Value::Time(time), rest @ ..]) => apply(
+                *time,
+                function,
+                std::iter::once(unit).chain(rest),
+                result_type,
+            ),
+            (_, [Value::Time(time), rest @ ..]) => apply(*time, function, rest.iter(), result_type),
+            _ => None,
+        }
+    }
+}
+
+fn apply<'a>(
+    time: TimeExpression,
+    function: &str,
+    others: impl Iterator<Item = &'a &'a Value>,
+    result_type: &str,
+) -> Option<Value> {
+    if matches!(function, "CAST" | "_CAST") {
+        // The argument only repeats the type.
+        return time.apply(function, &[], result_type).map(Value::Time);
+    }
+    let constants: Vec<_> = others
+        .map(|value| value.as_constant())
+        .collect::<Option<_>>()?;
+    time.apply(function, &constants, result_type)
+        .map(Value::Time)
+}
+
+fn compare(value: &Value, comparison: Comparison, constant: &Constant) -> Option<Value> {
+    let rows = match (value, comparison, constant) {
+        (Value::Time(time), _, _) => time.compare(comparison, constant)?,
+        (Value::Tag(column), Comparison::Equal, Constant::String(text)) => {
+            RowSet::with_tag(*column, BTreeSet::from([text.clone()]))
+        }
+        _ => return None,
+    };
+    Some(Value::Condition(rows))
+}

@@ -1,0 +1,243 @@
+//! Runs one statement: checks it, plans its scans and forwards its result. Each gets a new connection, so that no
+//! setting outlives it.
+
+use std::fmt::Display;
+use std::sync::Arc;
+
+use chdb_rust::admin::QueryClass;
+use hyperbytedb_engine::error::{self, code, engine_error, read_only};
+use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan};
+use hyperbytedb_engine::settings::{limits_result, prevents_planning};
+use hyperbytedb_engine::statement::{Statement, lists_databases};
+use sql_protocol::{Done, EngineError, Run, Start};
+use sql_syntax::{StatementParts, quote_string};
+
+use super::catalog::{Catalog, FALLBACK_DATABASE};
+use super::connection::Connection;
+use super::control::Control;
+use super::scans::{Scans, current_second};
+use super::{output, spill, system_error};
+
+pub struct Executor {
+    start: Start,
+    control: Arc<Control>,
+    catalog: Catalog,
+    scans: Arc<Scans>,
+}
+
+/// How an attempt to run a statement has ended, if not with an error for the user.
+enum Attempt {
+    Finished {
+        rows: u64,
+    },
+    /// chDB asked for a column that its plan had not shown, and no output has been sent.
+    MissedColumn(EngineError),
+}
+
+impl Executor {
+    pub fn new(start: Start, control: Arc<Control>, catalog: Catalog, scans: Arc<Scans>) -> Self {
+        Self {
+            start,
+            control,
+            catalog,
+            scans,
+        }
+    }
+
+    pub fn execute(&mut self, mut run: Run) -> Done {
+        let applied = self.catalog.apply(run.changes.take().unwrap_or_default());
+        let must_restart = applied.is_err();
+        let result = applied.and_then(|()| self.run(&run));
+        self.scans.finish();
+        Done {
+            rows: *result.as_ref().unwrap_or(&0),
+            error: result.err().map(|error| self.reword(error, &run)),
+            must_restart,
+        }
+    }
+
+    fn run(&mut self, run: &Run) -> Result<u64, EngineError> {
+        let attempt = match self.attempt(run, true)? {
+            Attempt::MissedColumn(_) => self.attempt(run, false)?,
+            finished => finished,
+        };
+        match attempt {
+            Attempt::Finished { rows } => Ok(rows),
+            Attempt::MissedColumn(error) => Err(error),
+        }
+    }
+
+    fn attempt(&mut self, run: &Run, may_plan: bool) -> Result<Attempt, EngineError> {
+        let is_checked = !self.start.skip_statement_checks;
+        let lists_databases = lists_databases(&run.text);
+        let database = match run.database.as_str() {
+            // The current database must exist, and so would be listed.
+            "" if lists_databases => "system",
+            "" => FALLBACK_DATABASE,
+            database => database,
+        };
+        let mut connection = self.catalog.connect(database, is_checked)?;
+        if is_checked {
+            check_read_only(&connection, &run.text)?;
+        } else if connection.classify(&run.text)?.class != QueryClass::ReadOnly {
+            return connection
+                .execute(&run.text)
+                .map(|rows| Attempt::Finished { rows });
+        }
+        let statement = Statement::parse(run)?;
+        if is_checked {
+            self.check_parts(&connection, &statement, run)?;
+        }
+        if lists_databases {
+            self.catalog.hide_own_databases(database)?;
+        }
+        connection.bind(&run.parameters);
+
+        let settings = |late: bool| {
+            (statement.settings.iter()).filter(move |setting| limits_result(&setting.name) == late)
+        };
+        connection.set(settings(false))?;
+        let planned_at = current_second();
+        let plan = may_plan
+            .then(|| self.plan(&connection, &statement, run))
+            .flatten()
+            .unwrap_or_default();
+        connection.set(settings(true))?;
+
+        let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
+        self.scans.allow(plan, planned_at);
+        if statement.explains_plan() {
+            for table in planned_tables
+                .iter()
+                .filter_map(|id| self.catalog.tables().get(id))
+            {
+                self.scans.touch(table).map_err(scan_error)?;
+            }
+        }
+        let sql = statement.with_output_clause(&output::clause(&run.format));
+        let execute = || output::forward(&self.control, move || connection.execute(&sql));
+        let (result, bytes) = spill::watch(&self.control, &self.start, execute)
+            .flatten()
+            .map_err(|error| system_error("forward the result", error))?;
+        // Whatever chDB has made of it, a scan that failed fails the statement.
+        if let Some(failure) = self.scans.finish() {
+            return Err(scan_error(failure));
+        }
+        match result {
+            Err(error)
+                if error.code == code::THERE_IS_NO_COLUMN
+                    && bytes == 0
+                    && !planned_tables.is_empty() =>
+            {
+                Ok(Attempt::MissedColumn(error))
+            }
+            result => result.map(|rows| Attempt::Finished { rows }),
+        }
+    }
+
+    fn check_parts(
+        &mut self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+    ) -> Result<(), EngineError> {
+        if statement.body.len() < run.text.trim_end().len() {
+            check_read_only(connection, statement.body)?;
+        }
+        statement.refuse_file_functions()?;
+        if !statement.nested_settings.is_empty() {
+            let mut scratch = self.catalog.connect("system", true)?;
+            scratch.bind(&run.parameters);
+            // One at a time, or a later value would hide an earlier one.
+            for setting in &statement.nested_settings {
+                scratch.set(std::iter::once(setting))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn plan(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+    ) -> Option<ScanPlan> {
+        if statement.setting_names().any(prevents_planning) {
+            return None;
+        }
+        let planner = Planner {
+            runner: &PlanningRunner {
+                connection,
+                scans: &self.scans,
+            },
+            tables: self.catalog.tables(),
+            parameters: &run.parameters,
+            has_session_zone: statement
+                .setting_names()
+                .any(|name| name == "session_timezone"),
+            has_nested_settings: !statement.nested_settings.is_empty(),
+            all_rows: run.skip_pushdown,
+        };
+        Some(planner.plan(statement.query()?))
+    }
+
+    /// Removes what the user did not write, and adds the next step.
+    fn reword(&self, error: EngineError, run: &Run) -> EngineError {
+        let EngineError { code, mut message } = error::explain_cause(error, &self.start);
+        message = message.replace(&format!(" {}", output::clause(&run.format)), "");
+        if let Ok(directory) = std::env::current_dir() {
+            message = message.replace(&format!("{}/", directory.display()), "");
+        }
+        if code == code::UNKNOWN_TABLE && run.database.is_empty() {
+            message = message.replace(&format!("{FALLBACK_DATABASE}."), "");
+            message.push_str(". No database is selected: choose one, or write database.table");
+        }
+        EngineError { code, message }
+    }
+}
+
+struct PlanningRunner<'a> {
+    connection: &'a Connection,
+    scans: &'a Scans,
+}
+
+impl QueryRunner for PlanningRunner<'_> {
+    fn query(&self, sql: &str, scans: Option<&ScanPlan>) -> Option<String> {
+        if let Some(plan) = scans {
+            self.scans.allow(plan.clone(), current_second());
+        }
+        let result = self.connection.query(sql);
+        let failure = self.scans.finish();
+        result.ok().filter(|_| failure.is_none())
+    }
+}
+
+/// Accepts one statement that only reads. This runs none of the text.
+fn check_read_only(connection: &Connection, text: &str) -> Result<(), EngineError> {
+    let analysis = connection.classify(text)?;
+    match analysis.class {
+        QueryClass::ReadOnly if analysis.statement_count == 1 => Ok(()),
+        QueryClass::ReadOnly | QueryClass::Unknown => Err(syntax_error(connection, text)),
+        _ => Err(read_only(
+            "only SELECT, SHOW, DESCRIBE, EXISTS and EXPLAIN are accepted, without INTO OUTFILE",
+        )),
+    }
+}
+
+/// Finds out why `text` is not one statement, which the classification does not tell.
+fn syntax_error(connection: &Connection, text: &str) -> EngineError {
+    if let Err(error) = StatementParts::split(text) {
+        return engine_error(code::SYNTAX_ERROR, error.to_string());
+    }
+    match connection.query(&format!("SELECT formatQuery({})", quote_string(text))) {
+        Err(error) => error::locate_syntax_error(&error, text),
+        Ok(_) => read_only("send one SELECT, SHOW, DESCRIBE, EXISTS or EXPLAIN per request"),
+    }
+}
+
+fn scan_error(cause: impl Display) -> EngineError {
+    engine_error(
+        code::CANNOT_READ_ALL_DATA,
+        format!("cannot read rows from the node: {cause}"),
+    )
+}

@@ -1,0 +1,161 @@
+//! chDB's configuration: its limits, the defaults of a statement, and what a user may not change.
+
+use std::fmt::Write;
+
+use sql_protocol::Start;
+
+/// The name of the configuration file in the engine's directory. It holds the users, too.
+pub const CONFIG_FILE: &str = "config.xml";
+
+/// Defaults that a user may change.
+const DEFAULTS: [(&str, &str); 6] = [
+    // Otherwise an outer join fills in 0 and 1970.
+    ("join_use_nulls", "1"),
+    ("fsync_metadata", "0"),
+    // ClickHouse derives these from the machine's memory; the thresholds in bytes replace them.
+    ("max_bytes_ratio_before_external_group_by", "0"),
+    ("max_bytes_ratio_before_external_sort", "0"),
+    ("max_bytes_ratio_before_external_join", "0"),
+    ("storage_file_read_method", "pread"),
+];
+
+/// Settings that a user may not change.
+const FIXED: [(&str, &str); 23] = [
+    // A column that planning has missed must be an error, not nulls.
+    ("input_format_arrow_allow_missing_columns", "0"),
+    ("input_format_arrow_case_insensitive_column_matching", "0"),
+    (
+        "input_format_arrow_skip_columns_with_unsupported_types_in_schema_inference",
+        "0",
+    ),
+    ("schema_inference_make_columns_nullable", "3"),
+    ("date_time_overflow_behavior", "ignore"),
+    // The text that runs must be the text that was checked.
+    ("dialect", "clickhouse"),
+    ("implicit_select", "0"),
+    ("implicit_table_at_top_level", ""),
+    ("allow_experimental_eval_table_function", "0"),
+    // Nothing outlives a statement.
+    ("use_query_cache", "0"),
+    ("use_query_condition_cache", "0"),
+    // These name files or reach into the process.
+    ("into_outfile_create_parent_directories", "0"),
+    ("format_schema", ""),
+    ("output_format_schema", ""),
+    ("format_template_resultset", ""),
+    ("format_template_row", ""),
+    ("format_avro_schema_registry_url", ""),
+    ("allow_introspection_functions", "0"),
+    ("query_profiler_real_time_period_ns", "0"),
+    ("query_profiler_cpu_time_period_ns", "0"),
+    // The sandbox allows no executable memory.
+    ("compile_expressions", "0"),
+    ("compile_aggregate_expressions", "0"),
+    ("compile_sort_description", "0"),
+];
+
+/// Settings that a user may lower, but not to 0, which means no limit.
+fn limits(start: &Start) -> [(&'static str, u64); 3] {
+    [
+        ("max_memory_usage", start.memory_bytes_max.max(1)),
+        (
+            "max_temporary_data_on_disk_size_for_query",
+            start.spill_bytes_max.max(1),
+        ),
+        ("max_threads", start.threads.max(1).into()),
+    ]
+}
+
+/// Returns true if resetting the setting to ClickHouse's default would escape a constraint.
+#[must_use]
+pub fn is_constrained(name: &str) -> bool {
+    name == "readonly"
+        || FIXED.iter().any(|(fixed, _)| *fixed == name)
+        || limits(&Start::default())
+            .iter()
+            .any(|(limit, _)| *limit == name)
+}
+
+/// Returns true if the setting cuts the result short. It would do the same to a plan, so it is applied after planning.
+#[must_use]
+pub fn limits_result(name: &str) -> bool {
+    matches!(name, "limit" | "offset" | "extremes") || name.starts_with("max_result_")
+}
+
+/// Returns true if plans made under the setting do not have the form that the planner knows.
+#[must_use]
+pub fn prevents_planning(name: &str) -> bool {
+    name.ends_with("_analyzer")
+        || name.starts_with("additional_")
+        || name.contains("parallel_replicas")
+        || name.contains("distributed_plan")
+        || matches!(name, "compatibility" | "profile")
+}
+
+/// The contents of [`CONFIG_FILE`].
+#[must_use]
+pub fn config_xml(start: &Start) -> String {
+    let (mut profile, mut constraints) = (String::new(), String::new());
+    let element = |xml: &mut String, name: &str, content: &str| {
+        let _ = writeln!(xml, "<{name}>{content}</{name}>");
+    };
+    for (name, value) in DEFAULTS {
+        element(&mut profile, name, value);
+    }
+    // Merging what was spilled needs memory, too, and a statement may have several such steps.
+    let spill_threshold = (start.memory_bytes_max / 4).to_string();
+    for step in ["group_by", "sort", "join"] {
+        element(
+            &mut profile,
+            &format!("max_bytes_before_external_{step}"),
+            &spill_threshold,
+        );
+    }
+    // The merge holds one block of each spilled file.
+    element(
+        &mut profile,
+        "prefer_external_sort_block_bytes",
+        &(start.memory_bytes_max / 512).to_string(),
+    );
+    for (name, value) in FIXED {
+        element(&mut profile, name, value);
+        element(&mut constraints, name, "<const/>");
+    }
+    for (name, max) in limits(start) {
+        element(&mut profile, name, &max.to_string());
+        element(
+            &mut constraints,
+            name,
+            &format!("<min>1</min><max>{max}</max>"),
+        );
+    }
+    let grants = if start.skip_statement_checks {
+        "ALL"
+    } else {
+        "SELECT, SHOW DATABASES, SHOW TABLES, SHOW COLUMNS, CREATE TEMPORARY TABLE, \
+         CREATE DATABASE, DROP DATABASE, CREATE VIEW, DROP VIEW, DROP TABLE"
+    };
+    // The server's figure includes the pages of the library.
+    let server_memory = start.memory_bytes_max.saturating_add(512 << 20);
+    format!(
+        "<clickhouse>
+<users_config>{CONFIG_FILE}</users_config>
+<max_server_memory_usage>{server_memory}</max_server_memory_usage>
+<memory_worker_use_cgroup>0</memory_worker_use_cgroup>
+<max_thread_pool_free_size>16</max_thread_pool_free_size>
+<max_io_thread_pool_size>4</max_io_thread_pool_size>
+<max_format_parsing_thread_pool_size>4</max_format_parsing_thread_pool_size>
+<display_name>hyperbytedb</display_name>
+<profiles><default>
+{profile}<constraints>
+{constraints}</constraints>
+</default></profiles>
+<users><default>
+<password/><networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>
+<grants><query>GRANT {grants} ON *.*</query></grants>
+</default></users>
+<quotas><default/></quotas>
+</clickhouse>
+"
+    )
+}

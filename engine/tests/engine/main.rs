@@ -1,0 +1,11 @@
+//! Tests of the engine's program against a fake node.
+
+#![allow(clippy::unwrap_used)]
+
+mod catalog;
+mod node;
+mod pushdown;
+mod random;
+mod sandbox;
+mod statements;
+mod tables;
