@@ -8,7 +8,7 @@ use sql_protocol::Start;
 pub const CONFIG_FILE: &str = "config.xml";
 
 /// Defaults that a user may change.
-const DEFAULTS: [(&str, &str); 6] = [
+const DEFAULTS: [(&str, &str); 7] = [
     // Otherwise an outer join fills in 0 and 1970.
     ("join_use_nulls", "1"),
     ("fsync_metadata", "0"),
@@ -16,6 +16,8 @@ const DEFAULTS: [(&str, &str); 6] = [
     ("max_bytes_ratio_before_external_group_by", "0"),
     ("max_bytes_ratio_before_external_sort", "0"),
     ("max_bytes_ratio_before_external_join", "0"),
+    // Several row groups are in memory at a time.
+    ("output_format_parquet_row_group_size", "131072"),
     ("storage_file_read_method", "pread"),
 ];
 

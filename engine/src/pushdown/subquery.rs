@@ -57,8 +57,9 @@ pub(super) fn hide_scalars(
             with_clause(&query, &tokens),
             &query[scalar.query.clone()]
         );
-        let Some(plan) = planner.explain(&alone) else {
-            skipped += 1;
+        let plan = planner.explain(&alone);
+        skipped += usize::from(plan.is_none());
+        let Some(plan) = plan else {
             continue;
         };
         let own_scans = planner.scans(&plan, &alone, narrows)?;

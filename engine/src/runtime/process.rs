@@ -10,7 +10,7 @@ use rustix::process::{self, DumpableBehavior, Resource, Rlimit};
 use sql_protocol::Start;
 
 /// Writes and InfluxQL in the node go first.
-const NICENESS: i32 = 10;
+const NICENESS: i32 = 5;
 
 /// Room for what ClickHouse does not count: stacks, the library's data, batches in transit and the allocator's reserve.
 const UNTRACKED_BYTES: u64 = 1 << 30;

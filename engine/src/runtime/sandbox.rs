@@ -118,6 +118,10 @@ fn restrict_files() -> Result<(), SandboxError> {
             PathFd::new("/proc/self/maps")?,
             AccessFs::ReadFile,
         ))?
+        .add_rule(PathBeneath::new(
+            PathFd::new("/dev/urandom")?,
+            AccessFs::ReadFile,
+        ))?
         .restrict_self()?;
     if status.ruleset == RulesetStatus::NotEnforced {
         return Err(SandboxError::NoLandlock);

@@ -186,7 +186,7 @@ fn lists_show_only_the_defined_databases_and_tables() {
         60
     );
 
-    let mut wide = table(3, "db", "mem");
+    let mut wide = table(0, "db", "mem");
     wide.columns
         .extend((0..3000).map(|index| column(&format!("f{index}"), ColumnType::Float)));
     node.changes.drop_tables = vec![1, 2];

@@ -51,6 +51,96 @@ pub fn run_both_ways(node: &mut Node, run: &Run) -> Answer {
     narrow
 }
 
+/// Each with the most rows that its scans may ask for.
+const TYPICAL_CONDITIONS: &[(&str, usize)] = &[
+    (
+        "time BETWEEN '2024-03-30 00:00:00' AND '2024-03-30 01:00:00'",
+        4,
+    ),
+    ("time >= '2024-03-30' AND time < '2024-03-30T01:00:00'", 4),
+    (
+        "time >= toDateTime(1711756800) AND time <= toDateTime(1711760400)",
+        4,
+    ),
+    (
+        "time >= fromUnixTimestamp64Milli(1711756800000) AND time <= fromUnixTimestamp64Milli(1711760400000)",
+        4,
+    ),
+    (
+        "time = toDateTime64('2024-03-30 09:00:00', 3, 'Asia/Tokyo')",
+        1,
+    ),
+    ("1711756800 <= time AND time < 1711760400.5", 4),
+    ("time < toDateTime64('1969-12-31 23:59:59.75', 2)", 4),
+    ("time >= toDate('2024-04-23')", 80),
+    ("time > {from:DateTime64(3)}", 80),
+    ("toDate(time) = '2024-03-31'", 300),
+    ("toDate(time) = toDate('2024-03-31')", 90),
+    ("time::Date = toDate('2024-03-31')", 90),
+    ("toDate(time, 'Asia/Tokyo') = toDate('2024-03-31')", 400),
+    (
+        "toStartOfHour(time) = toDateTime('2024-03-31 01:00:00')",
+        20,
+    ),
+    (
+        "date_trunc('hour', time) = toDateTime('2024-03-31 01:00:00')",
+        20,
+    ),
+    (
+        "toStartOfInterval(toDateTime(time), INTERVAL 60 second) BETWEEN toDateTime(1711756800) AND toDateTime(1711760400)",
+        20,
+    ),
+    (
+        "toStartOfInterval(toDateTime64(time, 3), INTERVAL 500 millisecond) = toDateTime64(1711756800, 3)",
+        20,
+    ),
+    (
+        "toUnixTimestamp(toDateTime(time)) BETWEEN 1711756800 AND 1711760400",
+        20,
+    ),
+    (
+        "toUnixTimestamp64Milli(time) BETWEEN 1711756800000 AND 1711760400000",
+        20,
+    ),
+    ("host = 'a'", 723),
+    ("host = ''", 723),
+    ("host = 'it''s\\\\é\\n'", 723),
+    ("host = {host:String}", 723),
+    ("host IN ('a')", 723),
+    ("host IN ('a', 'b') AND region = 'east'", 723),
+    ("host IN ['a', 'nope']", 723),
+    ("host IN {hosts:Array(String)}", 1446),
+    ("host IN ({host:String}, 'nope')", 723),
+    (
+        "(host = 'a' OR host = 'b' OR host = 'nope') AND (region = 'east' OR region = 'north')",
+        723,
+    ),
+    (
+        "(host = 'a' AND time < '2024-03-06') OR (host = 'b' AND time > '2024-04-23')",
+        40,
+    ),
+    (
+        "time > (SELECT max(time) FROM mem WHERE time BETWEEN '2024-04-23' AND '2024-04-24') - INTERVAL 1 HOUR",
+        160,
+    ),
+    (
+        "host = 'a' AND v > (SELECT avg(v) FROM mem WHERE host = 'b')",
+        1446,
+    ),
+    (
+        "host = 'a' AND region = (SELECT any(region) FROM mem WHERE region = 'east' AND host = 'b')",
+        1085,
+    ),
+    (
+        "host = 'a' AND EXISTS (SELECT 1 FROM mem WHERE host = 'b')",
+        1446,
+    ),
+    (
+        "host = 'a' AND n IN (SELECT n + 1 FROM mem WHERE host = '')",
+        1446,
+    ),
+];
+
 #[test]
 fn typical_conditions_narrow_the_scan() {
     let mut node = Node::with_rows(sample_rows());
@@ -60,94 +150,7 @@ fn typical_conditions_narrow_the_scan() {
         ("hosts", "['a','b']"),
     ]);
     let mut too_wide = Vec::new();
-    for (condition, rows_max) in [
-        (
-            "time BETWEEN '2024-03-30 00:00:00' AND '2024-03-30 01:00:00'",
-            4,
-        ),
-        ("time >= '2024-03-30' AND time < '2024-03-30T01:00:00'", 4),
-        (
-            "time >= toDateTime(1711756800) AND time <= toDateTime(1711760400)",
-            4,
-        ),
-        (
-            "time >= fromUnixTimestamp64Milli(1711756800000) AND time <= fromUnixTimestamp64Milli(1711760400000)",
-            4,
-        ),
-        (
-            "time = toDateTime64('2024-03-30 09:00:00', 3, 'Asia/Tokyo')",
-            1,
-        ),
-        ("1711756800 <= time AND time < 1711760400.5", 4),
-        ("time < toDateTime64('1969-12-31 23:59:59.75', 2)", 4),
-        ("time >= toDate('2024-04-23')", 80),
-        ("time > {from:DateTime64(3)}", 80),
-        ("toDate(time) = '2024-03-31'", 300),
-        ("toDate(time) = toDate('2024-03-31')", 90),
-        ("time::Date = toDate('2024-03-31')", 90),
-        ("toDate(time, 'Asia/Tokyo') = toDate('2024-03-31')", 400),
-        (
-            "toStartOfHour(time) = toDateTime('2024-03-31 01:00:00')",
-            20,
-        ),
-        (
-            "date_trunc('hour', time) = toDateTime('2024-03-31 01:00:00')",
-            20,
-        ),
-        (
-            "toStartOfInterval(toDateTime(time), INTERVAL 60 second) BETWEEN toDateTime(1711756800) AND toDateTime(1711760400)",
-            20,
-        ),
-        (
-            "toStartOfInterval(toDateTime64(time, 3), INTERVAL 500 millisecond) = toDateTime64(1711756800, 3)",
-            20,
-        ),
-        (
-            "toUnixTimestamp(toDateTime(time)) BETWEEN 1711756800 AND 1711760400",
-            20,
-        ),
-        (
-            "toUnixTimestamp64Milli(time) BETWEEN 1711756800000 AND 1711760400000",
-            20,
-        ),
-        ("host = 'a'", 723),
-        ("host = ''", 723),
-        ("host = 'it''s\\\\é\\n'", 723),
-        ("host = {host:String}", 723),
-        ("host IN ('a')", 723),
-        ("host IN ('a', 'b') AND region = 'east'", 723),
-        ("host IN ['a', 'nope']", 723),
-        ("host IN {hosts:Array(String)}", 1446),
-        ("host IN ({host:String}, 'nope')", 723),
-        (
-            "(host = 'a' OR host = 'b' OR host = 'nope') AND (region = 'east' OR region = 'north')",
-            723,
-        ),
-        (
-            "(host = 'a' AND time < '2024-03-06') OR (host = 'b' AND time > '2024-04-23')",
-            40,
-        ),
-        (
-            "time > (SELECT max(time) FROM mem WHERE time BETWEEN '2024-04-23' AND '2024-04-24') - INTERVAL 1 HOUR",
-            160,
-        ),
-        (
-            "host = 'a' AND v > (SELECT avg(v) FROM mem WHERE host = 'b')",
-            1446,
-        ),
-        (
-            "host = 'a' AND region = (SELECT any(region) FROM mem WHERE region = 'east' AND host = 'b')",
-            1085,
-        ),
-        (
-            "host = 'a' AND EXISTS (SELECT 1 FROM mem WHERE host = 'b')",
-            1446,
-        ),
-        (
-            "host = 'a' AND n IN (SELECT n + 1 FROM mem WHERE host = '')",
-            1446,
-        ),
-    ] {
+    for &(condition, rows_max) in TYPICAL_CONDITIONS {
         let run = Run {
             parameters: parameters.clone(),
             ..statement(&format!("SELECT n FROM cpu WHERE {condition}"))
