@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, TimestampNanosecondArray};
+use points::FieldType;
 use storage::{ReadView, Rows, SeriesFilter, SeriesSet, TimeSpan, tag_array};
 
 use super::units::{ScanUnits, has_any_value};
@@ -59,23 +60,23 @@ pub fn scan_table(
         (range.time, series.map(|filter| view.table.select(filter)))
     };
     let segments = disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>());
-    let scan = field_scan(view, columns);
+    if let Some(stats) = budget.stats() {
+        let (files, series) = count_files_and_series(view, &segments);
+        stats.record_scan(false, files, series);
+    }
+    let checks_points = may_have_empty_points(view);
+    let scan = field_scan(view, columns, checks_points);
     for segment in segments {
         let mut segment_view = view.within(segment.time);
         segment_view.keep_points_without_columns();
-        let series_count = segment.series.as_ref().map(SeriesSet::len);
         if let Some(series) = segment.series {
             segment_view.select(series);
-        }
-        if let Some(stats) = budget.stats() {
-            let series_count = series_count.unwrap_or_else(|| view.table.series_count() as u64);
-            stats.record_scan(false, segment_view.files.len() as u64, series_count);
         }
         let units = ScanUnits::from_view(segment_view, &scan, true, 1, budget)?;
         for unit in &units.list {
             context.check()?;
             for mut rows in units.read(unit, budget)? {
-                if view.has_dropped_fields() {
+                if checks_points {
                     rows = without_empty_rows(rows);
                 }
                 if !rows.is_empty() && !visit(project(&rows, columns, &units)?) {
@@ -120,15 +121,45 @@ fn disjoint_segments(ranges: &[(TimeSpan, Option<SeriesSet>)]) -> Vec<Segment> {
     segments
 }
 
-/// The scan of the fields among `columns`. Until compaction has removed a dropped field, files contain points that had
-/// no other field, and only reading all fields tells them apart.
-fn field_scan(view: &ReadView, columns: &[TableColumn]) -> Scan {
+/// Counts each file and each series once, however many segments read it.
+fn count_files_and_series(view: &ReadView, segments: &[Segment]) -> (u64, u64) {
+    let is_read = |span: TimeSpan| segments.iter().any(|segment| segment.time.overlaps(span));
+    let files = view.files.iter().filter(|file| is_read(file.time_span()));
+    let series = segments.iter().try_fold(SeriesSet::new(), |all, segment| {
+        Some(all | segment.series.as_ref()?)
+    });
+    let series = series.map_or_else(|| view.table.series_count() as u64, |series| series.len());
+    (files.count() as u64, series)
+}
+
+/// Returns true if sources may hold points without a visible value, which only reading all fields tells apart. Their
+/// fields were dropped but not yet compacted away, or changed to a type that cannot express their values.
+fn may_have_empty_points(view: &ReadView) -> bool {
+    view.has_dropped_fields()
+        || view.columns.iter().any(|stored| {
+            let is_read_as = |field_type| view.find_column(&stored.name, field_type).is_some();
+            let hiding_types: &[FieldType] = match stored.field_type {
+                FieldType::String => &[
+                    FieldType::Float,
+                    FieldType::Integer,
+                    FieldType::Unsigned,
+                    FieldType::Boolean,
+                ],
+                FieldType::Boolean => &[],
+                _ => &[FieldType::Integer, FieldType::Unsigned],
+            };
+            !is_read_as(stored.field_type) && hiding_types.iter().copied().any(is_read_as)
+        })
+}
+
+/// The scan of the fields among `columns`, or of all fields.
+fn field_scan(view: &ReadView, columns: &[TableColumn], all_fields: bool) -> Scan {
     let requested = columns.iter().filter_map(|column| match column {
         TableColumn::Field(field) => Some(field.clone()),
         TableColumn::Time | TableColumn::Tag(_) => None,
     });
     let mut fields: Vec<FieldRef> = requested.collect();
-    if view.has_dropped_fields() {
+    if all_fields {
         fields.extend(view.columns.iter().map(|column| FieldRef {
             name: column.name.clone(),
             field_type: column.field_type,
