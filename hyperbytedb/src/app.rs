@@ -14,7 +14,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use chdb::ChdbError;
 use config::Config;
 use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
@@ -63,8 +62,6 @@ pub struct App {
 pub enum AppError {
     #[error("{0}")]
     Storage(#[from] StorageError),
-    #[error("{0}")]
-    Chdb(#[from] ChdbError),
     #[error("cannot set up metrics: {0}")]
     Metrics(String),
     #[error("{0}")]
@@ -92,7 +89,7 @@ pub enum AppError {
 }
 
 impl App {
-    /// Opens the storage engine and the embedded ClickHouse, and binds the port.
+    /// Opens the storage engine and binds the port.
     ///
     /// # Errors
     /// When one of them cannot be used; the message contains the cause.

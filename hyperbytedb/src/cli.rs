@@ -287,8 +287,6 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
     if let Err(error) = result {
         return fail(&error);
     }
-    // Queries in the embedded ClickHouse cannot be cancelled, so exit without running its destructors.
-    chdb::exit_if_loaded();
     ExitCode::SUCCESS
 }
 

@@ -76,7 +76,6 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("chdb", &[]),
     ("http-client", &[]),
     ("influxdb-files", &[]),
     ("influxql", &[]),
@@ -85,7 +84,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("compare", &["influxql"]),
     ("file-formats", &["points"]),
     ("storage", &["points"]),
-    ("query", &["chdb", "influxql", "points", "storage"]),
+    ("query", &["influxql", "points", "storage"]),
     ("config", &["influxql", "points", "s3", "storage"]),
     ("export-formats", &["influxql", "points", "storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
@@ -94,7 +93,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("auth", &["http-server", "influxql", "query", "storage"]),
     ("replication", &["http-server", "points", "query", "storage"]),
     ("services", &[
-        "auth", "chdb", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
+        "auth", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
         "query", "replication", "storage",
     ]),
     ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
@@ -144,7 +143,6 @@ fn crates_use_only_allowed_dependencies() {
 #[test]
 fn core_libraries_do_not_depend_on_process_level_crates() {
     let core = [
-        "chdb",
         "compare",
         "file-formats",
         "influxdb-files",

@@ -10,7 +10,7 @@ placement sees the same statements, with other decorations. It ends with status 
 when half of the statements or fewer gave rows.
 
 Placements: memory; files (all data flushed); half (half of it flushed, the rest in
-memory); clickhouse (files, read by ClickHouse alone); shards (memory, shard groups of a week
+memory); shards (memory, shard groups of a week
 instead of one of 250 years, so that InfluxDB answers from several); merged (flushed in four
 parts, which are merged into fewer files); follower (a node that has its points from another); altered (half of
 the points written under other names, as texts and with a further field, which `ALTER` then puts right).
@@ -42,7 +42,7 @@ from fuzzer.check import Checker
 from fuzzer.server import Server
 from fuzzer.shrink import shrink
 
-PLACEMENTS = ("memory", "files", "half", "clickhouse", "shards", "merged", "follower", "altered")
+PLACEMENTS = ("memory", "files", "half", "shards", "merged", "follower", "altered")
 BATCH_LINES = 500
 # Of the placement `merged`.
 PARTS = 4
@@ -89,12 +89,6 @@ def place(placement, directory, running, oracle, lines):
     parts = {"half": 2, "merged": PARTS}.get(placement, 1)
     pieces = [lines[len(lines) * at // parts:len(lines) * (at + 1) // parts] for at in range(parts)]
     write(node.url, pieces[0])
-    if placement == "clickhouse":
-        # Its settings are written anew.
-        node.stop()
-        node = Node(directory, '[query]\nexecutor = "clickhouse"\n')
-        running.append(node)
-        node.start()
     for piece in pieces[1:]:
         restart(node)
         write(node.url, piece)

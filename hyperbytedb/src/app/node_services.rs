@@ -5,14 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Authenticator;
-use chdb::Pool;
 use config::Config;
 use continuous_queries::ContinuousQueryList;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use mirror::MirrorStatus;
 use parking_lot::Mutex;
-use query::read::{ClickHouseReader, DirectReader, DispatchingReader, ExecutorChoice};
+use query::read::DirectReader;
 use query::schema::EngineSchema;
 use replication::{Cluster, SchemaChanger};
 use services::migration::MigrationService;
@@ -33,7 +32,6 @@ pub(super) struct SharedComponents {
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
-    pool: Arc<Pool>,
     pub subscriber: Subscriber,
     pub statistics: Arc<Statistics>,
     diagnostics: Arc<Diagnostics>,
@@ -78,7 +76,7 @@ pub struct NodeServices {
 }
 
 impl NodeServices {
-    /// Opens the storage engine and the embedded ClickHouse.
+    /// Opens the storage engine.
     pub fn open(config: &Config, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
         if meta_dir.join("meta.db").exists() {
@@ -90,11 +88,7 @@ impl NodeServices {
         };
         let engine = Arc::new(Engine::open_with(config.engine(), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
-        let scratch_dir = Path::new(&config.storage.meta_dir).join("chdb");
-        let pool = Arc::new(Pool::new(config.chdb.pool_size, &scratch_dir)?);
-        if settings::executor(config) == ExecutorChoice::ClickHouse {
-            pool.start()?;
-        }
+        remove_old_scratch_dir(&meta_dir.join("chdb"));
         let cluster = &config.cluster;
         let cluster = cluster
             .enabled
@@ -104,7 +98,6 @@ impl NodeServices {
             subscriber: Subscriber::new(engine.clone(), statistics.clone()),
             engine,
             cluster,
-            pool,
             statistics,
             diagnostics: Arc::default(),
             statements: Arc::new(settings::statement_recorder(config)),
@@ -145,7 +138,6 @@ impl NodeServices {
         let components = &self.components;
         let scrape = init_metrics(config, workers, |node_id| MetricSources {
             engine: components.engine.clone(),
-            pool: components.pool.clone(),
             query_load: Arc::new({
                 let query = self.query.clone();
                 move || query.load()
@@ -192,6 +184,17 @@ impl NodeServices {
     }
 }
 
+/// Removes the temporary files of releases that ran ClickHouse inside the node. They only waste space, so a failure
+/// does not prevent the start.
+fn remove_old_scratch_dir(directory: &Path) {
+    if let Err(error) = std::fs::remove_dir_all(directory)
+        && error.kind() != std::io::ErrorKind::NotFound
+    {
+        let directory = directory.display();
+        tracing::warn!(%error, %directory, "cannot remove an unused scratch directory; remove it by hand");
+    }
+}
+
 /// Builds the query service with its reader and limits.
 fn build_query_service(
     config: &Config,
@@ -199,12 +202,7 @@ fn build_query_service(
     write: WriteService,
 ) -> QueryService {
     let engine = &components.engine;
-    let max_threads = config.chdb.max_threads;
-    let reader = DispatchingReader::new(
-        DirectReader::new(engine.clone(), max_threads),
-        ClickHouseReader::new(engine.clone(), components.pool.clone(), max_threads),
-        settings::executor(config),
-    );
+    let reader = DirectReader::new(engine.clone(), config.chdb.max_threads);
     let limits = QueryLimits {
         timeout: match config.server.query_timeout_secs {
             0 => None,

@@ -9,7 +9,6 @@ use config::{Config, Server};
 use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
 use points::line_protocol::Precision;
-use query::read::ExecutorChoice;
 use services::statement_summary::StatementRecorder;
 use services::{subscriber, udp};
 
@@ -162,15 +161,5 @@ pub fn concurrency(server: &Server) -> ShedLimits {
         running_max,
         waiting_max: running_max * QUEUED_PER_RUNNING,
         wait_timeout: Duration::from_millis(server.request_queue_timeout_ms),
-    }
-}
-
-/// The configured query executor.
-#[must_use]
-pub fn executor(config: &Config) -> ExecutorChoice {
-    match config.query.executor.as_str() {
-        "direct" => ExecutorChoice::Direct,
-        "clickhouse" => ExecutorChoice::ClickHouse,
-        _ => ExecutorChoice::Auto,
     }
 }

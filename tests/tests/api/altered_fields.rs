@@ -1,4 +1,4 @@
-//! `ALTER MEASUREMENT … ALTER FIELD … TYPE`, for both executors.
+//! `ALTER MEASUREMENT … ALTER FIELD … TYPE`.
 
 use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
@@ -13,8 +13,9 @@ fn alter(client: &Client, new_type: &str) -> Value {
     )
 }
 
-fn check_alter_field(executor: &str) {
-    let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
+#[test]
+fn old_values_of_altered_field_are_cast_reversibly() {
+    let sandbox = Sandbox::new();
     let mut node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write(
@@ -77,16 +78,6 @@ fn check_alter_field(executor: &str) {
     alter(node.client(), "string");
     let strings = json!([[1, "1.5"], [2, "7.5"], [3, "n/a"]]);
     assert_eq!(json!(node.client().rows("d", "SELECT v FROM m")), strings);
-}
-
-#[test]
-fn old_values_of_altered_field_are_cast_reversibly_by_direct_executor() {
-    check_alter_field("direct");
-}
-
-#[test]
-fn old_values_of_altered_field_are_cast_reversibly_by_clickhouse() {
-    check_alter_field("clickhouse");
 }
 
 /// As in InfluxDB, a number outside the range of the requested type wraps around.

@@ -1,5 +1,5 @@
-//! Tests `GROUP BY time(every, offset) tz(…)` on days with a daylight saving change. For every function and both
-//! executors, a row's timestamp must be the start of the bucket that contains its points. Continuous queries and their
+//! Tests `GROUP BY time(every, offset) tz(…)` on days with a daylight saving change. For every function,
+//! a row's timestamp must be the start of the bucket that contains its points. Continuous queries and their
 //! backfills must write the same rows.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -154,27 +154,18 @@ fn check_daily_buckets(client: &Client, label: &str) {
     }
 }
 
-fn check_dst_buckets(executor: &str) {
-    let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
+#[test]
+fn time_buckets_are_correct_across_dst_changes() {
+    let sandbox = Sandbox::new();
     let node = sandbox.start();
     load_points(node.client());
-    check_weekly_buckets(node.client(), &format!("{executor}, memory"));
-    check_daily_buckets(node.client(), &format!("{executor}, memory"));
+    check_weekly_buckets(node.client(), "memory");
+    check_daily_buckets(node.client(), "memory");
     // A clean stop flushes memory to files.
     node.stop();
     let node = sandbox.start();
-    check_weekly_buckets(node.client(), &format!("{executor}, files"));
-    check_daily_buckets(node.client(), &format!("{executor}, files"));
-}
-
-#[test]
-fn direct_executor_computes_correct_time_buckets_across_dst_changes() {
-    check_dst_buckets("direct");
-}
-
-#[test]
-fn clickhouse_computes_correct_time_buckets_across_dst_changes() {
-    check_dst_buckets("clickhouse");
+    check_weekly_buckets(node.client(), "files");
+    check_daily_buckets(node.client(), "files");
 }
 
 const MINUTE_NS: i64 = HOUR_NS / 60;

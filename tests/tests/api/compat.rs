@@ -3,9 +3,9 @@
 use std::fs;
 use std::path::PathBuf;
 
-use process_tests::compare::{equal, json_equal, nearly_equal};
+use process_tests::compare::{equal, json_equal};
 use process_tests::{Client, Sandbox};
-use serde_json::{Number, Value};
+use serde_json::Value;
 
 struct CompatCase {
     name: String,
@@ -58,12 +58,6 @@ fn load_cases(client: &Client, cases: &[CompatCase]) {
 
 /// The cases whose response differs from the recorded one.
 fn differences(client: &Client, cases: &[CompatCase], label: &str) -> Vec<String> {
-    // ClickHouse adds floats in a different order.
-    let numbers_equal: fn(&Number, &Number) -> bool = if label.starts_with("clickhouse") {
-        nearly_equal
-    } else {
-        equal
-    };
     let mut mismatches = Vec::new();
     for case in cases {
         for (query, expected) in &case.queries {
@@ -72,7 +66,7 @@ fn differences(client: &Client, cases: &[CompatCase], label: &str) -> Vec<String
             if let Some(fields) = result.as_object_mut() {
                 fields.remove("statement_id");
             }
-            if !json_equal(&result, expected, numbers_equal) {
+            if !json_equal(&result, expected, equal) {
                 mismatches.push(format!(
                     "{} ({label})\n  {query}\n  expected {expected}\n  got      {result}",
                     case.name
@@ -83,29 +77,16 @@ fn differences(client: &Client, cases: &[CompatCase], label: &str) -> Vec<String
     mismatches
 }
 
-fn check_cases(executor: &str) {
+#[test]
+fn responses_match_recorded_ones_in_memory_and_in_files() {
     let cases = read_cases();
-    let sandbox = Sandbox::new().with("query", "executor", &format!("\"{executor}\""));
+    let sandbox = Sandbox::new();
     let node = sandbox.start();
     load_cases(node.client(), &cases);
-    let mut mismatches = differences(node.client(), &cases, &format!("{executor}, memory"));
+    let mut mismatches = differences(node.client(), &cases, "memory");
     // A clean stop flushes memory to files.
     node.stop();
     let node = sandbox.start();
-    mismatches.extend(differences(
-        node.client(),
-        &cases,
-        &format!("{executor}, files"),
-    ));
+    mismatches.extend(differences(node.client(), &cases, "files"));
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
-}
-
-#[test]
-fn direct_executor_matches_recorded_responses() {
-    check_cases("direct");
-}
-
-#[test]
-fn clickhouse_matches_recorded_responses() {
-    check_cases("clickhouse");
 }

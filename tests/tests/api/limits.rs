@@ -1,13 +1,11 @@
 //! Limits that InfluxDB lacks must not lose data with default settings, and configured limits must count correctly.
 
 use std::io::{Read, Write};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use process_tests::client::url_encode;
-use process_tests::node::quote_path;
 use process_tests::raw::RawConnection;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::json;
@@ -109,52 +107,48 @@ fn string_fields_have_maximum_length() {
     }
 }
 
-/// With either executor, time spent waiting for the client to read does not count towards the query timeout. The test's
-/// response is larger than the buffers between node and client.
+/// Time spent waiting for the client to read does not count towards the query timeout. The test's response
+/// is larger than the buffers between node and client.
 #[test]
 fn query_timeout_excludes_client_read_time() {
-    for executor in ["direct", "clickhouse"] {
-        let sandbox = Sandbox::new()
-            .with("server", "query_timeout_secs", "2")
-            .with("query", "executor", &quote_path(Path::new(executor)));
-        let node = sandbox.start();
-        let client = node.client();
-        client.run("CREATE DATABASE db");
-        let text = "x".repeat(TEXT_LENGTH);
-        for part in 0..10 {
-            let rows = part * ROWS / 10..(part + 1) * ROWS / 10;
-            let lines: String = rows.map(|n| format!("m s=\"{text}\" {n}\n")).collect();
-            client.write("db", &lines);
-        }
-        let mut export = std::net::TcpStream::connect(node.address()).unwrap();
-        let target = format!("/query?db=db&q={}", url_encode("SELECT s FROM m"));
-        let request = format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        export.write_all(request.as_bytes()).unwrap();
-        let start = Instant::now();
-        let mut ping_connection = RawConnection::connect(node.address()).unwrap();
-        let mut response = Vec::new();
-        let mut buffer = vec![0; 1 << 20];
-        loop {
-            let bytes_read = export.read(&mut buffer).unwrap();
-            if bytes_read == 0 {
-                break;
-            }
-            response.extend_from_slice(&buffer[..bytes_read]);
-            // Reads slowly for 5 s, more than twice the timeout. Meanwhile, other requests must be served.
-            let due = Duration::from_secs(5).mul_f64(response.len() as f64 / 20e6);
-            while start.elapsed() < due.min(Duration::from_secs(5)) {
-                assert_eq!(
-                    ping_connection.request("GET", "/ping", "").unwrap().status,
-                    204
-                );
-            }
-        }
-        assert!(start.elapsed() > Duration::from_secs(4), "{executor}");
-        let response = String::from_utf8_lossy(&response);
-        assert_eq!(response.matches(&text).count(), ROWS as usize, "{executor}");
-        assert!(!response.contains("interrupted"), "{executor}");
-        node.stop();
+    let sandbox = Sandbox::new().with("server", "query_timeout_secs", "2");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let text = "x".repeat(TEXT_LENGTH);
+    for part in 0..10 {
+        let rows = part * ROWS / 10..(part + 1) * ROWS / 10;
+        let lines: String = rows.map(|n| format!("m s=\"{text}\" {n}\n")).collect();
+        client.write("db", &lines);
     }
+    let mut export = std::net::TcpStream::connect(node.address()).unwrap();
+    let target = format!("/query?db=db&q={}", url_encode("SELECT s FROM m"));
+    let request = format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    export.write_all(request.as_bytes()).unwrap();
+    let start = Instant::now();
+    let mut ping_connection = RawConnection::connect(node.address()).unwrap();
+    let mut response = Vec::new();
+    let mut buffer = vec![0; 1 << 20];
+    loop {
+        let bytes_read = export.read(&mut buffer).unwrap();
+        if bytes_read == 0 {
+            break;
+        }
+        response.extend_from_slice(&buffer[..bytes_read]);
+        // Reads slowly for 5 s, more than twice the timeout. Meanwhile, other requests must be served.
+        let due = Duration::from_secs(5).mul_f64(response.len() as f64 / 20e6);
+        while start.elapsed() < due.min(Duration::from_secs(5)) {
+            assert_eq!(
+                ping_connection.request("GET", "/ping", "").unwrap().status,
+                204
+            );
+        }
+    }
+    assert!(start.elapsed() > Duration::from_secs(4));
+    let response = String::from_utf8_lossy(&response);
+    assert_eq!(response.matches(&text).count(), ROWS as usize);
+    assert!(!response.contains("interrupted"));
+    node.stop();
 }
 
 /// Without a timeout, a client may read as slowly as it likes, but other queries do not wait for it.

@@ -20,14 +20,19 @@ fn start_with_data(sandbox: &Sandbox) -> Node {
     node
 }
 
-/// A query that scans with ClickHouse always starts as a short query, is abandoned, and restarts as a long query.
+/// A query that scans many rows starts as a short query, is abandoned, and restarts as a long query.
 #[test]
 fn restarted_long_query_counts_as_one_statement() {
-    let node = start_with_data(&Sandbox::new().with("query", "executor", "\"clickhouse\""));
+    const ROWS: usize = 100_000;
+    let node = start_with_data(&Sandbox::new());
+    let lines: String = (0..ROWS)
+        .map(|time| format!("large v=1 {time}\n"))
+        .collect();
+    node.client().write("d", &lines);
     let rows = node
         .client()
-        .rows("d", "SELECT v FROM m; SELECT v FROM m LIMIT 1");
-    assert_eq!(rows.len(), 2);
+        .rows("d", "SELECT v FROM large; SELECT v FROM m LIMIT 1");
+    assert_eq!(rows.len(), ROWS);
     let entries = list_statements(&node, "db=d&stmt_type=select");
     let counts: Vec<&Value> = entries.iter().map(|entry| &entry["exec_count"]).collect();
     assert_eq!(counts, [&json!(1), &json!(1)], "{entries:?}");

@@ -1,4 +1,4 @@
-//! `ALTER MEASUREMENT … DROP FIELD`, for both executors and in a cluster.
+//! `ALTER MEASUREMENT … DROP FIELD`, on one node and in a cluster.
 
 use std::time::Duration;
 
@@ -14,12 +14,9 @@ fn execute(client: &Client, statement: &str) {
     assert_eq!(response, expected, "{statement}");
 }
 
-fn check_drop_field(executor: &str) {
-    let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
-        "query",
-        "executor",
-        &format!("\"{executor}\""),
-    );
+#[test]
+fn dropped_field_is_hidden_and_type_is_released() {
+    let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let mut node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
@@ -53,16 +50,6 @@ fn check_drop_field(executor: &str) {
     client.write("d", "m,h=a f=\"text\" 1");
     let expected = [[json!(1), json!("text"), json!(1), json!("a")]];
     assert_eq!(client.rows("d", "SELECT * FROM m"), expected);
-}
-
-#[test]
-fn dropped_field_is_hidden_and_type_is_released() {
-    check_drop_field("direct");
-}
-
-#[test]
-fn dropped_field_is_hidden_from_clickhouse() {
-    check_drop_field("clickhouse");
 }
 
 #[test]

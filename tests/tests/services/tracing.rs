@@ -68,9 +68,7 @@ fn attribute<'a>(span: &'a Value, key: &str) -> Option<&'a Value> {
 #[test]
 fn request_spans_reach_collector() {
     let (url, received) = start_collector();
-    let sandbox = Sandbox::new()
-        .with("logging", "otlp_endpoint", &format!("\"{url}\""))
-        .with("query", "executor", "\"clickhouse\"");
+    let sandbox = Sandbox::new().with("logging", "otlp_endpoint", &format!("\"{url}\""));
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m v=1 1");
@@ -79,14 +77,7 @@ fn request_spans_reach_collector() {
     let reply = node.client().send("GET", target, &headers, ()).unwrap();
     assert_eq!(reply.json()["results"][0]["series"][0]["values"][0][1], 1);
     let mut spans: Vec<Value> = Vec::new();
-    let expected = [
-        "request",
-        "statement",
-        "scan",
-        "chdb",
-        "write",
-        "wal_commit",
-    ];
+    let expected = ["request", "statement", "scan", "write", "wal_commit"];
     wait::until("the spans", TIMEOUT, || {
         spans.extend(received.try_iter());
         let has_span = |name: &&str| spans.iter().any(|span| span["name"] == **name);
@@ -111,8 +102,7 @@ fn request_spans_reach_collector() {
     assert_eq!(attribute(&statement, "kind"), Some(&json!("select")));
     let digest = attribute(&statement, "digest").and_then(Value::as_str);
     assert_eq!(digest.map(str::len), Some(16));
-    let scan = child(&statement, "scan");
-    let _chdb = child(&scan, "chdb");
+    let _scan = child(&statement, "scan");
     for attribute in spans
         .iter()
         .filter_map(|span| span["attributes"].as_array())

@@ -232,45 +232,40 @@ fn inspect_tells_evicted_files_from_missing_ones() {
     }
 }
 
-/// When data exceeds the local cache limit, the oldest files exist only in the bucket. Both executors must read them.
+/// When data exceeds the local cache limit, the oldest files exist only in the bucket. Queries must read them.
 #[test]
 fn evicted_files_are_read_from_bucket() {
     let Some(service) = S3Service::moto() else {
         return;
     };
-    for executor in ["direct", "clickhouse"] {
-        let sandbox = s3_sandbox(&service)
-            .with("storage.s3", "prefix", &format!("{executor:?}"))
-            .with("storage.s3", "cache_max_mb", "0")
-            .with("query", "executor", &format!("{executor:?}"));
-        let node = sandbox.start();
-        let client = node.client();
-        client.run("CREATE DATABASE d");
-        let day = |day: i64| 1_600_000_000 + day * 86_400;
-        let lines: Vec<String> = (0..5_000)
-            .map(|row| format!("m,h=h{} v={row} {}{row:09}", row % 10, day(row % 5)))
-            .collect();
-        client.write("d", &lines.join("\n"));
-        wait::until("all files are evicted", TIMEOUT, || {
-            let is_evicted = sandbox.data_files(".parquet").is_empty();
-            let evicted_count = sandbox.data_files(".parquet.away").len();
-            (is_evicted && evicted_count == 5).then_some(())
-        });
-        let totals = client.rows("d", "SELECT count(v), sum(v) FROM m");
-        let expected: [Value; 2] = [5_000.into(), 12_497_500.into()];
-        assert_eq!(totals[0][1..], expected, "{executor}");
-        let metrics = client.get("/metrics").text();
-        let bytes_read = metrics.lines().find_map(|line| {
-            let value = line.strip_prefix("hyperbytedb_bucket_read_bytes_total ")?;
-            value.parse::<f64>().ok()
-        });
-        assert!(bytes_read.unwrap() > 0.0);
-        // Later writes are moved to the bucket as well, and deleted points stay deleted.
-        client.write("d", "m,h=h1 v=1 1600000000000000001");
-        let _deleted = client.query("d", "DELETE FROM m WHERE h = 'h1'");
-        let rows = client.rows("d", "SELECT count(v) FROM m");
-        assert_eq!(rows[0][1], 4_500);
-    }
+    let sandbox = s3_sandbox(&service).with("storage.s3", "cache_max_mb", "0");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let day = |day: i64| 1_600_000_000 + day * 86_400;
+    let lines: Vec<String> = (0..5_000)
+        .map(|row| format!("m,h=h{} v={row} {}{row:09}", row % 10, day(row % 5)))
+        .collect();
+    client.write("d", &lines.join("\n"));
+    wait::until("all files are evicted", TIMEOUT, || {
+        let is_evicted = sandbox.data_files(".parquet").is_empty();
+        let evicted_count = sandbox.data_files(".parquet.away").len();
+        (is_evicted && evicted_count == 5).then_some(())
+    });
+    let totals = client.rows("d", "SELECT count(v), sum(v) FROM m");
+    let expected: [Value; 2] = [5_000.into(), 12_497_500.into()];
+    assert_eq!(totals[0][1..], expected);
+    let metrics = client.get("/metrics").text();
+    let bytes_read = metrics.lines().find_map(|line| {
+        let value = line.strip_prefix("hyperbytedb_bucket_read_bytes_total ")?;
+        value.parse::<f64>().ok()
+    });
+    assert!(bytes_read.unwrap() > 0.0);
+    // Later writes are moved to the bucket as well, and deleted points stay deleted.
+    client.write("d", "m,h=h1 v=1 1600000000000000001");
+    let _deleted = client.query("d", "DELETE FROM m WHERE h = 'h1'");
+    let rows = client.rows("d", "SELECT count(v) FROM m");
+    assert_eq!(rows[0][1], 4_500);
 }
 
 #[test]

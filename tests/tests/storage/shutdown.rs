@@ -44,10 +44,10 @@ fn shutdown_finishes_running_request_and_rejects_new_ones() {
 }
 
 #[test]
-fn shutdown_is_clean_during_clickhouse_queries() {
+fn shutdown_is_clean_during_long_queries() {
     const ROWS: usize = 200_000;
     const QUERIES: usize = 4;
-    let sandbox = Sandbox::new().with("query", "executor", "\"clickhouse\"");
+    let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
     let lines: Vec<String> = (0..ROWS)

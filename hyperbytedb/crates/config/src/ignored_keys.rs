@@ -7,5 +7,6 @@ pub const IGNORED_KEYS: &[&str] = &[
     "flush.max_points_per_batch",
     "flush.wal_batch_size",
     "flush.wal_batch_delay_us",
+    "query.executor",
     "chdb.session_data_path",
 ];

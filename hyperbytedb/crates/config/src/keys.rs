@@ -335,21 +335,20 @@ section! {
         pub page_cache_mb: usize = 64,
         /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
         pub max_select_buckets: usize = 0,
-        /// Executor for scans: `auto`, `direct` or `clickhouse`. Forcing `direct` or `clickhouse` is useful for
-        /// comparing the two executors.
+        /// No effect: the node executes all InfluxQL itself. `auto`, `direct` and `clickhouse` are accepted.
         pub executor: String = "auto".into(),
     }
 }
 
 section! {
-    /// The embedded ClickHouse engine.
+    /// Concurrency of InfluxQL queries. Despite its name, this section does not configure ClickHouse.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Chdb {
-        /// Number of connections to ClickHouse (1 to 128). This limits how many queries ClickHouse runs concurrently.
+        /// If `server.max_concurrent_queries` is 0, twice this number of queries execute concurrently (1 to 128).
         pub pool_size: usize = 4,
-        /// Threads per query. 0 = one per core.
+        /// Maximum number of threads of one InfluxQL query. 0 = one per core.
         pub max_threads: usize = 0,
-        /// No effect: ClickHouse writes its temporary files to `storage.meta_dir`. They are removed at the next start.
+        /// No effect: InfluxQL queries write no temporary files.
         pub session_data_path: String = "./chdb_data".into(),
     }
 }

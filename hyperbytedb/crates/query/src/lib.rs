@@ -14,7 +14,6 @@ pub mod error;
 pub mod execute;
 pub mod expression;
 pub mod kind;
-pub mod metrics;
 pub mod output;
 pub mod plan;
 pub mod read;

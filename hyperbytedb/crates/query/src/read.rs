@@ -1,9 +1,6 @@
-//! The readers execute a [`Scan`](crate::scan::Scan) against the storage engine. `choose` picks one of two
-//! executors, `direct` or `clickhouse`. Both share the code that opens a scan (`open`), resolves its columns (`layout`,
-//! `field`) and describes it (`plan`).
+//! Executes a [`Scan`](crate::scan::Scan) against the storage engine. `open` selects the series, `layout` and `field`
+//! resolve the columns, `direct` reads the rows, and `plan` describes the scan.
 
-mod choose;
-mod clickhouse;
 mod cost;
 mod direct;
 mod field;
@@ -11,7 +8,5 @@ mod layout;
 mod open;
 mod plan;
 
-pub use choose::{DispatchingReader, ExecutorChoice};
-pub use clickhouse::ClickHouseReader;
 pub use cost::SERIES_PER_COST_UNIT;
 pub use direct::DirectReader;

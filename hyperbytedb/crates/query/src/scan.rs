@@ -1,8 +1,7 @@
 //! The interface below all InfluxQL operators: read, filter, group, aggregate.
 //!
-//! A [`Scan`] describes the data to read from one measurement; a [`ScanReader`] returns it as Arrow batches. There are
-//! several readers (embedded ClickHouse for wide scans, a direct one for selective scans). All of them must give the
-//! same result, because they share all operators above this interface.
+//! A [`Scan`] describes the data to read from one measurement; a [`ScanReader`] returns it as Arrow batches. The
+//! operators above this interface know nothing of the storage engine, so tests can run them on a reader in memory.
 
 use std::fmt;
 
@@ -247,9 +246,9 @@ pub type BatchStream = Box<dyn Iterator<Item = Result<RecordBatch, QueryError>> 
 /// Describes how a reader would execute a scan.
 #[derive(Debug, Clone, Default)]
 pub struct ScanPlan {
-    /// `direct` or `clickhouse`.
+    /// The name of the reader: `direct`.
     pub executor: &'static str,
-    /// Why this executor was chosen.
+    /// How the reader processes the rows.
     pub reason: &'static str,
     /// The number of series that match the filter.
     pub series: u64,
@@ -263,8 +262,6 @@ pub struct ScanPlan {
     pub merge_windows: u64,
     /// The approximate number of rows to read.
     pub rows: u64,
-    /// The SQL that ClickHouse executes.
-    pub sql: Option<String>,
 }
 
 /// Executes scans. Call it only on threads that may block.

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 use crate::error::QueryError;
 use crate::scan_stats::ScanStats;
 
-/// Counts the rows and bytes that executors read for a statement. The byte count is the size of the decoded columns.
-/// For files that ClickHouse reads itself, it is the file size.
+/// Counts the rows and bytes that are read for a statement. The byte count is the size of the decoded columns.
 #[derive(Debug, Default)]
 pub struct ScanBudget {
     rows: AtomicU64,

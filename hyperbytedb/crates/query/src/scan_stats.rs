@@ -5,9 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// Counters over all statements of a request.
 #[derive(Debug, Default)]
 pub struct ScanStats {
-    /// The number of scans that each executor ran.
-    clickhouse_scans: AtomicU64,
-    direct_scans: AtomicU64,
+    scans: AtomicU64,
     files: AtomicU64,
     series: AtomicU64,
     rows: AtomicU64,
@@ -17,7 +15,7 @@ pub struct ScanStats {
 /// The counters at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ScanStatsSnapshot {
-    /// `none`, `direct`, `clickhouse` or `both`.
+    /// `direct`, or `none` if nothing was scanned.
     pub executor: &'static str,
     pub files: u64,
     pub series: u64,
@@ -29,8 +27,7 @@ impl ScanStats {
     /// Resets the counters. Used when a slow request is restarted on another thread.
     pub fn clear(&self) {
         for counter in [
-            &self.clickhouse_scans,
-            &self.direct_scans,
+            &self.scans,
             &self.files,
             &self.series,
             &self.rows,
@@ -41,13 +38,8 @@ impl ScanStats {
     }
 
     /// Counts a scan before it reads.
-    pub fn record_scan(&self, uses_clickhouse: bool, files: u64, series: u64) {
-        let scans = if uses_clickhouse {
-            &self.clickhouse_scans
-        } else {
-            &self.direct_scans
-        };
-        scans.fetch_add(1, Ordering::Relaxed);
+    pub fn record_scan(&self, files: u64, series: u64) {
+        self.scans.fetch_add(1, Ordering::Relaxed);
         self.files.fetch_add(files, Ordering::Relaxed);
         self.series.fetch_add(series, Ordering::Relaxed);
     }
@@ -62,11 +54,9 @@ impl ScanStats {
     pub fn snapshot(&self) -> ScanStatsSnapshot {
         let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         ScanStatsSnapshot {
-            executor: match (get(&self.direct_scans), get(&self.clickhouse_scans)) {
-                (0, 0) => "none",
-                (_, 0) => "direct",
-                (0, _) => "clickhouse",
-                _ => "both",
+            executor: match get(&self.scans) {
+                0 => "none",
+                _ => "direct",
             },
             files: get(&self.files),
             series: get(&self.series),
@@ -84,14 +74,14 @@ mod tests {
     fn statistics_include_only_scans_since_they_were_last_cleared() {
         let stats = ScanStats::default();
         assert_eq!(stats.snapshot().executor, "none");
-        stats.record_scan(true, 9, 9);
+        stats.record_scan(9, 9);
         stats.clear();
-        stats.record_scan(false, 2, 10);
+        stats.record_scan(2, 10);
         assert_eq!(stats.snapshot().executor, "direct");
-        stats.record_scan(true, 1, 5);
+        stats.record_scan(1, 5);
         stats.add(7, 56);
         let expected = ScanStatsSnapshot {
-            executor: "both",
+            executor: "direct",
             files: 3,
             series: 15,
             rows: 7,

@@ -83,7 +83,6 @@ pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::BackgroundStats;
-pub use parquet::row_group::tag_array;
 pub use points::calendar::HOUR_NS;
 pub use read::cast_report::{CastReport, LossyValue};
 pub use read::file_part::{ColumnPresence, FilePart};

@@ -14,7 +14,7 @@
 //! - a tombstone may hide rows of the selected series, or
 //! - values must be cast to a declared type.
 //!
-//! Rows inside a window must be merged. Rows outside are read straight from their source, so that the executors can
+//! Rows inside a window must be merged. Rows outside are read straight from their source, so that queries can
 //! aggregate them in place or count them from file footers. A window that is too wide only costs time, while one that
 //! is too narrow would return overwritten or deleted values. It is therefore safe for `overlap` to join windows in
 //! order to limit their number.

@@ -179,9 +179,6 @@ impl RecordedScan {
                     "sources: {} files ({} bytes), {} memtable runs, about {} rows, {} merge windows",
                     plan.files, plan.file_bytes, plan.runs, plan.rows, plan.merge_windows
                 ));
-                if let Some(sql) = plan.sql.as_ref().filter(|sql| !sql.is_empty()) {
-                    line(format!("sql: {sql}"));
-                }
             }
         }
         if analyze {

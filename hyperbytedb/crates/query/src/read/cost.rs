@@ -1,4 +1,4 @@
-//! Relative costs that readers use to choose a strategy. One cost unit is the time to add one row to a result.
+//! Relative costs that the reader uses to choose a strategy. One cost unit is the time to add one row to a result.
 
 /// The number of values that can be aggregated per cost unit.
 pub const VALUES_PER_COST_UNIT: u64 = 32;
@@ -30,15 +30,3 @@ pub const MIN_PARALLEL_VALUES: u64 = 150_000;
 
 /// The approximate number of rows that are sorted and returned at once. Larger scans are split into several ranges.
 pub const RANGE_ROWS: u64 = 1_000_000;
-
-/// Scans with a field filter go to ClickHouse if they cover more rows than this. ClickHouse uses min/max statistics to
-/// skip pages, and sorts only the remaining rows. At 4,300,000 rows it still took 1.8 times as long as the direct
-/// reader.
-pub const MIN_CLICKHOUSE_FILTER_ROWS: u64 = 64_000_000;
-
-/// If at most this many rows of a file are selected, streaming them to ClickHouse is faster than letting it scan the
-/// file.
-pub const MAX_STREAMED_FILE_ROWS: u64 = 200_000;
-
-/// The number of rows up to which ClickHouse is faster with one thread than with several.
-pub const MAX_SINGLE_THREAD_ROWS: u64 = 100_000;

@@ -25,12 +25,12 @@ use storage::Engine;
 use self::aggregates::aggregate;
 use self::ranges::read_in_ranges;
 use self::rows::read_sorted_rows;
+use self::units::ScanUnits;
 use super::cost::RANGE_ROWS;
+use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{BatchStream, Scan, ScanOutput};
-
-pub(super) use units::ScanUnits;
+use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
 
 /// Reads files and memory directly.
 pub struct DirectReader {
@@ -50,17 +50,13 @@ impl DirectReader {
     }
 
     /// Opens a scan; `None` if the measurement does not exist.
-    pub(super) fn open(
-        &self,
-        scan: &Scan,
-        context: &QueryContext,
-    ) -> Result<Option<ScanUnits>, QueryError> {
+    fn open(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanUnits>, QueryError> {
         let budget = &context.scan_budget;
         ScanUnits::open(&self.engine, scan, None, self.max_threads, budget)
     }
 
     /// Executes an open scan.
-    pub(super) fn execute(
+    fn execute(
         &self,
         scan: &Scan,
         units: &ScanUnits,
@@ -92,5 +88,34 @@ impl DirectReader {
                 }
             }
         }
+    }
+}
+
+impl ScanReader for DirectReader {
+    fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
+        context.check()?;
+        let span = tracing::debug_span!("scan", rows = tracing::field::Empty).entered();
+        let Some(units) = self.open(scan, context)? else {
+            return Ok(Box::new(std::iter::empty()));
+        };
+        context.scan_budget.check(units.cost(&scan.output))?;
+        span.record("rows", units.rows as i64);
+        if let Some(stats) = context.scan_budget.stats() {
+            let plan = base_plan(&units.view);
+            stats.record_scan(plan.files, plan.series);
+        }
+        self.execute(scan, &units, context)
+    }
+
+    fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError> {
+        Ok(self.open(scan, context)?.map(|units| ScanPlan {
+            executor: "direct",
+            reason: match scan.output {
+                ScanOutput::Rows { .. } => "raw points are read in storage order",
+                ScanOutput::Aggregates { .. } => "sorted rows are aggregated in place",
+            },
+            rows: units.rows,
+            ..base_plan(&units.view)
+        }))
     }
 }

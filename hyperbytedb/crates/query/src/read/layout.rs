@@ -1,5 +1,4 @@
-//! Assigns SQL aliases to the columns of a scan: tags are `g0…`, fields are `f0…`, and the time is `t`. User-chosen
-//! names therefore occur only in the description of a file's columns.
+//! Resolves the tags and fields that a scan reads to the columns that store them.
 
 use influxql::ast::{DataType, Expr};
 use influxql::ensure_stack;
@@ -66,15 +65,6 @@ impl ColumnLayout {
         Ok(layout)
     }
 
-    /// Adds all remaining tags. They are needed to order points with equal times.
-    #[must_use]
-    pub fn with_all_tags(mut self, view: &ReadView) -> Self {
-        for key in &view.tag_keys {
-            self.add_tag(key);
-        }
-        self
-    }
-
     fn add_tag(&mut self, key: &str) {
         if !self.tags.iter().any(|tag| tag == key) {
             self.tags.push(key.to_string());
@@ -122,12 +112,6 @@ impl ColumnLayout {
             _ => {}
         }
         Ok(())
-    }
-
-    /// The index of a tag.
-    #[must_use]
-    pub fn tag_index(&self, key: &str) -> Option<usize> {
-        self.tags.iter().position(|tag| tag == key)
     }
 
     /// The index of a field that is read as `field_type`.

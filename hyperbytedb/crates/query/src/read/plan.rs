@@ -4,7 +4,7 @@ use storage::{ReadView, SeriesSet};
 
 use crate::scan::ScanPlan;
 
-/// The executor-independent part of a scan's plan.
+/// The part of a scan's plan that follows from its view.
 #[must_use]
 pub fn base_plan(view: &ReadView) -> ScanPlan {
     let total_series = view.table.series_count() as u64;

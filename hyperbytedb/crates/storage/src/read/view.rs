@@ -95,7 +95,7 @@ impl ReadView {
         };
         drop(inner);
         view.overlaps = source_overlaps(&view.files, &view.runs, time);
-        view.windows = view.find_windows(&[]);
+        view.windows = view.find_windows();
         view
     }
 
@@ -286,18 +286,6 @@ impl ReadView {
         self.tombstones.is_field_dropped(field, file.versions())
     }
 
-    /// The approximate number of rows that the selected series have in a file.
-    ///
-    /// # Errors
-    /// When the file is missing or corrupt.
-    pub fn selected_rows(&self, file: &FileEntry) -> Result<u64> {
-        if self.selection.is_none() {
-            return Ok(file.rows);
-        }
-        let (_, ranges) = self.rows_in_file(file, self.time)?;
-        Ok(ranges.iter().map(|range| range.rows).sum())
-    }
-
     /// The series that have a point in the view.
     ///
     /// # Errors
@@ -335,7 +323,7 @@ impl ReadView {
     pub fn select(&mut self, series: SeriesSet) {
         self.selection = Some(series);
         if self.tombstones.may_hide() {
-            self.windows = self.find_windows(&[]);
+            self.windows = self.find_windows();
         }
     }
 
@@ -343,14 +331,8 @@ impl ReadView {
     pub(crate) fn set_overlaps(&mut self, overlaps: Vec<TimeSpan>) {
         if overlaps != self.overlaps {
             self.overlaps = overlaps;
-            self.windows = self.find_windows(&[]);
+            self.windows = self.find_windows();
         }
-    }
-
-    /// Extends the windows to cover every file in which one of `columns` needs a cast. Readers that open files directly
-    /// need this, because they bypass the cast.
-    pub fn merge_cast_files(&mut self, columns: &[ColumnId]) {
-        self.windows = self.find_windows(columns);
     }
 
     /// Returns true if a file stores one of the columns in a type other than the declared one, or in several types.
@@ -367,9 +349,9 @@ impl ReadView {
             || self.multi_type_fields.has_competing_columns(is_present)
     }
 
-    /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values need a
-    /// cast. For runs, every column is checked for casts; for files, only `file_cast_columns` are.
-    fn find_windows(&self, file_cast_columns: &[ColumnId]) -> Vec<TimeSpan> {
+    /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values in memory
+    /// need a cast. Values in files are cast as they are read.
+    fn find_windows(&self) -> Vec<TimeSpan> {
         let selection = self.selection.as_ref();
         let is_selected =
             |matched: &SeriesSet| selection.is_none_or(|series| !matched.is_disjoint(series));
@@ -384,16 +366,11 @@ impl ReadView {
                     .multi_type_fields
                     .has_competing_columns(|id| run.rows.column(id).is_some())
         };
-        let runs = self
+        let cast_ranges = self
             .runs
             .iter()
             .filter(needs_cast)
             .map(|run| run.time_span());
-        let files = self
-            .files
-            .iter()
-            .filter(|file| self.needs_cast(file, file_cast_columns));
-        let cast_ranges = runs.chain(files.map(|file| file.time_span()));
         merge_windows(
             tombstones,
             &self.files,
@@ -411,8 +388,7 @@ impl ReadView {
 
     /// Extracts the given columns of a run's selected rows within a time range. Returns `None` if the whole run is
     /// selected, so that the caller can use it without a copy.
-    #[must_use]
-    pub fn slice_run(&self, run: &SortedRun, time: TimeSpan, columns: &[ColumnId]) -> Option<Rows> {
+    fn slice_run(&self, run: &SortedRun, time: TimeSpan, columns: &[ColumnId]) -> Option<Rows> {
         let ranges = self.run_row_ranges(run, time)?;
         Some(run.rows.take_ranges(&ranges, Some(columns)))
     }
@@ -495,26 +471,12 @@ impl ReadView {
         Some(ranges)
     }
 
-    /// Makes sure that a file is complete on this disk, for readers that open it directly.
-    ///
-    /// # Errors
-    /// When the file does not exist or cannot be fetched; the message names it.
-    pub fn ensure_local(&self, file: &FileEntry) -> Result<()> {
-        self.data_files.ensure_local(file)
-    }
-
     /// Returns true if some of the data must first be fetched from a bucket.
     #[must_use]
     pub fn has_evicted_files(&self) -> bool {
         self.files
             .iter()
             .any(|file| self.data_files.is_evicted(file))
-    }
-
-    /// The data directory.
-    #[must_use]
-    pub fn data_dir(&self) -> std::path::PathBuf {
-        self.data_files.store().path("")
     }
 
     /// The local path of a file.

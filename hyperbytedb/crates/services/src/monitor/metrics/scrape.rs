@@ -1,10 +1,9 @@
-//! Metrics that are read at scrape time: the usage of queues, caches, pools and memory, and counters that are
+//! Metrics that are read at scrape time: the usage of queues, caches and memory, and counters that are
 //! maintained elsewhere.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use chdb::Pool;
 use metrics::{counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
 use storage::{ContentStats, Engine, EngineStatus};
@@ -64,6 +63,7 @@ pub(super) mod names {
     pub const CHDB_CONNECTIONS: &str = "hyperbytedb_chdb_connections";
     pub const CHDB_BUSY: &str = "hyperbytedb_chdb_connections_busy";
     pub const CHDB_WAITING: &str = "hyperbytedb_chdb_scans_waiting";
+    pub const CHDB_SECONDS: &str = "hyperbytedb_chdb_query_seconds";
     pub const STATEMENTS: &str = "hyperbytedb_statement_digests";
     pub const STATEMENTS_MAX: &str = "hyperbytedb_statement_digests_limit";
     pub const CQ_RUNS: &str = "hyperbytedb_cq_executions_total";
@@ -92,7 +92,6 @@ pub struct QueryLoad {
 #[derive(Clone)]
 pub struct MetricSources {
     pub engine: Arc<Engine>,
-    pub pool: Arc<Pool>,
     /// Returns the current load of queries.
     pub query_load: Arc<dyn Fn() -> QueryLoad + Send + Sync>,
     pub statements: Arc<StatementRecorder>,
@@ -237,10 +236,6 @@ fn update_query_metrics(sources: &MetricSources) {
     set_gauge(names::QUERIES_RUNNING, load.running as u64);
     set_gauge(names::QUERIES_MAX, load.running_max as u64);
     set_gauge(names::QUERIES_WAITING, load.waiting as u64);
-    let pool = sources.pool.status();
-    set_gauge(names::CHDB_CONNECTIONS, pool.connections as u64);
-    set_gauge(names::CHDB_BUSY, pool.busy as u64);
-    set_gauge(names::CHDB_WAITING, pool.waiting as u64);
     let (entries, limit) = match sources.statements.entries() {
         Some(entries) => (entries.len(), entries.capacity()),
         None => (0, 0),

@@ -413,8 +413,7 @@ pub const METRICS: &[Metric] = &[
     counter(summary::QUERY_ROWS, "Rows returned by statements."),
     counter(
         summary::QUERY_BYTES,
-        "Bytes read by statements. The direct reader counts the bytes of decoded columns, and the embedded ClickHouse \
-         counts the bytes read from files.",
+        "Bytes of decoded columns that statements have read.",
     ),
     gauge(names::QUERIES_RUNNING, "Query requests in progress."),
     gauge(
@@ -424,22 +423,21 @@ pub const METRICS: &[Metric] = &[
     gauge(names::QUERIES_WAITING, "Query requests waiting to execute."),
     gauge(
         names::CHDB_CONNECTIONS,
-        "Connections to the embedded ClickHouse (`chdb.pool_size`).",
+        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
     ),
     gauge(
         names::CHDB_BUSY,
-        "Connections to the embedded ClickHouse that are executing a scan.",
+        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
     ),
     gauge(
         names::CHDB_WAITING,
-        "Scans waiting for a connection to the embedded ClickHouse.",
+        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
     ),
     metric(
-        query::metrics::SCAN_SECONDS,
+        names::CHDB_SECONDS,
         MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
         &[],
-        "Duration in seconds of a scan in the embedded ClickHouse. Includes the time spent waiting for a connection \
-         and reading the result.",
+        "Always empty: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
     ),
     gauge(names::STATEMENTS, "Entries in the statement summary."),
     gauge(

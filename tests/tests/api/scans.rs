@@ -1,4 +1,4 @@
-//! Both executors must return the same results when reading several files, and must notice a missing file.
+//! Scans must return the same results from memory and from files, stay within their memory, and notice a missing file.
 
 use std::time::Duration;
 
@@ -22,12 +22,9 @@ fn wait_for_flush(node: &Node, files: usize) {
     });
 }
 
-fn check_multi_file_read(executor: &str) {
-    let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
-        "query",
-        "executor",
-        &format!("\"{executor}\""),
-    );
+#[test]
+fn scan_reads_all_files_or_says_which_is_missing() {
+    let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
@@ -40,9 +37,9 @@ fn check_multi_file_read(executor: &str) {
     let rows = client.rows("db", "SELECT v FROM m");
     let times: Vec<i64> = rows.iter().filter_map(|row| row[0].as_i64()).collect();
     let expected: Vec<i64> = (0..3).map(|day| START_NS + day * DAY_NS).collect();
-    assert_eq!(times, expected, "{executor}");
+    assert_eq!(times, expected);
     let sum = client.rows("db", "SELECT sum(v) FROM m");
-    assert_eq!(sum[0][1].as_f64(), Some(3.0), "{executor}");
+    assert_eq!(sum[0][1].as_f64(), Some(3.0));
 
     let deleted_file = files().remove(1);
     std::fs::remove_file(&deleted_file).expect("the file exists");
@@ -58,18 +55,44 @@ fn check_multi_file_read(executor: &str) {
     let has_all_rows = text.contains(&(START_NS + DAY_NS).to_string());
     assert!(
         has_all_rows || text.contains("error") && text.contains(name),
-        "{executor}: {text}"
+        "{text}"
     );
 }
 
 #[test]
-fn direct_executor_reads_all_files_or_says_which_is_missing() {
-    check_multi_file_read("direct");
-}
+fn clickhouse_keys_and_metrics_are_still_accepted() {
+    let sandbox = Sandbox::new()
+        .with("query", "executor", "\"clickhouse\"")
+        .with("chdb", "pool_size", "3")
+        .with("chdb", "max_threads", "1")
+        .with("chdb", "session_data_path", "\"./chdb_data\"");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client().write("db", "m v=1 1");
+    node.stop();
+    let scratch_dir = sandbox.path().join("meta/chdb");
+    std::fs::create_dir_all(scratch_dir.join("tmp")).unwrap();
 
-#[test]
-fn clickhouse_reads_all_files_or_says_which_is_missing() {
-    check_multi_file_read("clickhouse");
+    let node = sandbox.start();
+    let client = node.client();
+    assert!(!scratch_dir.exists());
+    assert_eq!(client.rows("db", "SELECT v FROM m"), [[1, 1]]);
+    let plan = client.query("db", "EXPLAIN SELECT v FROM m").to_string();
+    assert!(plan.contains("executor: direct"), "{plan}");
+    let log = sandbox.log();
+    for key in ["query.executor", "chdb.session_data_path"] {
+        assert!(log.contains(&format!("{key}: has no effect")), "{log}");
+    }
+    let metrics = client.get("/metrics").text();
+    for sample in [
+        "hyperbytedb_queries_limit 6",
+        "hyperbytedb_chdb_connections 0",
+        "hyperbytedb_chdb_connections_busy 0",
+        "hyperbytedb_chdb_scans_waiting 0",
+        "hyperbytedb_chdb_query_seconds_count 0",
+    ] {
+        assert!(metrics.lines().any(|line| line == sample), "{sample}");
+    }
 }
 
 /// Generates two series that span several pages, and one short series. Their fields are a random walk (`i`), a counter
@@ -94,22 +117,26 @@ fn mixed_series() -> Vec<String> {
     lines
 }
 
-/// Starts a node and stores the points of `mixed_series` in one data file.
-fn node_with_mixed_series(executor: &str) -> (Sandbox, Node) {
-    let sandbox = Sandbox::new()
-        .with("flush", "interval_secs", "1")
-        .with("write", "unsigned_integers", "true")
-        .with("query", "executor", &format!("\"{executor}\""));
+/// Starts a node that holds the points of `mixed_series` in memory.
+fn node_with_series_in_memory() -> (Sandbox, Node) {
+    let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
     let node = sandbox.start();
-    let client = node.client();
-    client.run("CREATE DATABASE db");
-    client.write("db", &mixed_series().join("\n"));
-    wait_for_flush(&node, 1);
+    node.client().run("CREATE DATABASE db");
+    node.client().write("db", &mixed_series().join("\n"));
     (sandbox, node)
 }
 
-fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
-    let (_sandbox, node) = node_with_mixed_series(executor);
+/// Starts a node that holds the points of `mixed_series` in one data file.
+fn node_with_series_in_file() -> (Sandbox, Node) {
+    let (sandbox, node) = node_with_series_in_memory();
+    // A clean stop flushes memory to files.
+    node.stop();
+    assert_eq!(sandbox.data_files(".parquet").len(), 1);
+    let node = sandbox.start();
+    (sandbox, node)
+}
+
+fn fixed_query_results(node: &Node) -> Vec<Vec<Vec<Value>>> {
     let rows = |statement: &str| node.client().rows("db", statement);
     vec![
         rows("SELECT count(i), sum(i), min(i), max(i), last(i) FROM k"),
@@ -120,7 +147,7 @@ fn fixed_query_results(executor: &str) -> Vec<Vec<Vec<Value>>> {
         rows("SELECT i, d FROM k WHERE d > 99.5 AND i > 100 LIMIT 500"),
         rows("SELECT min(d), max(d), max(x) FROM k WHERE host = 'a'"),
         rows("SELECT max(u), min(u) FROM k"),
-        // Regression test: with ClickHouse, a comparison that appeared twice used to get lost.
+        // The same comparison appears twice.
         rows("SELECT i FROM k WHERE i != 51 AND (host = 'c' OR i != 51) LIMIT 50"),
         // These need only the counts in the file statistics. Every point has `d`, `x` and `u`, but only some have
         // `rare`.
@@ -220,20 +247,20 @@ fn random_statement(rng: &mut SeededRng) -> String {
 }
 
 #[test]
-fn executors_agree_on_random_statements() {
+fn memory_and_file_agree_on_random_statements() {
     let mut rng = SeededRng::new(seed());
-    let (_direct_sandbox, direct) = node_with_mixed_series("direct");
-    let (_clickhouse_sandbox, clickhouse) = node_with_mixed_series("clickhouse");
+    let (_file_sandbox, file) = node_with_series_in_file();
+    let (_memory_sandbox, memory) = node_with_series_in_memory();
     let mut non_empty_count = 0;
     for _ in 0..300 {
         let statement = random_statement(&mut rng);
-        let direct_result = direct.client().query("db", &statement);
-        let clickhouse_result = clickhouse.client().query("db", &statement);
+        let file_result = file.client().query("db", &statement);
+        let memory_result = memory.client().query("db", &statement);
         assert!(
-            json_equal(&direct_result, &clickhouse_result, nearly_equal),
-            "{statement}\n{direct_result}\n{clickhouse_result}"
+            json_equal(&file_result, &memory_result, nearly_equal),
+            "{statement}\n{file_result}\n{memory_result}"
         );
-        non_empty_count += usize::from(direct_result["results"][0].get("series").is_some());
+        non_empty_count += usize::from(file_result["results"][0].get("series").is_some());
     }
     assert!(
         non_empty_count > 120,
@@ -242,15 +269,17 @@ fn executors_agree_on_random_statements() {
 }
 
 #[test]
-fn executors_agree_on_fixed_statements() {
-    let direct = fixed_query_results("direct");
-    assert_eq!(direct[0][0][1].as_u64(), Some(29_100));
-    assert_eq!(direct[2].len(), 60);
+fn memory_and_file_agree_on_fixed_statements() {
+    let (_file_sandbox, file) = node_with_series_in_file();
+    let (_memory_sandbox, memory) = node_with_series_in_memory();
+    let results = fixed_query_results(&file);
+    assert_eq!(results[0][0][1].as_u64(), Some(29_100));
+    assert_eq!(results[2].len(), 60);
     assert_eq!(
-        direct[2][7][3].as_f64(),
+        results[2][7][3].as_f64(),
         Some(((10_807 * 37) % 10_000) as f64 / 100.0)
     );
-    assert_eq!(direct, fixed_query_results("clickhouse"));
+    assert_eq!(results, fixed_query_results(&memory));
 }
 
 #[test]
