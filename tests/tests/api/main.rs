@@ -12,6 +12,7 @@ mod http;
 mod kill_query;
 mod limits;
 mod overlapping_sources;
+mod page_skipping;
 mod request_heads;
 mod scans;
 mod select_into;

@@ -87,6 +87,7 @@ pub use points::calendar::HOUR_NS;
 pub use read::cast_report::{CastReport, LossyValue};
 pub use read::file_part::{ColumnPresence, FilePart};
 pub use read::merge_part::{MergePart, ReadPlan};
+pub use read::page_bounds::PageBounds;
 pub use read::run_part::RunPart;
 pub use read::view::ReadView;
 pub use rows::convert::{coalesce, convert};

@@ -40,6 +40,7 @@ mod duplicates;
 pub mod file_part;
 pub mod merge_part;
 mod overlap;
+pub mod page_bounds;
 pub mod run_part;
 pub mod series_merge;
 pub mod series_with_points;

@@ -11,6 +11,7 @@ mod filter;
 mod first_last;
 mod groups;
 mod limit;
+mod page_filter;
 mod ranges;
 mod rows;
 mod slots;

@@ -1,5 +1,6 @@
 //! A part of a file: the rows that are read in one step.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::file::FileEntry;
@@ -137,6 +138,51 @@ impl FilePart {
             }
         }
         self.with_ranges(selected)
+    }
+
+    /// The smallest range of the file's rows that contains the part.
+    pub(crate) fn row_span(&self) -> Range<u64> {
+        let starts = self.ranges.iter().map(|range| range.first_row);
+        let ends = self.ranges.iter().map(|range| range.first_row + range.rows);
+        starts.min().unwrap_or(0)..ends.max().unwrap_or(0)
+    }
+
+    /// Restricts the part to the given rows of the file, which must be ascending and disjoint.
+    pub(crate) fn within_rows(&self, rows: &[Range<u64>]) -> FilePart {
+        let mut selected = Vec::new();
+        for range in &self.ranges {
+            let end = range.first_row + range.rows;
+            let from = rows.partition_point(|kept| kept.end <= range.first_row);
+            for kept in rows[from..].iter().take_while(|kept| kept.start < end) {
+                let first_row = kept.start.max(range.first_row);
+                let count = kept.end.min(end) - first_row;
+                selected.push(RowRange {
+                    series: range.series,
+                    first_row,
+                    rows: count,
+                    times: range.times.filter(|_| count == range.rows),
+                });
+            }
+        }
+        self.with_ranges(selected)
+    }
+
+    /// Restricts the part to the rows that are in at least one of `parts`, which must be parts of the same file.
+    #[must_use]
+    pub fn within_any(&self, parts: &[FilePart]) -> FilePart {
+        let ranges = parts.iter().flat_map(|part| &part.ranges);
+        let mut rows: Vec<Range<u64>> = ranges
+            .map(|range| range.first_row..range.first_row + range.rows)
+            .collect();
+        rows.sort_unstable_by_key(|rows| rows.start);
+        rows.dedup_by(|next, previous| {
+            let is_joined = next.start <= previous.end;
+            if is_joined {
+                previous.end = previous.end.max(next.end);
+            }
+            is_joined
+        });
+        self.within_rows(&rows)
     }
 
     fn with_ranges(&self, ranges: Vec<RowRange>) -> FilePart {

@@ -7,6 +7,7 @@ use arrow_buffer::BooleanBuffer;
 use influxql::ast::{BinaryOp, DataType, Expr};
 use storage::{ColumnId, FilePart, ReadView, Rows};
 
+use super::page_filter::PageFilter;
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
@@ -18,7 +19,10 @@ use crate::scan_budget::ScanBudget;
 const SPARSE_MATCH_RATIO: usize = 4;
 
 /// A conjunction of terms; a row must match all of them.
-pub struct RowFilter(Vec<FilterTerm>);
+pub struct RowFilter {
+    terms: Vec<FilterTerm>,
+    pages: Option<PageFilter>,
+}
 
 struct FilterTerm {
     expression: Expression,
@@ -48,20 +52,34 @@ impl RowFilter {
                 term => terms.push(FilterTerm::new(term, layout)?),
             }
         }
-        Ok(Self(terms))
+        Ok(Self {
+            terms,
+            pages: PageFilter::new(condition, layout),
+        })
+    }
+
+    /// Returns a part without the pages in which no row can match.
+    ///
+    /// # Errors
+    /// When the file is missing or corrupt.
+    pub fn skip_pages(&self, part: &FilePart, view: &ReadView) -> Result<FilePart, QueryError> {
+        match &self.pages {
+            Some(pages) => Ok(pages.apply(part, view)?),
+            None => Ok(part.clone()),
+        }
     }
 
     /// The rows that match.
     #[must_use]
     pub fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
-        let mut masks = self.0.iter().map(|term| term.mask(rows, view, layout));
+        let mut masks = self.terms.iter().map(|term| term.mask(rows, view, layout));
         let first = masks.next().unwrap_or(BooleanBuffer::new_set(rows.len()));
         masks.fold(first, |combined, mask| &combined & &mask)
     }
 
     /// Reads the matching rows of a file. Each column is read when a term needs it, and only for the rows that still
     /// match. Columns that the condition does not use are read last. Returns `None` if this is no cheaper than reading
-    /// everything.
+    /// everything. All rows of `unit` must be within the view's time range.
     ///
     /// # Errors
     /// When the file is missing or corrupt.
@@ -73,19 +91,18 @@ impl RowFilter {
         budget: &ScanBudget,
     ) -> Result<Option<Rows>, QueryError> {
         let mut unread_columns = layout.column_ids();
-        let reads_every_row = view.windows.is_empty() && unit.is_within_time_range();
         let uses_all_columns = |term: &FilterTerm| {
             unread_columns
                 .iter()
                 .all(|id| term.uses_column(*id, layout))
         };
-        if !reads_every_row || self.0.first().is_none_or(uses_all_columns) {
+        if !view.windows.is_empty() || self.terms.first().is_none_or(uses_all_columns) {
             return Ok(None);
         }
         let mut part = unit.clone();
         let mut rows: Option<Rows> = None;
         let mut match_mask: Option<BooleanBuffer> = None;
-        for term in self.0.iter().map(Some).chain([None]) {
+        for term in self.terms.iter().map(Some).chain([None]) {
             let is_needed =
                 |id: &mut ColumnId| term.is_none_or(|term| term.uses_column(*id, layout));
             let needed_columns: Vec<ColumnId> = unread_columns.extract_if(.., is_needed).collect();

@@ -196,10 +196,8 @@ impl ScanUnits {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn read(&self, unit: &ScanUnit, budget: &ScanBudget) -> Result<Vec<Arc<Rows>>, QueryError> {
-        if let (ScanUnit::File(unit), Some(filter)) = (unit, &self.filter)
-            && let Some(rows) = filter.read(unit, &self.view, &self.layout, budget)?
-        {
-            return Ok(vec![Arc::new(rows)]);
+        if let (ScanUnit::File(unit), Some(filter)) = (unit, &self.filter) {
+            return self.read_filtered_file_part(unit, filter, budget);
         }
         let columns = self.layout.column_ids();
         let row_sets = match unit {
@@ -215,6 +213,26 @@ impl ScanUnits {
             .into_iter()
             .map(|rows| self.count_and_filter(rows, budget));
         filtered.collect()
+    }
+
+    fn read_filtered_file_part(
+        &self,
+        unit: &FilePart,
+        filter: &RowFilter,
+        budget: &ScanBudget,
+    ) -> Result<Vec<Arc<Rows>>, QueryError> {
+        let part = filter.skip_pages(unit, &self.view)?;
+        if part.rows == 0 {
+            return Ok(Vec::new());
+        }
+        // The whole unit is asked, because a range that was cut no longer knows its times.
+        if unit.is_within_time_range()
+            && let Some(rows) = filter.read(&part, &self.view, &self.layout, budget)?
+        {
+            return Ok(vec![Arc::new(rows)]);
+        }
+        let rows = self.read_file_part(&part, &self.layout.column_ids())?;
+        Ok(vec![self.count_and_filter(rows, budget)?])
     }
 
     fn count_and_filter(
