@@ -40,7 +40,6 @@ pub struct ReadView {
     columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
     dropped_columns: BTreeSet<ColumnId>,
     pub(crate) multi_type_fields: MultiTypeFields,
-    pub tag_keys: Vec<String>,
     /// The inclusive time range of the view. No point outside it may be returned.
     pub time: TimeSpan,
     pub files: Vec<Arc<FileHandle>>,
@@ -78,11 +77,6 @@ impl ReadView {
             multi_type_fields,
             columns_by_name: Arc::default(),
             dropped_columns: inner.dropped_columns.clone(),
-            tag_keys: inner
-                .series
-                .tag_keys(None, |_| true)
-                .map(str::to_owned)
-                .collect(),
             tombstones: inner.tombstones.clone(),
             selection: None,
             time,
