@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use proto::config::{Cluster, HintedHandoff};
 
 use super::monitoring::{Logging, Metrics, StatementSummary};
+use super::sql::Sql;
 
 /// The whole configuration.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -18,6 +19,7 @@ pub struct Config {
     pub udp: Udp,
     pub subscriptions: Subscriptions,
     pub query: Query,
+    pub sql: Sql,
     pub chdb: Chdb,
     pub cardinality: Cardinality,
     pub auth: Auth,
@@ -341,14 +343,14 @@ section! {
 }
 
 section! {
-    /// Concurrency of InfluxQL queries. Despite its name, this section does not configure ClickHouse.
+    /// Concurrency of queries. The limits of SQL are in `[sql]`.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Chdb {
         /// If `server.max_concurrent_queries` is 0, twice this number of queries execute concurrently (1 to 128).
         pub pool_size: usize = 4,
-        /// Maximum number of threads of one InfluxQL query. 0 = one per core.
+        /// Maximum number of threads of one InfluxQL query or SQL statement. 0 = one per core.
         pub max_threads: usize = 0,
-        /// No effect: InfluxQL queries write no temporary files.
+        /// No effect: SQL writes its temporary files to `storage.meta_dir`.
         pub session_data_path: String = "./chdb_data".into(),
     }
 }

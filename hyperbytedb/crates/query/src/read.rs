@@ -9,4 +9,4 @@ mod open;
 mod plan;
 
 pub use cost::SERIES_PER_COST_UNIT;
-pub use direct::DirectReader;
+pub use direct::{DirectReader, TableColumn, TableRange, scan_table};

@@ -16,6 +16,7 @@ mod ranges;
 mod rows;
 mod slots;
 mod statistics;
+mod table_scan;
 mod top_n;
 mod units;
 
@@ -32,6 +33,8 @@ use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
+
+pub use table_scan::{TableColumn, TableRange, scan_table};
 
 /// Reads files and memory directly.
 pub struct DirectReader {

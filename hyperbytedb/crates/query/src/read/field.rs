@@ -16,7 +16,7 @@ use super::layout::FieldColumn;
 pub fn field_array(field: &FieldColumn, rows: &Rows) -> Result<ArrayRef, ArrowError> {
     let target_type = arrow_type(field.field_type);
     let mut result: Option<ArrayRef> = None;
-    for (id, _, _) in &field.columns {
+    for id in &field.columns {
         let Some(column) = rows.column(*id) else {
             continue;
         };

@@ -1,4 +1,4 @@
-//! Resolves the tags and fields that a scan reads to the columns that store them.
+//! Resolves the fields that a scan reads to the columns that store them.
 
 use influxql::ast::{DataType, Expr};
 use influxql::ensure_stack;
@@ -12,7 +12,6 @@ use crate::scan::{Scan, ScanOutput};
 /// The columns that a scan reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnLayout {
-    pub tags: Vec<String>,
     pub fields: DistinctList<FieldColumn>,
 }
 
@@ -22,7 +21,7 @@ pub struct ColumnLayout {
 pub struct FieldColumn {
     pub name: String,
     pub field_type: FieldType,
-    pub columns: Vec<(ColumnId, String, FieldType)>,
+    pub columns: Vec<ColumnId>,
 }
 
 impl Named for FieldColumn {
@@ -32,23 +31,16 @@ impl Named for FieldColumn {
 }
 
 impl ColumnLayout {
-    /// Collects the columns in the dimensions, output and filter of a scan.
+    /// Collects the columns in the output and filter of a scan.
     ///
     /// # Errors
     /// When the filter contains an unresolved reference.
     pub fn new(scan: &Scan, view: &ReadView) -> Result<Self, QueryError> {
         let mut layout = ColumnLayout {
-            tags: Vec::new(),
             fields: DistinctList::default(),
         };
-        for tag in &scan.dimensions {
-            layout.add_tag(tag);
-        }
         match &scan.output {
-            ScanOutput::Rows { fields, tags, .. } => {
-                for tag in tags {
-                    layout.add_tag(tag);
-                }
+            ScanOutput::Rows { fields, .. } => {
                 for field in fields {
                     layout.add_field(&field.name, field.field_type, view);
                 }
@@ -65,21 +57,11 @@ impl ColumnLayout {
         Ok(layout)
     }
 
-    fn add_tag(&mut self, key: &str) {
-        if !self.tags.iter().any(|tag| tag == key) {
-            self.tags.push(key.to_string());
-        }
-    }
-
     fn add_field(&mut self, name: &str, field_type: FieldType, view: &ReadView) {
         if self.field_index(name, field_type).is_some() {
             return;
         }
-        let find_column = |column_type: FieldType| {
-            let id = view.find_column(name, column_type)?;
-            let physical = view.columns[id as usize].physical.clone();
-            Some((id, physical, column_type))
-        };
+        let find_column = |column_type: FieldType| view.find_column(name, column_type);
         let mut columns: Vec<_> = find_column(field_type).into_iter().collect();
         if field_type == FieldType::Float {
             columns.extend(find_column(FieldType::Integer));
@@ -95,7 +77,7 @@ impl ColumnLayout {
     fn add_references(&mut self, expr: &Expr, view: &ReadView) -> Result<(), QueryError> {
         match expr {
             Expr::VarRef { name, cast } => match cast {
-                Some(DataType::Tag) => self.add_tag(name),
+                Some(DataType::Tag) => {}
                 Some(cast) => self.add_field(name, field_type(*cast, name)?, view),
                 None => return Err(QueryError::Internal(format!("unresolved reference {name}"))),
             },
@@ -125,7 +107,7 @@ impl ColumnLayout {
     #[must_use]
     pub fn column_ids(&self) -> Vec<ColumnId> {
         let ids = self.fields.iter().flat_map(|field| &field.columns);
-        let mut ids: Vec<ColumnId> = ids.map(|(id, _, _)| *id).collect();
+        let mut ids: Vec<ColumnId> = ids.copied().collect();
         ids.sort_unstable();
         ids.dedup();
         ids

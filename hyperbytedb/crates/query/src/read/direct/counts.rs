@@ -64,7 +64,7 @@ fn field_presence(
     field: &FieldColumn,
 ) -> Result<ColumnPresence, QueryError> {
     let mut combined = ColumnPresence::None;
-    for (column, _, _) in &field.columns {
+    for column in &field.columns {
         match units.view.column_presence(unit, *column)? {
             ColumnPresence::All => return Ok(ColumnPresence::All),
             ColumnPresence::Some => combined = ColumnPresence::Some,

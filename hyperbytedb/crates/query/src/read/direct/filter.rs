@@ -177,10 +177,7 @@ impl FilterTerm {
 
     fn uses_column(&self, id: ColumnId, layout: &ColumnLayout) -> bool {
         self.references.iter().any(|reference| match reference {
-            ColumnRef::Field(index) => {
-                let mut columns = layout.fields[*index].columns.iter();
-                columns.any(|(column_id, _, _)| *column_id == id)
-            }
+            ColumnRef::Field(index) => layout.fields[*index].columns.contains(&id),
             ColumnRef::Tag(_) => false,
         })
     }

@@ -85,9 +85,7 @@ impl PageFilter {
         // A row takes its value from any one of the field's columns.
         let columns = &layout.fields[layout.field_index(name, field_type)?].columns;
         let comparison = Comparison { op, constant };
-        let filters = columns
-            .iter()
-            .map(|(id, _, _)| Self::Compare(*id, comparison));
+        let filters = columns.iter().map(|id| Self::Compare(*id, comparison));
         Some(Self::Any(filters.collect()))
     }
 
