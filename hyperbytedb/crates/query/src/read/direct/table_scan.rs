@@ -62,7 +62,7 @@ pub fn scan_table(
     let segments = disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>());
     if let Some(stats) = budget.stats() {
         let (files, series) = count_files_and_series(view, &segments);
-        stats.record_scan(false, files, series);
+        stats.record_scan(files, series);
     }
     let checks_points = may_have_empty_points(view);
     let scan = field_scan(view, columns, checks_points);
