@@ -317,7 +317,7 @@ impl ReadView {
         view.files.retain(|file| is_needed(file.time_span()));
         view.runs.retain(|run| is_needed(run.time_span()));
         view.overlaps = source_overlaps(&view.files, &view.runs, time);
-        view.windows = view.find_windows(&[]);
+        view.windows = view.find_windows();
         view
     }
 
