@@ -16,11 +16,12 @@ use crate::error::SqlError;
 use crate::table::{SqlColumn, table_columns};
 
 /// The engine's own databases. A user's database with such a name is reached as `db/policy`.
-const ENGINE_DATABASES: [&str; 4] = [
+const ENGINE_DATABASES: [&str; 5] = [
     "system",
     "information_schema",
     "INFORMATION_SCHEMA",
     "_hyperbytedb",
+    "_temporary_and_external_tables",
 ];
 /// The database that ClickHouse's clients ask for when their user has chosen none.
 const CLIENT_DEFAULT_DATABASE: &str = "default";
@@ -119,7 +120,7 @@ impl VisibleCatalog {
     }
 }
 
-/// The policies that `user` may read, by their names in SQL. A database that is itself called `a/b` wins that name.
+/// The policies that `user` may read, by their names in SQL. The name of a database has no slash.
 fn readable_databases<'a>(
     schema: &'a Schema,
     user: &Identity,
