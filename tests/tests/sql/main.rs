@@ -1,0 +1,19 @@
+//! SQL through `/api/v1/sql`, with real engine processes. `make sql` runs the random tests at full size.
+
+// Clippy allows `unwrap` in tests, but not in their helpers.
+#![allow(clippy::unwrap_used)]
+
+mod cancellation;
+mod engines;
+mod faults;
+mod formats;
+mod input;
+mod installation;
+mod model;
+mod names;
+mod pool;
+mod privileges;
+mod pushdown;
+mod random;
+mod request;
+mod scans;
