@@ -35,7 +35,7 @@ const FORMATS: [ResultFormat; 5] = [
 ];
 
 /// Makes ClickHouse's formats follow the conventions of the rest of the API.
-const SETTINGS: [(&str, &str); 9] = [
+const SETTINGS: [(&str, &str); 10] = [
     ("date_time_output_format", "iso"),
     ("date_time_input_format", "best_effort"),
     ("format_csv_null_representation", ""),
@@ -46,7 +46,8 @@ const SETTINGS: [(&str, &str); 9] = [
     ("output_format_json_escape_forward_slashes", "0"),
     ("output_format_json_quote_64bit_integers", "0"),
     ("output_format_json_validate_utf8", "1"),
-    // The engine holds a whole row group in memory, by default up to 512 MiB.
+    // The engine holds whole row groups in memory: by default several, of up to 512 MiB each.
+    ("output_format_parquet_parallel_encoding", "0"),
     ("output_format_parquet_row_group_size_bytes", "16777216"),
     ("output_format_write_statistics", "0"),
 ];

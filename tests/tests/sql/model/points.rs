@@ -85,7 +85,7 @@ pub enum Change {
     DeleteRange,
     DropSeries,
     DropField,
-    ChangeType,
+    AlterType,
     Rename,
 }
 
@@ -93,7 +93,7 @@ impl Change {
     pub const ALL: [Self; 7] = [
         Self::DropField,
         Self::Overwrite,
-        Self::ChangeType,
+        Self::AlterType,
         Self::DeleteRange,
         Self::Rename,
         Self::Write,
@@ -165,7 +165,7 @@ impl Measurement {
                 format!("DROP SERIES FROM {name} WHERE host = {host}")
             }
             Change::DropField => self.drop_field(rng),
-            Change::ChangeType => self.change_type(rng),
+            Change::AlterType => self.change_type(rng),
             Change::Rename if rng.one_in(2) => {
                 self.database.push('x');
                 format!("ALTER DATABASE {database} RENAME TO {database}x")
