@@ -4,12 +4,11 @@
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
 //! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
 
+mod listeners;
 mod node_services;
 pub mod settings;
 mod stack;
 
-use std::io;
-use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,10 +16,8 @@ use std::time::Duration;
 use config::Config;
 use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
-use http_server::layers::InFlightRequests;
-use http_server::server::{
-    Listeners, Server, ServerError, UnixSocket, listen, raise_open_file_limit,
-};
+use http_server::layers::{AuthorizeLayer, InFlightRequests};
+use http_server::server::ServerError;
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use replication::{ReplicationServer, ReplicationServerError, SchemaChanger};
 use services::bootstrap::{FirstStart, FirstStartError};
@@ -32,8 +29,10 @@ use services::write::WriteService;
 use storage::{Engine, RemoteStore, StorageError};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tower::Layer;
 
-use crate::http::HttpService;
+use crate::http::{ClickHouseBackends, HttpService};
+use listeners::HttpServers;
 pub use node_services::NodeServices;
 pub use stack::stack;
 
@@ -42,9 +41,10 @@ const MAX_LOGGED_REQUESTS: usize = 20;
 
 /// A node, ready to serve requests.
 pub struct App {
-    server: Server,
+    servers: HttpServers,
     engine: Arc<Engine>,
     http: HttpService,
+    clickhouse: ClickHouseBackends,
     in_flight: InFlightRequests,
     /// The time that requests get to finish after a shutdown signal.
     shutdown_grace: Duration,
@@ -94,7 +94,7 @@ impl App {
     /// # Errors
     /// When one of them cannot be used; the message contains the cause.
     pub async fn start(config: Config) -> Result<Self, AppError> {
-        let server = bind_server(&config)?;
+        let servers = HttpServers::bind(&config)?;
         let remote = match config.mirror() {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
             None => None,
@@ -156,9 +156,14 @@ impl App {
             ));
         }
         Ok(Self {
-            server,
+            servers,
             engine: engine.clone(),
             http,
+            clickhouse: ClickHouseBackends {
+                sql: AuthorizeLayer.layer(sql.clone()),
+                statistics: statistics.clone(),
+                max_decompressed_body_bytes: config.server.decompressed_body_limit(),
+            },
             in_flight,
             shutdown_grace: Duration::from_secs(config.server.shutdown_grace_secs),
             flush_on_shutdown: config.server.flush_on_shutdown,
@@ -170,10 +175,10 @@ impl App {
 
     /// Serves requests until a shutdown signal arrives, then finishes the running requests and flushes.
     pub async fn run(self) {
-        tracing::info!("listening on {}", self.server.url());
+        self.servers.log_addresses();
         daemon::supervisor::notify_ready();
         let stop = daemon::shutdown::wait_for_signal();
-        let draining = self.server.run(self.http, stop).await;
+        let draining = self.servers.run(self.http, self.clickhouse, stop).await;
         self.workers.stop().await;
         tracing::info!("stopping: finishing requests");
         let udp = async {
@@ -183,7 +188,12 @@ impl App {
                 let _result = udp.await;
             }
         };
-        let finished = async { tokio::join!(draining.finished(), udp) };
+        let http = async {
+            for server in draining {
+                server.finished().await;
+            }
+        };
+        let finished = async { tokio::join!(http, udp) };
         if tokio::time::timeout(self.shutdown_grace, finished)
             .await
             .is_err()
@@ -222,39 +232,6 @@ fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
             "request abandoned"
         );
     }
-}
-
-/// Binds the listeners and loads the certificates.
-fn bind_server(config: &Config) -> Result<Server, AppError> {
-    let server_config = &config.server;
-    let settings = settings::connections(server_config, raise_open_file_limit());
-    if settings.connections_max < server_config.max_connections {
-        tracing::warn!(
-            connections = settings.connections_max,
-            "server.max_connections: reduced because of the open file limit"
-        );
-    }
-    let address = format!("{}:{}", server_config.bind_address, server_config.port);
-    let listener = match server_config.bind_address.parse::<IpAddr>() {
-        Ok(ip) => listen(SocketAddr::new(ip, server_config.port)),
-        Err(_) => Err(io::ErrorKind::InvalidInput.into()),
-    };
-    let tcp = listener.map_err(|error| AppError::Listen { address, error })?;
-    let unix = if server_config.unix_socket_enabled {
-        Some(bind_unix_socket(&server_config.unix_socket_path)?)
-    } else {
-        None
-    };
-    Ok(Server::new(Listeners { tcp, unix }, &settings)?)
-}
-
-fn bind_unix_socket(path: &str) -> Result<UnixSocket, AppError> {
-    let socket = UnixSocket::bind(path).map_err(|error| AppError::Listen {
-        address: format!("unix://{path}"),
-        error,
-    })?;
-    tracing::info!("listening on unix://{path}");
-    Ok(socket)
 }
 
 /// Starts the mirror, if a bucket is configured.

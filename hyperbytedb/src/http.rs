@@ -5,8 +5,10 @@
 //! - `v1`, `v2`, `sql`, `admin`, `console` and `replicate` contain the handlers.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
+//! - `clickhouse` serves ClickHouse's HTTP interface through the same middleware.
 
 mod admin;
+mod clickhouse;
 mod common;
 mod console;
 mod dispatch;
@@ -20,6 +22,7 @@ mod v2;
 
 pub use admin::backup::ActiveBackups;
 pub use admin::compaction::CompactionQueue;
+pub use clickhouse::{ClickHouseBackends, ClickHouseService, ClickHouseSwitch};
 pub use common::compress::{COMPRESSION_LEVEL, MIN_COMPRESSED_BYTES};
 pub use common::error::HttpError;
 pub use common::format::ResponseFormat;

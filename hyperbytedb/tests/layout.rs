@@ -25,7 +25,7 @@ const MODULES: &[(&str, Levels)] = &[
             &["console", "replicate", "sql", "v1", "v2"],
             &["admin"],
             &["dispatch"],
-            &["layers"],
+            &["clickhouse", "layers"],
         ],
     ),
     (

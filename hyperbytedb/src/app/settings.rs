@@ -129,12 +129,20 @@ pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
 
 /// The web origins that may access the node.
 #[must_use]
-pub fn origin_policy(server: &Server) -> OriginPolicy {
+pub fn origin_policy(config: &Config) -> OriginPolicy {
+    let server = &config.server;
+    let clickhouse_port = config
+        .sql
+        .clickhouse_address()
+        .map(|address| address.port());
     OriginPolicy {
         // The entries were validated on load. The fallback allows fewer origins, never more.
         allowed: AllowedOrigins::parse(&server.allowed_origins).unwrap_or_default(),
         uses_tls: server.tls_enabled,
-        port: server.port,
+        // The check is stricter for a listener on port 80, and both listeners share it.
+        port: clickhouse_port
+            .filter(|port| *port == 80)
+            .unwrap_or(server.port),
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! If the headers are enough to refuse a request, it is refused before its body is read. The routes then recheck
 //! anything that may have changed while the body was read. Health probes bypass all limits (`http::request_class`).
+//!
+//! One instance serves both the main port and the ClickHouse port; see `http::clickhouse`.
 
 use std::convert::Infallible;
 
@@ -22,8 +24,8 @@ use tower_http::compression::predicate::{Predicate, SizeAbove};
 
 use super::settings;
 use crate::http::{
-    COMPRESSION_LEVEL, Dispatcher, HandleErrorLayer, HttpError, HttpGate, HttpOriginGuard,
-    MIN_COMPRESSED_BYTES, ResponseFormat, metric_label, request_class,
+    COMPRESSION_LEVEL, ClickHouseSwitch, Dispatcher, HandleErrorLayer, HttpError, HttpGate,
+    HttpOriginGuard, MIN_COMPRESSED_BYTES, ResponseFormat, metric_label, request_class,
 };
 
 /// Builds the middleware stack, outermost layer first.
@@ -66,7 +68,7 @@ where
         .layer(HandleErrorLayer)
         // The origin check precedes the limits, so that a cross-origin web page cannot exhaust them.
         .layer(CheckOriginLayer::new(
-            settings::origin_policy(&config.server),
+            settings::origin_policy(config),
             HttpOriginGuard::new(config, gate.engine.clone()),
         ))
         .layer(RateLimitLayer::new(
@@ -92,7 +94,7 @@ where
             settings::concurrency(&config.server),
             request_class,
         ))
-        .service(routes)
+        .service(ClickHouseSwitch(routes))
 }
 
 /// InfluxDB compresses results but never errors.

@@ -3,6 +3,7 @@
 //! and check the responses the way that code does.
 
 mod chronograf;
+mod clickhouse;
 mod collectd;
 mod curl;
 mod grafana;

@@ -30,11 +30,15 @@ impl std::fmt::Debug for Credentials {
 
 impl Credentials {
     /// Looks for credentials in the same places and order as InfluxDB 1.8: the URL parameters `u` and `p`, then the
-    /// header `Authorization` with the scheme Bearer, Token or Basic.
+    /// header `Authorization` with the scheme Bearer, Token or Basic. Credentials in the request's extensions come first;
+    /// the listener of another protocol puts them there.
     ///
     /// # Errors
     /// When there are no credentials in a known format ([`AuthError::Missing`]).
     pub fn from_request(request: &Parts) -> Result<Self, AuthError> {
+        if let Some(credentials) = request.extensions.get::<Self>() {
+            return Ok(credentials.clone());
+        }
         parse_query_string(query_string(&request.uri, &request.extensions))
             .or_else(|| parse_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))
             .ok_or(AuthError::Missing)
