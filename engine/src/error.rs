@@ -11,6 +11,7 @@ pub mod code {
     pub const UNKNOWN_TABLE: u32 = 60;
     pub const SYNTAX_ERROR: u32 = 62;
     pub const UNKNOWN_FORMAT: u32 = 73;
+    pub const SAMPLING_NOT_SUPPORTED: u32 = 141;
     pub const READONLY: u32 = 164;
     pub const CANNOT_ALLOCATE_MEMORY: u32 = 173;
     pub const MEMORY_LIMIT_EXCEEDED: u32 = 241;
@@ -18,6 +19,7 @@ pub mod code {
     pub const TOO_MANY_ROWS_OR_BYTES: u32 = 396;
     pub const SYSTEM_ERROR: u32 = 425;
     pub const SETTING_CONSTRAINT_VIOLATION: u32 = 452;
+    pub const BAD_QUERY_PARAMETER: u32 = 457;
     pub const ACCESS_DENIED: u32 = 497;
     pub const STD_EXCEPTION: u32 = 1001;
 }

@@ -4,6 +4,7 @@
 #![forbid(unsafe_code)]
 
 pub mod error;
+pub mod parameters;
 pub mod pushdown;
 pub mod schema;
 pub mod settings;

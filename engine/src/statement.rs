@@ -91,6 +91,21 @@ impl<'a> Statement<'a> {
         Ok(())
     }
 
+    /// # Errors
+    /// When the statement has a `SAMPLE` clause. On a view, ClickHouse would ignore it and return all rows.
+    pub fn refuse_sampling(&self) -> Result<(), EngineError> {
+        let tokens: Vec<_> = tokenize(self.body).collect();
+        let is_ratio = |token: &Token<'_>| token.kind == TokenKind::Number || token.is_symbol('{');
+        if tokens
+            .windows(2)
+            .any(|pair| pair[0].is_keyword("sample") && is_ratio(&pair[1]))
+        {
+            let message = "SAMPLE is not supported; filter on a hash instead, such as cityHash64(time) % 10 = 0";
+            return Err(engine_error(code::SAMPLING_NOT_SUPPORTED, message));
+        }
+        Ok(())
+    }
+
     /// The query whose plan tells which rows the statement needs, if it has one.
     #[must_use]
     pub fn query(&self) -> Option<&'a str> {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use chdb_rust::admin::QueryClass;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
+use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan};
 use hyperbytedb_engine::settings::{limits_result, prevents_planning};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
@@ -47,7 +48,10 @@ impl Executor {
     pub fn execute(&mut self, mut run: Run) -> Done {
         let applied = self.catalog.apply(run.changes.take().unwrap_or_default());
         let must_restart = applied.is_err();
-        let result = applied.and_then(|()| self.run(&run));
+        let result = applied.and_then(|()| {
+            run.parameters = parameters::prepare(&run.text, &run.parameters)?;
+            self.run(&run)
+        });
         self.scans.finish();
         Done {
             rows: *result.as_ref().unwrap_or(&0),
@@ -145,6 +149,7 @@ impl Executor {
             check_read_only(connection, statement.body)?;
         }
         statement.refuse_file_functions()?;
+        statement.refuse_sampling()?;
         if !statement.nested_settings.is_empty() {
             let mut scratch = self.catalog.connect("system", true)?;
             scratch.bind(&run.parameters);

@@ -8,6 +8,7 @@ use http_server::layers::Authorize;
 use hyper::{Method, StatusCode};
 use services::statements::{SqlRequest, SqlResponse, SqlService};
 use sql::SqlStatement;
+use sql_syntax::tokenize;
 use tower::ServiceExt;
 
 use super::common::error::HttpError;
@@ -35,9 +36,11 @@ const FORMATS: [ResultFormat; 5] = [
 ];
 
 /// Makes ClickHouse's formats follow the conventions of the rest of the API.
-const SETTINGS: [(&str, &str); 10] = [
+const SETTINGS: [(&str, &str); 11] = [
     ("date_time_output_format", "iso"),
     ("date_time_input_format", "best_effort"),
+    // Otherwise buckets before 1970 wrap around to 2106, and Arrow gets a bucket's time as an integer.
+    ("enable_extended_results_for_datetime_functions", "1"),
     ("format_csv_null_representation", ""),
     (
         "output_format_csv_serialize_tuple_into_separate_columns",
@@ -114,6 +117,11 @@ fn parse_statement(
             let names = FORMATS.map(|format| format.name).join(", ");
             HttpError::Parameter(format!("format must be one of {names}, not {name:?}"))
         })?;
+    if format.name != "json" && has_totals(&text) {
+        return Err(HttpError::Parameter(format!(
+            "WITH TOTALS needs format=json; {name} has no place for totals, so use WITH ROLLUP"
+        )));
+    }
     let statement = SqlStatement {
         text,
         format: format.clickhouse_name.to_string(),
@@ -125,6 +133,11 @@ fn parse_statement(
         skip_pushdown: parameters.get("pushdown").is_some() && !parameters.flag("pushdown")?,
     };
     Ok((statement, format))
+}
+
+fn has_totals(text: &str) -> bool {
+    let mut pairs = tokenize(text).zip(tokenize(text).skip(1));
+    pairs.any(|(first, second)| first.is_keyword("with") && second.is_keyword("totals"))
 }
 
 /// Collects the `param_` parameters. Any other unknown parameter is an error: `rp` or `epoch`, for example, would

@@ -175,3 +175,54 @@ fn statement_that_writes_or_reaches_outside_is_refused() {
     assert_eq!(listener.accept().unwrap_err().kind(), ErrorKind::WouldBlock);
     assert_eq!(sql.rows("SELECT v FROM m"), json!([[1]]));
 }
+
+#[test]
+fn input_that_clickhouse_would_misread_or_ignore_is_refused() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    sql.write("m v=1 1");
+    let csv = sql.with("format", "csv");
+    for (client, statement, cause) in [
+        (
+            &sql.with("param_p", "300"),
+            "SELECT {p:UInt8}",
+            "not a valid UInt8",
+        ),
+        (
+            &sql.with("param_p", ""),
+            "SELECT {p:DateTime64(9)}",
+            "not a valid DateTime64",
+        ),
+        (&sql, "SELECT count() FROM m SAMPLE 0.1", "SAMPLE"),
+        (
+            &csv,
+            "SELECT v, count() FROM m GROUP BY v WITH TOTALS",
+            "WITH TOTALS",
+        ),
+    ] {
+        let error = client.error(statement, 400);
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+#[test]
+fn time_in_a_result_can_be_bound_as_a_parameter() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    sql.write("m v=1 1767225660000000001\nm v=2 1767225660000000002");
+    let time = sql.value("SELECT max(time) FROM m");
+    let sql = sql.with("param_t", time.as_str().unwrap());
+    assert_eq!(
+        sql.rows("SELECT v FROM m WHERE time = {t:DateTime64(9)}"),
+        json!([[2]])
+    );
+}
+
+#[test]
+fn buckets_before_1970_do_not_wrap_around() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    sql.write("m v=1 -600000000000");
+    let bucket = sql.value("SELECT toStartOfInterval(time, INTERVAL 5 MINUTE) FROM m");
+    assert_eq!(bucket, "1969-12-31T23:50:00Z");
+}

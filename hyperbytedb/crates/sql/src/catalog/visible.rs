@@ -156,7 +156,8 @@ fn current_database(
     readable: &BTreeMap<String, PolicyDatabase<'_>>,
     user: &Identity,
 ) -> Result<String, SqlError> {
-    if readable.contains_key(requested) || ENGINE_DATABASES.contains(&requested) {
+    let is_metadata = ENGINE_DATABASES.contains(&requested) && !requested.starts_with('_');
+    if is_metadata || readable.contains_key(requested) {
         return Ok(requested.to_string());
     }
     if requested.is_empty() || requested == CLIENT_DEFAULT_DATABASE {

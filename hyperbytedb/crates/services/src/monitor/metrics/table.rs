@@ -107,7 +107,7 @@ pub const METRICS: &[Metric] = &[
         MetricKind::Counter,
         &["route", "method", "status"],
         "Completed HTTP requests. The `route` label is the path, or `other` for an unknown path. The `status` label is \
-         the status class, such as `2xx`, `4xx` or `5xx`.",
+         the status class, such as `2xx`, `4xx` or `5xx`. Statements on the ClickHouse port count as `/api/v1/sql`.",
     ),
     metric(
         layers::HTTP_SECONDS,
