@@ -3,7 +3,6 @@
 //! and check the responses the way that code does.
 
 mod chronograf;
-mod clickhouse;
 mod collectd;
 mod curl;
 mod grafana;

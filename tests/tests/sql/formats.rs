@@ -13,8 +13,9 @@ const ROWS: u64 = 1_000_000;
 const FORMATS: [&str; 5] = ["json", "jsonl", "csv", "arrow", "parquet"];
 /// The padding makes the result larger than 130 MB before compression. `read_result.py` knows these columns.
 const SELECT: &str = "SELECT time, host, n, half, note, hex(SHA512(toString(n))) AS padding FROM m";
-/// How much more memory a process may need for all rows than for half of them.
-const GROWTH_MAX_MB: u64 = 40;
+/// How much more memory a process may need for three times as many rows, which are over 260 MB more. The engine's peak
+/// varies with the number of blocks that its threads happen to hold.
+const GROWTH_MAX_MB: u64 = 130;
 
 fn line(n: u64) -> String {
     let optional = if n.is_multiple_of(1000) {
@@ -34,7 +35,7 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
     let python = tools::python(tools::DUCKDB_ENVIRONMENTS[0]).unwrap();
     let sandbox = Sandbox::new().with("query", "page_cache_mb", "1");
     let (node, sql) = start_with_database(&sandbox);
-    for start in (0..ROWS).step_by(100_000) {
+    for start in (0..3 * ROWS).step_by(100_000) {
         sql.write(&(start..start + 100_000).map(line).collect::<String>());
     }
     // The restart resets the node's peak memory.
@@ -45,16 +46,19 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
     for format in FORMATS {
         let sql = SqlClient::new(&node, "db").with("format", format);
         let path = sandbox.path().join("result");
-        let download = |statement: &str| {
+        let download = |statement: &str, mut output: &mut dyn io::Write| {
             let mut body = sql.open(statement);
             let engine = only_engine(&node);
             // The client reads nothing until the engine is blocked, or has put the whole result into a buffer.
             engine.wait_until_idle();
-            io::copy(&mut body, &mut File::create(&path).unwrap()).unwrap();
+            io::copy(&mut body, &mut output).unwrap();
             [server, engine].map(Process::peak_memory_mb)
         };
-        let before = download(&format!("{SELECT} LIMIT {}", ROWS / 2));
-        let after = download(SELECT);
+        let before = download(
+            &format!("{SELECT} WHERE n < {ROWS}"),
+            &mut File::create(&path).unwrap(),
+        );
+        let after = download(SELECT, &mut io::sink());
         eprintln!(
             "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
         );

@@ -1,9 +1,11 @@
-//! SQL through `/api/v1/sql`, with real engine processes. `make sql` runs the random tests at full size.
+//! SQL through `/api/v1/sql` and the ClickHouse port, with real engine processes. `make sql` runs the random tests at
+//! full size.
 
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
 mod cancellation;
+mod clickhouse;
 mod engines;
 mod faults;
 mod formats;

@@ -24,7 +24,7 @@ fn python() -> Command {
 }
 
 fn run_script(mut interpreter: Command, script: &str, arguments: &[&str]) {
-    let script = tests_path(&format!("tests/clients/clickhouse/{script}"));
+    let script = tests_path(&format!("tests/sql/clickhouse/{script}"));
     let output = tools::run(interpreter.arg(script).args(arguments));
     assert!(output.contains("all good\n"), "{output}");
 }
