@@ -5,7 +5,7 @@
 //! narrow: whatever is not understood means "all rows".
 //!
 //! The plan is made in one call and the query runs in another, so the planner must not rely on a value that can differ
-//! between the two. [`volatility`] finds the functions that give such values, and [`subquery`] hides the results of
+//! between the two. `volatility` finds the functions that give such values, and `subquery` hides the results of
 //! scalar subqueries from the plan.
 
 mod constant;

@@ -101,7 +101,7 @@ fn random_conditions_give_the_same_rows_with_and_without_skipping() {
     check_random_conditions(client, &mut rng, "one file");
     for change in [
         "ALTER MEASUREMENT m ALTER FIELD text TYPE integer",
-        "ALTER MEASUREMENT m ALTER FIELD rising TYPE integer",
+        "ALTER MEASUREMENT m ALTER FIELD rising TYPE integer FORCE",
         "ALTER MEASUREMENT m DROP FIELD late",
     ] {
         let _response = client.query("db", change);

@@ -98,7 +98,8 @@ fn request_spans_reach_collector() {
         assert_eq!(matching["traceId"], parent["traceId"]);
         matching.clone()
     };
-    let statement = child(request, "statement");
+    // A short query runs inline, in a span of its own.
+    let statement = child(&child(request, "short"), "statement");
     assert_eq!(attribute(&statement, "kind"), Some(&json!("select")));
     let digest = attribute(&statement, "digest").and_then(Value::as_str);
     assert_eq!(digest.map(str::len), Some(16));
