@@ -21,7 +21,8 @@ class Answer:
 
 def epoch_seconds(text: str) -> float:
     """Converts an RFC 3339 time in whole seconds."""
-    return datetime.strptime(text, "%Y-%m-%dT%H:%M:%S%z").timestamp()
+    # The buckets are whole seconds, and `strptime` cannot read nine digits.
+    return datetime.strptime(text.replace(".000000000", ""), "%Y-%m-%dT%H:%M:%S%z").timestamp()
 
 
 def find_difference(ours: Rows, theirs: Rows) -> str | None:
