@@ -113,7 +113,7 @@ impl<'a> Statement<'a> {
             |t: &Token<'_>| t.is_symbol('(') || is_any_keyword(t, &["select", "with", "from"]);
         let mut tokens = tokenize(self.body);
         let first = tokens.next()?;
-        let start = if first.is_keyword("explain") && !self.is_explain_of(&["ast"]) {
+        let start = if first.is_keyword("explain") && !self.has_explain_kind(&["ast"]) {
             tokens.find(starts_query)
         } else {
             Some(first).filter(starts_query)
@@ -127,10 +127,10 @@ impl<'a> Statement<'a> {
         tokenize(self.body)
             .next()
             .is_some_and(|token| token.is_keyword("explain"))
-            && !self.is_explain_of(&["ast", "syntax", "query", "analyze"])
+            && !self.has_explain_kind(&["ast", "syntax", "query", "analyze"])
     }
 
-    fn is_explain_of(&self, kinds: &[&str]) -> bool {
+    fn has_explain_kind(&self, kinds: &[&str]) -> bool {
         let mut tokens = tokenize(self.body);
         tokens
             .next()
@@ -143,7 +143,7 @@ impl<'a> Statement<'a> {
     /// The statement with `clause`, an `INTO OUTFILE` and a `FORMAT`, in the place where it applies to the result.
     #[must_use]
     pub fn with_output_clause(&self, clause: &str) -> String {
-        if self.is_explain_of(&["ast"]) {
+        if self.has_explain_kind(&["ast"]) {
             // It would show the clause as a part of the tree.
             format!("SELECT * FROM ({}) {clause}", self.body)
         } else {

@@ -116,7 +116,7 @@ impl Planner<'_> {
                 Some(scans)
             });
         ScanPlan {
-            clock: ClockUse::of(query),
+            clock: ClockUse::from_query(query),
             ..planned.unwrap_or_default()
         }
     }

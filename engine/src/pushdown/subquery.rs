@@ -62,14 +62,14 @@ pub(super) fn hide_scalars(
         let Some(plan) = plan else {
             continue;
         };
-        let own_scans = planner.scans(&plan, &alone, narrows)?;
+        let subquery_scans = planner.scans(&plan, &alone, narrows)?;
         let replacement = if scalar.is_exists {
             opaque("1")
         } else {
-            let time = narrows.then(|| repeatable_time(planner, &plan, &alone, &own_scans));
+            let time = narrows.then(|| repeatable_time(planner, &plan, &alone, &subquery_scans));
             time.flatten().unwrap_or_else(|| opaque_value(&plan))
         };
-        scans.merge(own_scans);
+        scans.merge(subquery_scans);
         query.replace_range(scalar.start..scalar.query.end, &format!(" {replacement} "));
     }
     None
@@ -202,8 +202,9 @@ fn repeatable_time(
         return None;
     };
     // An opaque value in the text stands for an inner subquery, whose real result is not known.
-    let is_repeatable =
-        plan.is_repeatable() && !ClockUse::of(query).is_read && !query.contains(OPAQUE_INDEX);
+    let is_repeatable = plan.is_repeatable()
+        && !ClockUse::from_query(query).is_read
+        && !query.contains(OPAQUE_INDEX);
     if !is_repeatable || !base_type(data_type).starts_with("DateTime") {
         return None;
     }

@@ -29,7 +29,7 @@ pub(super) enum Comparison {
 }
 
 impl Comparison {
-    pub fn of_function(name: &str) -> Option<Self> {
+    pub fn from_function(name: &str) -> Option<Self> {
         Some(match name {
             "less" => Self::Less,
             "lessOrEquals" => Self::LessOrEqual,
@@ -124,7 +124,7 @@ impl TimeExpression {
 
     /// The rows for which `self COMPARISON constant` can hold.
     pub fn compare(self, comparison: Comparison, constant: &Constant) -> Option<RowSet> {
-        let (low, high) = self.bounds_of(constant)?;
+        let (low, high) = self.constant_bounds(constant)?;
         // ClickHouse's own arithmetic overflows beyond these.
         i64::try_from(low).and(i64::try_from(high)).ok()?;
         let (min, max) = (low - self.above, high + self.below);
@@ -146,7 +146,7 @@ impl TimeExpression {
     }
 
     /// The earliest and the latest time that `constant` can stand for in a comparison with this expression.
-    fn bounds_of(self, constant: &Constant) -> Option<(i128, i128)> {
+    fn constant_bounds(self, constant: &Constant) -> Option<(i128, i128)> {
         let zone_slack = if self.is_utc { 0 } else { DAY };
         let around = |time: i128, slack: i128| Some((time - slack, time + slack));
         let fits_date_time = |time: i128| (2 * DAY..DATE_TIME_END).contains(&time);

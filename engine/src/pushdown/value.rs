@@ -63,7 +63,7 @@ impl Scope {
         result_type: &str,
     ) -> Option<Value> {
         let conditions = || arguments.iter().map(|argument| argument.rows());
-        if let Some(comparison) = Comparison::of_function(function) {
+        if let Some(comparison) = Comparison::from_function(function) {
             return match arguments {
                 [value, Value::Constant(constant)] => compare(value, comparison, constant),
                 [Value::Constant(constant), value] => {

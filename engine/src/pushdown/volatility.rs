@@ -104,7 +104,7 @@ pub struct ClockUse {
 }
 
 impl ClockUse {
-    pub(super) fn of(query: &str) -> Self {
+    pub(super) fn from_query(query: &str) -> Self {
         let tokens: Vec<_> = tokenize(query).collect();
         let mut clock = Self::default();
         // For each open bracket, whether a rising value inside it gives a rising value outside.
@@ -152,7 +152,7 @@ mod tests {
             ("time > x - (now() - y)", true),
             ("time > x + now() % 60", true),
         ] {
-            let clock = ClockUse::of(&format!("SELECT 1 FROM t WHERE {condition}"));
+            let clock = ClockUse::from_query(&format!("SELECT 1 FROM t WHERE {condition}"));
             assert_eq!(
                 (clock.is_read, clock.is_irregular),
                 (true, is_irregular),

@@ -101,7 +101,7 @@ impl Catalog {
 
     /// Drops the databases that exist only for the engine's sake, so that a list of databases does not show them.
     /// Connections that are open go on working.
-    pub fn hide_own_databases(&mut self, current: &str) -> Result<(), EngineError> {
+    pub fn hide_internal_databases(&mut self, current: &str) -> Result<(), EngineError> {
         if !self.defined.contains(INITIAL_DATABASE) && current != INITIAL_DATABASE {
             self.drop_database(INITIAL_DATABASE)?;
         }

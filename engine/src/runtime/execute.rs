@@ -93,7 +93,7 @@ impl Executor {
             self.check_parts(&connection, &statement, run)?;
         }
         if lists_databases {
-            self.catalog.hide_own_databases(database)?;
+            self.catalog.hide_internal_databases(database)?;
         }
         connection.bind(&run.parameters);
 

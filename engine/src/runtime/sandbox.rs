@@ -104,7 +104,7 @@ pub fn enter(control_socket: RawFd) -> Result<(), SandboxError> {
 fn restrict_files() -> Result<(), SandboxError> {
     // What an older kernel lacks is left out.
     let abi = ABI::V6;
-    let own_directory = make_bitflags!(AccessFs::{
+    let directory_access = make_bitflags!(AccessFs::{
         ReadFile | WriteFile | Truncate | ReadDir | MakeReg | MakeDir | RemoveFile | RemoveDir | Refer
     });
     let status = Ruleset::default()
@@ -112,7 +112,7 @@ fn restrict_files() -> Result<(), SandboxError> {
         .handle_access(AccessNet::from_all(abi))?
         .scope(Scope::from_all(abi))?
         .create()?
-        .add_rule(PathBeneath::new(PathFd::new(".")?, own_directory))?
+        .add_rule(PathBeneath::new(PathFd::new(".")?, directory_access))?
         // The C library finds the bounds of the main thread's stack there.
         .add_rule(PathBeneath::new(
             PathFd::new("/proc/self/maps")?,
@@ -175,7 +175,7 @@ fn allowed_calls(control_socket: RawFd) -> Result<Rules, BackendError> {
         libc::F_GETPIPE_SZ,
         libc::F_SETPIPE_SZ,
     ];
-    let own_pid = rustix::process::getpid().as_raw_pid();
+    let engine_pid = rustix::process::getpid().as_raw_pid();
 
     let unconditional = ALLOWED.iter().chain(ALLOWED_ON_ARCHITECTURE);
     let mut rules: Rules = unconditional.map(|call| (*call, Vec::new())).collect();
@@ -195,7 +195,7 @@ fn allowed_calls(control_socket: RawFd) -> Result<Rules, BackendError> {
             one_of(0, &[libc::PR_SET_NAME, libc::PR_GET_NAME])?,
         ),
         (libc::SYS_prlimit64, one_of(0, &[0])?),
-        (libc::SYS_tgkill, one_of(0, &[own_pid])?),
+        (libc::SYS_tgkill, one_of(0, &[engine_pid])?),
         // A connected stream socket takes no address.
         (libc::SYS_sendmsg, one_of(0, &[control_socket])?),
         (libc::SYS_sendto, one_of(0, &[control_socket])?),

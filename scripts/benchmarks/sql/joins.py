@@ -38,9 +38,9 @@ def best_seconds(query: Query, client: SqlClient, duckdb: Callable[[str], Answer
     """Runs a query in both engines in turn, and compares every result. The first run is a warm-up."""
     ours, theirs = [], []
     for _ in range(1 + RUNS):
-        own, other = client.sql(query.clickhouse), duckdb(query.duckdb)
-        if difference := find_difference(own.rows, other.rows):
+        actual, expected = client.sql(query.clickhouse), duckdb(query.duckdb)
+        if difference := find_difference(actual.rows, expected.rows):
             raise ResultMismatchError(difference)
-        ours.append(own.seconds)
-        theirs.append(other.seconds)
+        ours.append(actual.seconds)
+        theirs.append(expected.seconds)
     return min(ours[1:]), min(theirs[1:])

@@ -44,10 +44,10 @@ def measure(section: Section, node: Node, label: str) -> tuple[str, ...]:
         if time.monotonic() > deadline:
             break
     influxql = [client.influxql(as_influxql(start)) for start in starts]
-    for own, other in zip(sql, influxql, strict=False):
-        difference = find_difference(own.rows, other.rows)
-        if difference or len(own.rows) != BUCKETS:
-            section.fail(f"panel, {label}: {difference or f'{len(own.rows)} rows instead of {BUCKETS}'}")
+    for actual, expected in zip(sql, influxql, strict=False):
+        difference = find_difference(actual.rows, expected.rows)
+        if difference or len(actual.rows) != BUCKETS:
+            section.fail(f"panel, {label}: {difference or f'{len(actual.rows)} rows instead of {BUCKETS}'}")
             break
     cost = (f"{max(int(answer.cost[name]) for answer in sql):,}" for name in ("series", "files", "rows"))
     return label, median_ms(sql), median_ms(influxql), *cost

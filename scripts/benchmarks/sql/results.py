@@ -29,9 +29,9 @@ def find_difference(ours: Rows, theirs: Rows) -> str | None:
     """Describes the first difference. Two empty results count as one, because they would prove nothing."""
     if not ours or len(ours) != len(theirs):
         return f"the results have {len(ours)} and {len(theirs)} rows"
-    for number, (own, other) in enumerate(zip(ours, theirs, strict=True), 1):
-        if len(own) != len(other) or not all(map(is_equal, own, other)):
-            return f"row {number} is {own} instead of {other}"
+    for number, (actual, expected) in enumerate(zip(ours, theirs, strict=True), 1):
+        if len(actual) != len(expected) or not all(map(is_equal, actual, expected)):
+            return f"row {number} is {actual} instead of {expected}"
     return None
 
 
