@@ -8,7 +8,7 @@ use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStderr, Command, Stdio};
-use std::sync::Arc;
+use std::sync::mpsc;
 use std::time::Duration;
 
 use metrics::{counter, gauge};
@@ -22,6 +22,8 @@ use crate::program::EngineProgram;
 
 /// Long enough to load the library from a slow disk.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
+/// The log ends when the engine exits, unless the program is a wrapper whose child keeps the pipe open.
+const LOG_END_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINE_BYTES_MAX: u64 = 4096;
 
 /// The limits of each engine process.
@@ -39,8 +41,9 @@ pub(crate) struct EngineProcess {
     child: Child,
     socket: UnixStream,
     directory: PathBuf,
-    /// The last line of the log. It explains a failure of the dynamic loader, which happens before any message.
-    last_log_line: Arc<Mutex<String>>,
+    /// Receives the last line of the log once the log has ended. That line explains a failure of the dynamic loader,
+    /// which happens before any message.
+    last_log_line: Mutex<mpsc::Receiver<String>>,
 }
 
 impl EngineProcess {
@@ -63,7 +66,8 @@ impl EngineProcess {
             )),
             Err(_) => {
                 let exit = process.kill_and_describe_exit();
-                let last_line = process.last_log_line.lock().clone();
+                let last_line = process.last_log_line.lock().recv_timeout(LOG_END_TIMEOUT);
+                let last_line = last_line.unwrap_or_default();
                 Err(SqlError::Start(
                     format!("it {exit}. {last_line}").trim_end().to_string(),
                 ))
@@ -91,16 +95,16 @@ impl EngineProcess {
         counter!(ENGINE_STARTS).increment(1);
         gauge!(PROCESSES).increment(1);
         let log = child.stderr.take();
+        let (last_line, last_log_line) = mpsc::channel();
         let process = Self {
             child,
             socket,
             directory: directory.to_path_buf(),
-            last_log_line: Arc::default(),
+            last_log_line: Mutex::new(last_log_line),
         };
         if let Some(log) = log {
-            let last_line = process.last_log_line.clone();
             let thread = std::thread::Builder::new().name("sql-log".to_string());
-            thread.spawn(move || forward_log(log, &last_line))?;
+            thread.spawn(move || last_line.send(forward_log(log)))?;
         }
         Ok(process)
     }
@@ -200,7 +204,9 @@ pub(crate) fn remove_directory(directory: &Path) {
     }
 }
 
-fn forward_log(log: ChildStderr, last_line: &Mutex<String>) {
+/// Copies the engine's log to the node's until it ends, and returns the last line.
+fn forward_log(log: ChildStderr) -> String {
+    let mut line = String::new();
     let mut log = BufReader::new(log);
     let mut bytes = Vec::new();
     while let Ok(1..) = log
@@ -208,9 +214,9 @@ fn forward_log(log: ChildStderr, last_line: &Mutex<String>) {
         .take(LOG_LINE_BYTES_MAX)
         .read_until(b'\n', &mut bytes)
     {
-        let line = String::from_utf8_lossy(bytes.trim_ascii()).into_owned();
+        line = String::from_utf8_lossy(bytes.trim_ascii()).into_owned();
         tracing::debug!(line, "SQL engine");
-        *last_line.lock() = line;
         bytes.clear();
     }
+    line
 }
