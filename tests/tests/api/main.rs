@@ -5,14 +5,17 @@
 
 mod altered_fields;
 mod api_v2;
+mod api_v3;
 mod clock_changes;
 mod compat;
 mod field_types;
 mod http;
+mod http_settings;
 mod kill_query;
 mod limits;
 mod overlapping_sources;
 mod page_skipping;
+mod remote_write;
 mod request_heads;
 mod scans;
 mod select_into;

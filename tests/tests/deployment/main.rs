@@ -4,5 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod compose;
+mod drop_in;
+mod helm;
 mod packaging;
 mod sql;

@@ -5,9 +5,12 @@
 #![allow(clippy::unwrap_used)]
 
 mod backfill;
+mod collectd;
 mod columnar;
 mod console;
 mod continuous_queries;
+mod graphite;
+mod listeners;
 mod metrics;
 mod observability;
 mod subscriptions;

@@ -9,6 +9,8 @@ mod bucket_contract;
 mod bucket_faults;
 mod crash;
 mod durability;
+mod memory_limit;
+mod multipart;
 mod overload;
 mod shutdown;
 mod wal_disk_space;
