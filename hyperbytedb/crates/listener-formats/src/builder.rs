@@ -1,26 +1,69 @@
-//! Combines many small batches, to avoid one write per datagram.
+//! Combines points and small batches into one batch, to avoid one write per line or datagram.
+//!
+//! The result has the form that the line protocol decoder produces. Each measurement has one open table, to which rows
+//! are appended in the order of their arrival, so the last value for a series, time and field wins. A row takes a cell
+//! in every column of its table. If too many cells would be empty, the measurement gets a new table, which comes later
+//! in the batch.
+//!
+//! Without templates, every Graphite name is a measurement, and a batch has thousands of tables with one row each. The
+//! hash indexes therefore belong to the builder and not to the tables, and they hold positions, not copies of names.
 
-use std::collections::HashMap;
+mod column;
+mod point;
 
-use points::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
+#[cfg(test)]
+mod tests;
 
-/// Collects points. Tables of the same measurement with the same fields are merged. Others stay separate, so that
-/// missing fields use no memory.
+use std::hash::{BuildHasher, Hash, Hasher};
+
+use foldhash::quality::RandomState;
+use hashbrown::HashTable;
+use points::{Batch, FieldColumn, FieldType, Table, TagSet, Values};
+
+pub use point::PointError;
+
+/// A table may have this many cells (rows times columns), plus [`CELLS_PER_VALUE`] for each value in it.
+const BASE_CELLS: usize = 1024;
+const CELLS_PER_VALUE: usize = 32;
+
+/// The approximate memory of each part of a batch, without its text but with its index entry and smallest allocations.
+const TABLE_BYTES: usize = 512;
+const COLUMN_BYTES: usize = 192;
+const SERIES_BYTES: usize = 64;
+const TAG_BYTES: usize = 64;
+const ROW_BYTES: usize = 12;
+const CELL_BYTES: usize = 9;
+
+/// Collects points.
 #[derive(Debug, Default)]
 pub struct BatchBuilder {
-    tables: Vec<TableBuffer>,
-    /// The index of each table by its shape.
-    index: HashMap<TableShape, usize>,
+    tables: Vec<Table>,
+    /// For each table, the number of cells that have a value.
+    value_counts: Vec<usize>,
+    hasher: RandomState,
+    /// The open table of each measurement.
+    table_index: HashTable<IndexEntry>,
+    series_index: HashTable<IndexEntry>,
+    column_index: HashTable<IndexEntry>,
     points: usize,
+    bytes: usize,
 }
 
-/// The measurement and fields of a table.
-type TableShape = (String, Vec<(String, FieldType)>);
+/// A table, or a series or column of a table.
+#[derive(Debug, Clone, Copy)]
+struct IndexEntry {
+    hash: u64,
+    table: usize,
+    /// The position of the series or column in the table.
+    position: usize,
+}
 
-#[derive(Debug)]
-struct TableBuffer {
-    table: Table,
-    series: HashMap<TagSet, u32>,
+/// The size of what is about to be appended to a table.
+#[derive(Debug, Clone, Copy)]
+struct Addition {
+    rows: usize,
+    columns: usize,
+    values: usize,
 }
 
 impl BatchBuilder {
@@ -29,178 +72,173 @@ impl BatchBuilder {
         self.points
     }
 
+    /// The approximate memory that the points take once they are a batch.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Appends a point whose fields are floats. Tags must be sorted by key, and none may be empty. As in line protocol,
+    /// a field named `time` is left out, and of two fields with the same name the last wins.
+    ///
+    /// # Errors
+    /// When the point cannot be stored. The builder is then unchanged.
+    pub fn add_point<T: AsRef<str>>(
+        &mut self,
+        measurement: &str,
+        tags: &[(T, T)],
+        time_ns: i64,
+        fields: &[(&str, f64)],
+    ) -> Result<(), PointError> {
+        point::validate(measurement, tags, time_ns, fields)?;
+        let addition = Addition {
+            rows: 1,
+            columns: fields.len(),
+            values: fields.len(),
+        };
+        let table = self.open_table(measurement, addition);
+        let series = self.find_or_add_series(table, tags);
+        let row = self.tables[table].rows();
+        for (name, value) in fields.iter().filter(|(name, _)| *name != point::TIME_KEY) {
+            let column = self.find_or_add_column(table, name, FieldType::Float);
+            column::set_float(column, row, *value);
+        }
+        self.append_rows(table, [series], &[time_ns]);
+        Ok(())
+    }
+
     /// Appends all points of a batch.
     pub fn add(&mut self, batch: Batch) {
-        for mut table in batch.tables {
-            self.points += table.rows();
-            table.fields.sort_by(|a, b| field_key(a).cmp(&field_key(b)));
-            let fields = table
-                .fields
-                .iter()
-                .map(|field| (field.name.clone(), field.field_type()));
-            let shape = (table.measurement.clone(), fields.collect());
-            if let Some(index) = self.index.get(&shape) {
-                self.tables[*index].append(table);
-            } else {
-                self.index.insert(shape, self.tables.len());
-                self.tables.push(TableBuffer::new(table));
+        for other in batch.tables {
+            let addition = Addition {
+                rows: other.rows(),
+                columns: other.fields.len(),
+                values: other.fields.iter().map(column::value_count).sum(),
+            };
+            let table = self.open_table(&other.measurement, addition);
+            let series = other.series.iter();
+            let series: Vec<u32> = series
+                .map(|tags| self.find_or_add_series(table, &tags.0))
+                .collect();
+            let first_row = self.tables[table].rows();
+            for field in other.fields {
+                if let Values::String(strings) = &field.values {
+                    self.bytes += strings.data.len();
+                }
+                let column = self.find_or_add_column(table, &field.name, field.field_type());
+                column::append(column, first_row, field);
             }
+            let row_series = other.series_indexes.iter();
+            let row_series = row_series.map(|index| series[*index as usize]);
+            self.append_rows(table, row_series, &other.times);
         }
     }
 
     /// Returns all points as one batch and resets the builder.
     pub fn take(&mut self) -> Batch {
-        let builder = std::mem::take(self);
-        let tables = builder.tables.into_iter().map(|buffer| buffer.table);
-        Batch {
-            tables: tables.collect(),
-        }
-    }
-}
-
-fn field_key(field: &FieldColumn) -> (&str, FieldType) {
-    (&field.name, field.field_type())
-}
-
-impl TableBuffer {
-    fn new(table: Table) -> Self {
-        let series = table.series.iter().cloned().zip(0..).collect();
-        Self { table, series }
-    }
-
-    /// Appends a table of the same shape.
-    fn append(&mut self, other: Table) {
-        let table = &mut self.table;
-        let mut series_ids = Vec::with_capacity(other.series.len());
-        for tags in other.series {
-            let next = u32::try_from(table.series.len()).unwrap_or(u32::MAX);
-            let series_id = *self.series.entry(tags).or_insert_with_key(|tags| {
-                table.series.push(tags.clone());
-                next
-            });
-            series_ids.push(series_id);
-        }
-        let rows = table.times.len();
-        let added_rows = other.times.len();
-        table.series_indexes.extend(
-            other
-                .series_indexes
-                .iter()
-                .map(|series_id| series_ids[*series_id as usize]),
-        );
-        table.times.extend(other.times);
-        for (field, other_field) in table.fields.iter_mut().zip(other.fields) {
-            if field.present.is_some() || other_field.present.is_some() {
-                let present = field.present.get_or_insert_with(|| vec![true; rows]);
-                match other_field.present {
-                    Some(other_present) => present.extend(other_present),
-                    None => present.resize(rows + added_rows, true),
-                }
-            }
-            append_values(&mut field.values, other_field.values);
-        }
-    }
-}
-
-/// Appends values of the same type.
-fn append_values(target: &mut Values, other: Values) {
-    match (target, other) {
-        (Values::Float(target), Values::Float(other)) => target.extend(other),
-        (Values::Integer(target), Values::Integer(other)) => target.extend(other),
-        (Values::Unsigned(target), Values::Unsigned(other)) => target.extend(other),
-        (Values::Boolean(target), Values::Boolean(other)) => target.extend(other),
-        (Values::String(target), Values::String(other)) => append_strings(target, &other),
-        // Tables of the same shape have the same types.
-        (target, other) => target.pad(target.len() + other.len()),
-    }
-}
-
-fn append_strings(target: &mut Strings, other: &Strings) {
-    for row in 0..other.len() {
-        target.push(other.get(row));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use points::line_protocol::{FieldValue, write_line};
-    use points::{DecodeOptions, decode};
-    use proptest::prelude::*;
-
-    use super::*;
-
-    fn decode_batch(text: &str) -> Batch {
-        let decoded = decode(text.as_bytes(), &DecodeOptions::default());
-        assert_eq!(decoded.failed_lines, 0, "{text}");
-        decoded.batch
-    }
-
-    /// The lines of a batch, in no particular order.
-    fn lines(batch: &Batch) -> Vec<String> {
-        let mut lines = Vec::new();
-        for table in &batch.tables {
-            for row in 0..table.rows() {
-                let tags = &table.series[table.series_indexes[row] as usize];
-                let present = table.fields.iter().filter(|field| field.is_present(row));
-                let fields = present.map(|field| {
-                    let value = FieldValue::from_column(&field.values, row).unwrap();
-                    (field.name.as_str(), value)
-                });
-                let mut fields: Vec<_> = fields.collect();
-                fields.sort_by_key(|(name, _)| *name);
-                let mut line = Vec::new();
-                let time = Some(table.times[row]);
-                write_line(&mut line, &table.measurement, tags, fields, time).unwrap();
-                lines.push(String::from_utf8(line).unwrap());
+        let mut tables = std::mem::take(self).tables;
+        for table in &mut tables {
+            for field in &mut table.fields {
+                column::pad(field, table.times.len());
             }
         }
-        lines.sort();
-        lines
+        Batch { tables }
     }
 
-    #[test]
-    fn tables_with_same_shape_are_merged() {
-        let mut builder = BatchBuilder::default();
-        builder.add(decode_batch("m,h=a v=1,w=\"x\" 1\nn v=1i 1"));
-        builder.add(decode_batch("m,h=b w=\"y\",v=2 2\nm,h=a v=3,w=\"z\" 3"));
-        assert_eq!(builder.points(), 4);
-        let batch = builder.take();
-        assert_eq!(batch.tables.len(), 2);
-        assert_eq!(batch.tables[0].series.len(), 2);
-        assert_eq!(batch.tables[0].series_indexes, [0, 1, 0]);
-        assert_eq!(builder.points(), 0);
-    }
-
-    fn line() -> impl Strategy<Value = String> {
-        let field = ("[a-c]", 0..4).prop_map(|(name, kind): (String, i32)| match kind {
-            0 => format!("{name}=1.5"),
-            1 => format!("{name}=2i"),
-            2 => format!("{name}=\"s\""),
-            _ => format!("{name}=true"),
+    /// Returns the table of `measurement` that takes the addition.
+    fn open_table(&mut self, measurement: &str, addition: Addition) -> usize {
+        let hash = self.hasher.hash_one(measurement);
+        let new_table = self.tables.len();
+        let is_match = |entry: &IndexEntry| self.tables[entry.table].measurement == measurement;
+        if let Some(entry) = self.table_index.find_mut(hash, is_match) {
+            let table = &self.tables[entry.table];
+            let values = self.value_counts[entry.table] + addition.values;
+            // This assumes the worst case, in which all columns are new.
+            let cells = (table.rows() + addition.rows) * (table.fields.len() + addition.columns);
+            if cells <= BASE_CELLS + values * CELLS_PER_VALUE {
+                self.value_counts[entry.table] = values;
+                return entry.table;
+            }
+            entry.table = new_table;
+        } else {
+            insert(&mut self.table_index, hash, new_table, 0);
+        }
+        self.tables.push(Table {
+            measurement: measurement.to_owned(),
+            ..Table::default()
         });
-        let fields = proptest::collection::vec(field, 1..4);
-        ("[mn]", "[xyz]", fields, 0..5).prop_map(|(measurement, tag, mut fields, time)| {
-            fields.sort();
-            fields.dedup_by(|a, b| a[..1] == b[..1]);
-            format!("{measurement},t={tag} {} {time}", fields.join(","))
-        })
+        self.value_counts.push(addition.values);
+        self.bytes += TABLE_BYTES + measurement.len();
+        new_table
     }
 
-    proptest! {
-        #[test]
-        fn batching_preserves_all_points(packets in proptest::collection::vec(
-            proptest::collection::vec(line(), 1..6), 1..8))
-        {
-            let mut builder = BatchBuilder::default();
-            let mut expected = Vec::new();
-            for packet in &packets {
-                let batch = decode_batch(&packet.join("\n"));
-                expected.extend(lines(&batch));
-                builder.add(batch);
-            }
-            expected.sort();
-            prop_assert_eq!(builder.points(), expected.len());
-            prop_assert_eq!(lines(&builder.take()), expected);
+    fn find_or_add_series<T: AsRef<str>>(&mut self, table: usize, tags: &[(T, T)]) -> u32 {
+        let mut hasher = self.hasher.build_hasher();
+        table.hash(&mut hasher);
+        borrow_tags(tags).for_each(|tag| tag.hash(&mut hasher));
+        let hash = hasher.finish();
+        let series = &mut self.tables[table].series;
+        let is_match = |entry: &IndexEntry| {
+            entry.table == table && borrow_tags(&series[entry.position].0).eq(borrow_tags(tags))
+        };
+        if let Some(entry) = self.series_index.find(hash, is_match) {
+            return entry.position as u32;
         }
+        let position = series.len();
+        insert(&mut self.series_index, hash, table, position);
+        let owned = borrow_tags(tags).map(|(key, value)| (key.to_owned(), value.to_owned()));
+        series.push(TagSet(owned.collect()));
+        let tag_bytes = borrow_tags(tags).map(|(key, value)| TAG_BYTES + key.len() + value.len());
+        self.bytes += SERIES_BYTES + tag_bytes.sum::<usize>();
+        position as u32
     }
+
+    fn find_or_add_column(
+        &mut self,
+        table: usize,
+        name: &str,
+        field_type: FieldType,
+    ) -> &mut FieldColumn {
+        let hash = self.hasher.hash_one((table, name, field_type));
+        let Table { fields, times, .. } = &mut self.tables[table];
+        let is_match = |entry: &IndexEntry| {
+            entry.table == table
+                && fields[entry.position].name == name
+                && fields[entry.position].field_type() == field_type
+        };
+        if let Some(entry) = self.column_index.find(hash, is_match) {
+            return &mut fields[entry.position];
+        }
+        let position = fields.len();
+        insert(&mut self.column_index, hash, table, position);
+        fields.push(FieldColumn {
+            name: name.to_owned(),
+            values: Values::new(field_type),
+            present: None,
+        });
+        self.bytes += COLUMN_BYTES + name.len() + times.len() * CELL_BYTES;
+        &mut fields[position]
+    }
+
+    /// Completes rows whose fields are set.
+    fn append_rows(&mut self, table: usize, series: impl IntoIterator<Item = u32>, times: &[i64]) {
+        let table = &mut self.tables[table];
+        table.series_indexes.extend(series);
+        table.times.extend_from_slice(times);
+        self.points += times.len();
+        self.bytes += times.len() * (ROW_BYTES + table.fields.len() * CELL_BYTES);
+    }
+}
+
+fn insert(index: &mut HashTable<IndexEntry>, hash: u64, table: usize, position: usize) {
+    let entry = IndexEntry {
+        hash,
+        table,
+        position,
+    };
+    index.insert_unique(hash, entry, |entry| entry.hash);
+}
+
+fn borrow_tags<T: AsRef<str>>(tags: &[(T, T)]) -> impl Iterator<Item = (&str, &str)> {
+    tags.iter()
+        .map(|(key, value)| (key.as_ref(), value.as_ref()))
 }
