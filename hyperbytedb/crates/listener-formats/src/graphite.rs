@@ -8,6 +8,9 @@ mod filter;
 mod number;
 mod template;
 
+#[cfg(test)]
+mod tests;
+
 use std::fmt;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -108,10 +111,12 @@ impl Parser for GraphiteParser {
     fn parse(&mut self, input: &[u8], now_ns: i64, batch: &mut BatchBuilder) -> ParseReport {
         let mut report = ParseReport::default();
         let mut start = 0;
-        for end in memchr_iter(b'\n', input).chain([input.len()]) {
+        // InfluxDB reads the clock for each line, so lines without a timestamp never overwrite each other.
+        let line_ends = memchr_iter(b'\n', input).chain([input.len()]);
+        for (end, line_index) in line_ends.zip(0..) {
             let line = &input[start..end];
             start = end + 1;
-            match self.parse_line(line, now_ns, batch) {
+            match self.parse_line(line, now_ns.saturating_add(line_index), batch) {
                 Ok(LineOutcome::Added | LineOutcome::Blank) => {}
                 Ok(LineOutcome::NotANumber) => report.dropped_points += 1,
                 Err(error) => report.reject(&RejectedLine { line, error }),
