@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio helm compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -120,6 +120,23 @@ sql: ## SQL against InfluxQL, with and without pushdown, and under engine faults
 	$(BUILD)
 	TEST_SEED=$${TEST_SEED:-$$(date +%s)} SQL_AGGREGATES=$${SQL_AGGREGATES:-900} SQL_STATEMENTS=$${SQL_STATEMENTS:-2000} \
 		SQL_FAULTS=$${SQL_FAULTS:-50} cargo test --release --workspace --test sql -- --show-output model:: pushdown:: faults::
+
+# The comparisons of the listeners with a real InfluxDB, at full size and with a new seed.
+listeners: ## random Graphite and collectd input to InfluxDB 1.x and to HyperbyteDB
+	@scripts/setup tests
+	$(BUILD)
+	TEST_SEED=$${TEST_SEED:-$$(date +%s)} GRAPHITE_CASES=$${GRAPHITE_CASES:-200} COLLECTD_CASES=$${COLLECTD_CASES:-2000} \
+		cargo test --release --workspace --test services -- graphite:: collectd::
+
+memory: build ## ten minutes of writes and dashboards within 256 MB; needs root
+	MEMORY_SECONDS=600 cargo test --release --workspace --test storage memory_limit::node_survives -- --nocapture
+
+minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH
+	cargo test --release --workspace --test storage -- --ignored multipart::minio_
+
+helm: build ## the Helm chart on a real Kubernetes API server; see docs/kubernetes.md
+	@scripts/setup tests
+	cargo test --release --workspace --test deployment helm:: -- --include-ignored --test-threads 1
 
 # The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
 compose: ## the cluster of docker-compose.yml in its own Docker engine; needs root

@@ -1,15 +1,17 @@
 //! Assembles a node from its configuration and runs it.
 //!
 //! On SIGTERM the node stops accepting connections and closes idle ones. Running requests get
-//! `server.shutdown_grace_secs` to finish, and those that do not are logged. Datagrams that have arrived are written,
+//! `server.shutdown_grace_secs` to finish, and those that do not are logged. What the listeners have received is written,
 //! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
 
+mod first_start;
+pub mod influxdb_volume;
+mod ingest;
 mod listeners;
 mod node_services;
 pub mod settings;
 mod stack;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,21 +20,19 @@ use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::{AuthorizeLayer, InFlightRequests};
 use http_server::server::ServerError;
+use ::listeners::{RunningListeners, WriteBackend};
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
-use replication::{ReplicationServer, ReplicationServerError, SchemaChanger};
-use services::bootstrap::{FirstStart, FirstStartError};
-use services::memory::MemoryPurger;
-use services::monitor::Statistics;
-use services::subscriber::{self, DeliveryWorker};
-use services::udp;
-use services::write::WriteService;
+use replication::{ReplicationServer, ReplicationServerError};
+use services::bootstrap::FirstStartError;
+use services::memory::{MemoryPurger, MemoryWatchdog};
+use services::subscriber::{self, DeliveryWorker, Subscriber};
 use storage::{Engine, RemoteStore, StorageError};
-use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 use tower::Layer;
 
 use crate::http::{ClickHouseBackends, HttpService};
-use listeners::HttpServers;
+use self::listeners::HttpServers;
 pub use node_services::NodeServices;
 pub use stack::stack;
 
@@ -51,8 +51,9 @@ pub struct App {
     flush_on_shutdown: bool,
     /// The background workers.
     workers: Workers,
-    /// The UDP listener, and the channel that stops it.
-    udp: Option<(JoinHandle<()>, oneshot::Sender<()>)>,
+    /// The UDP, Graphite and collectd listeners.
+    listeners: RunningListeners,
+    subscriber: Subscriber,
     /// The server for the local replicator, in a cluster.
     replication_server: Option<JoinHandle<()>>,
 }
@@ -74,13 +75,11 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
-    /// The directory belongs to InfluxDB; using it would mix the files of both servers.
-    #[error(
-        "{} is an InfluxDB directory: start this server with empty directories, then copy the schema and \
-         the points with `hyperbytedb migrate run --from DIRECTORY`, where DIRECTORY holds InfluxDB's meta, data and wal",
-        .0.display()
-    )]
-    InfluxDbDirectory(PathBuf),
+    #[error("{section}: {reason}")]
+    Listener {
+        section: String,
+        reason: Box<dyn std::error::Error + Send + Sync>,
+    },
     #[error("cannot listen on {address}: {error}")]
     Listen {
         address: String,
@@ -102,59 +101,45 @@ impl App {
         let services = NodeServices::open(&config, remote)?;
         let NodeServices {
             components,
-            authenticator,
             write,
             query,
             sql,
+            ..
         } = &services;
         let (engine, statistics) = (&components.engine, &components.statistics);
-        let schema_changer = components.schema_changer();
-        let udp = start_udp(&config, engine, schema_changer, write, statistics).await?;
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
         let mirror = start_mirror(&config, engine, &mut workers).await?;
         let routes = services.routes(&config, &mut workers, mirror)?;
         let gate = services.gate(&config);
         let http = HttpService::new(stack(&config, in_flight.clone(), gate, routes));
-        if engine.is_new()? {
-            let cluster = components.cluster.clone();
-            let first_start = FirstStart::from_environment(config.auth.enabled, cluster.is_some())?;
-            let services = (query.clone(), authenticator.clone());
-            first_start.run(engine, services, cluster).await?;
-        }
-        if let Some(settings) = settings::continuous_queries(&config) {
-            workers.start(BackfillWorker::new(
-                engine.clone(),
-                (components.schema_changer(), components.cluster.clone()),
-                (query.clone(), authenticator.clone()),
-                settings,
-                components.continuous_queries.clone(),
-            ));
-            workers.start(ContinuousQueryWorker::new(
-                engine.clone(),
-                components.cluster.clone(),
-                (query.clone(), authenticator.clone()),
-                statistics.clone(),
-                settings,
-                components.continuous_queries.clone(),
-            ));
-        }
+        // Before anything writes, so that every point is delivered.
         if let Some(settings) = settings::subscriptions(&config) {
             workers.start(DeliveryWorker::new(
                 components.subscriber.clone(),
                 settings,
             )?);
         }
+        start_continuous_queries(&config, &services, &mut workers);
         if let Some(reaper) = sql.reaper() {
             workers.start(reaper);
         }
         workers.start(MemoryPurger);
+        workers.start(MemoryWatchdog::new(query.clone(), config.memory().bytes));
         let mut replication_server = None;
         if let Some(cluster) = &components.cluster {
             replication_server = Some(tokio::spawn(
                 ReplicationServer::bind(cluster.clone()).await?.run(),
             ));
         }
+        // Clients must not reach a node that is not set up yet, so the other listeners open after this.
+        let servers = first_start::run(&config, &services, &http, servers).await?;
+        let listeners = ingest::bind_listeners(&config, statistics).await?;
+        let backend = WriteBackend {
+            engine: engine.clone(),
+            schema_changer: components.schema_changer(),
+            write: write.clone(),
+        };
         Ok(Self {
             servers,
             engine: engine.clone(),
@@ -168,7 +153,8 @@ impl App {
             shutdown_grace: Duration::from_secs(config.server.shutdown_grace_secs),
             flush_on_shutdown: config.server.flush_on_shutdown,
             workers,
-            udp,
+            listeners: RunningListeners::start(listeners, &backend),
+            subscriber: components.subscriber.clone(),
             replication_server,
         })
     }
@@ -181,25 +167,17 @@ impl App {
         let draining = self.servers.run(self.http, self.clickhouse, stop).await;
         self.workers.stop().await;
         tracing::info!("stopping: finishing requests");
-        let udp = async {
-            if let Some((udp, stop)) = self.udp {
-                // The listener may have ended by itself.
-                let _result = stop.send(());
-                let _result = udp.await;
-            }
-        };
-        let http = async {
+        let deadline = Instant::now() + self.shutdown_grace;
+        let requests = tokio::time::timeout_at(deadline, async {
             for server in draining {
                 server.finished().await;
             }
-        };
-        let finished = async { tokio::join!(http, udp) };
-        if tokio::time::timeout(self.shutdown_grace, finished)
-            .await
-            .is_err()
-        {
+        });
+        let (requests, ()) = tokio::join!(requests, self.listeners.stop(deadline));
+        if requests.is_err() {
             log_unfinished_requests(&self.in_flight, self.shutdown_grace);
         }
+        self.subscriber.shut_down(deadline.into_std()).await;
         // Stop the replication server only now, so that the replicator could still fetch the last writes.
         if let Some(server) = &self.replication_server {
             server.abort();
@@ -234,6 +212,30 @@ fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
     }
 }
 
+/// Starts the workers of continuous queries and their backfills, if they are enabled.
+fn start_continuous_queries(config: &Config, services: &NodeServices, workers: &mut Workers) {
+    let Some(settings) = settings::continuous_queries(config) else {
+        return;
+    };
+    let components = &services.components;
+    let executor = (services.query.clone(), services.authenticator.clone());
+    workers.start(BackfillWorker::new(
+        components.engine.clone(),
+        (components.schema_changer(), components.cluster.clone()),
+        executor.clone(),
+        settings,
+        components.continuous_queries.clone(),
+    ));
+    workers.start(ContinuousQueryWorker::new(
+        components.engine.clone(),
+        components.cluster.clone(),
+        executor,
+        components.statistics.clone(),
+        settings,
+        components.continuous_queries.clone(),
+    ));
+}
+
 /// Starts the mirror, if a bucket is configured.
 async fn start_mirror(
     config: &Config,
@@ -246,29 +248,4 @@ async fn start_mirror(
     let (mirror, status) = MirrorWorker::open(engine.clone(), &settings).await?;
     workers.start(mirror);
     Ok(status)
-}
-
-/// Starts the UDP listener, if it is configured.
-async fn start_udp(
-    config: &Config,
-    engine: &Arc<Engine>,
-    schema_changer: SchemaChanger,
-    write_service: &WriteService,
-    statistics: &Arc<Statistics>,
-) -> Result<Option<(JoinHandle<()>, oneshot::Sender<()>)>, AppError> {
-    let Some(settings) = settings::udp(config) else {
-        return Ok(None);
-    };
-    let address = format!("udp://{}", settings.address);
-    let listener = udp::UdpListener::bind(settings, statistics.clone())
-        .await
-        .map_err(|error| AppError::Listen { address, error })?;
-    let (stop, stop_signal) = oneshot::channel();
-    let task = tokio::spawn(listener.run(
-        engine.clone(),
-        schema_changer,
-        write_service.clone(),
-        stop_signal,
-    ));
-    Ok(Some((task, stop)))
 }

@@ -2,6 +2,7 @@
 //! differ. Each process reads its configuration file itself.
 
 mod address;
+mod environment;
 mod file;
 mod section;
 
@@ -10,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 pub use address::{
     AddressError, PeerAddress, SeedSet, UrlScheme, fingerprint, host_part, parse_peers, seed_set,
 };
+pub use environment::{ENV_PREFIX, environment};
 pub use file::{Toml, describe_toml_error};
 pub use section::{ConfigKey, ConfigSection};
 

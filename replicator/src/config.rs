@@ -3,16 +3,14 @@
 use std::path::Path;
 
 use figment::Figment;
-use figment::providers::{Env, Format, Serialized};
-use proto::config::{Cluster, HintedHandoff, SecuritySettings, Toml};
+use figment::providers::{Format, Serialized};
+use proto::config::{Cluster, HintedHandoff, SecuritySettings, Toml, environment};
 use serde::{Deserialize, Serialize};
 
 /// All errors in a configuration, each with its key.
 #[derive(Debug, thiserror::Error)]
 #[error("the configuration has {} error(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
-
-const ENV_PREFIX: &str = "HYPERBYTEDB__";
 
 /// The sections that the replicator reads.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -80,7 +78,7 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
         }
         figment = figment.merge(Toml::file(file));
     }
-    let figment = figment.merge(Env::prefixed(ENV_PREFIX).split("__"));
+    let figment = figment.merge(environment(&Config::default()));
     let config: Config = figment.extract().map_err(|errors| {
         ConfigError(errors.into_iter().map(|error| error.to_string()).collect())
     })?;

@@ -156,6 +156,19 @@ impl Client {
             .to_string()
     }
 
+    /// A counter of `SHOW STATS`, summed over all rows of a module; panics if no row has it.
+    #[must_use]
+    pub fn statistic(&self, module: &str, name: &str) -> u64 {
+        let document = self.query("", &format!("SHOW STATS FOR '{module}'"));
+        let rows = document["results"][0]["series"].as_array();
+        let counters = rows.into_iter().flatten().filter_map(|row| {
+            let columns = row["columns"].as_array()?;
+            row["values"][0][columns.iter().position(|column| column == name)?].as_u64()
+        });
+        let sum = counters.reduce(|sum, counter| sum + counter);
+        sum.unwrap_or_else(|| panic!("no statistic {module}.{name}: {document}"))
+    }
+
     /// The rows of the first series in the result of the first statement. Empty if there is no series.
     #[must_use]
     pub fn rows(&self, database: &str, statement: &str) -> Vec<Vec<Value>> {

@@ -28,9 +28,12 @@ enum HttpFault {
     Stall,
 }
 
-#[derive(Debug)]
+/// Gets the head and body of a request, and may return a status and a body to respond with instead of the service.
+type Interceptor = dyn Fn(&str, &[u8]) -> Option<(&'static str, &'static str)> + Send + Sync;
+
 struct ProxyState {
     target: String,
+    interceptor: Box<Interceptor>,
     rng: Mutex<SeededRng>,
     faults_enabled: AtomicBool,
     is_down: AtomicBool,
@@ -41,7 +44,6 @@ struct ProxyState {
 }
 
 /// Forwards requests until it is dropped.
-#[derive(Debug)]
 pub struct HttpFaultProxy {
     address: String,
     shared: Arc<ProxyState>,
@@ -52,10 +54,17 @@ impl HttpFaultProxy {
     /// which faults are injected.
     #[must_use]
     pub fn start(target: &str, seed: u64) -> Self {
+        Self::with_interceptor(target, seed, Box::new(|_, _| None))
+    }
+
+    /// Like [`HttpFaultProxy::start`], but shows every request to `interceptor` first.
+    #[must_use]
+    pub fn with_interceptor(target: &str, seed: u64, interceptor: Box<Interceptor>) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").expect("an address for the proxy");
         let address = listener.local_addr().expect("its address").to_string();
         let shared = Arc::new(ProxyState {
             target: target.to_string(),
+            interceptor,
             rng: Mutex::new(SeededRng::new(seed)),
             faults_enabled: AtomicBool::new(false),
             is_down: AtomicBool::new(false),
@@ -198,6 +207,11 @@ fn serve(shared: &ProxyState, mut client: &TcpStream) -> std::io::Result<()> {
     let Some(request) = read_request(client)? else {
         return Ok(());
     };
+    if let Some((status, body)) = (shared.interceptor)(&request.head, &request.body) {
+        let length = body.len();
+        let head = format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close");
+        return write!(client, "{head}\r\n\r\n{body}");
+    }
     let is_list = request.head.contains("list-type=2");
     while is_list && shared.lists_blocked.load(Ordering::SeqCst) {
         thread::sleep(Duration::from_millis(5));

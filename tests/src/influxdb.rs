@@ -38,13 +38,25 @@ impl InfluxDb {
     /// # Errors
     /// When InfluxDB is not installed.
     pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
+        Self::launch(variables, "")
+    }
+
+    /// Like [`InfluxDb::start`], with further sections for its configuration file.
+    ///
+    /// # Errors
+    /// When InfluxDB is not installed.
+    pub fn start_with_sections(sections: &str) -> Result<Self, String> {
+        Self::launch(&[], sections)
+    }
+
+    fn launch(variables: &[(&str, &str)], sections: &str) -> Result<Self, String> {
         let program = tools::find_program("influxd", "influxdb")?;
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
         let (http_address, rpc_address) = (tools::free_address(), tools::free_address());
         let config = directory.path().join("influxdb.conf");
         fs::write(
             &config,
-            config_text(directory.path(), &http_address, &rpc_address),
+            config_text(directory.path(), &http_address, &rpc_address) + sections,
         )
         .expect("its configuration");
         // Limit InfluxDB's memory, because a faulty statement once made it use up all the memory of a machine.

@@ -2,6 +2,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
@@ -24,6 +25,8 @@ const HTTP_LISTEN_MESSAGE: &str = "listening on http";
 pub struct Sandbox {
     directory: Option<TempDir>,
     settings: Vec<(String, String, String)>,
+    /// TOML that follows the settings.
+    sections: String,
     /// The command prefix that starts processes; empty for none.
     pub launcher: Vec<String>,
 }
@@ -33,6 +36,8 @@ pub struct Sandbox {
 pub struct Node {
     child: Child,
     client: Client,
+    /// The log of this process until it was ready.
+    startup_log: String,
 }
 
 /// The result of a process that exited on its own.
@@ -59,6 +64,7 @@ impl Sandbox {
         let mut sandbox = Self {
             directory: Some(directory),
             settings: Vec::new(),
+            sections: String::new(),
             launcher: Vec::new(),
         };
         for name in ["data", "wal", "meta"] {
@@ -82,6 +88,13 @@ impl Sandbox {
     #[must_use]
     pub fn with(mut self, section: &str, key: &str, value: &str) -> Self {
         self.set(section, key, value);
+        self
+    }
+
+    /// Appends TOML to the configuration, for sections that repeat.
+    #[must_use]
+    pub fn with_sections(mut self, toml: &str) -> Self {
+        self.sections.push_str(toml);
         self
     }
 
@@ -130,11 +143,9 @@ impl Sandbox {
     /// The address of the UDP listener; panics if there is none.
     #[must_use]
     pub fn udp_address(&self) -> String {
-        const UDP_LISTEN_MESSAGE: &str = "listening on udp://";
         let log = self.log();
-        let (_, address) = log.rsplit_once(UDP_LISTEN_MESSAGE).expect("a UDP listener");
-        let address = address.split_whitespace().next().unwrap_or_default();
-        address.to_string()
+        let addresses = listener_addresses(&log, "UDP");
+        addresses.last().expect("a UDP listener").to_string()
     }
 
     fn log_path(&self) -> PathBuf {
@@ -159,6 +170,7 @@ impl Sandbox {
         let node = Node {
             child,
             client: Client::new(&url),
+            startup_log: read_log(&self.log_path(), offset).unwrap_or_default(),
         };
         if url.starts_with("https:") {
             // Some nodes require a client certificate.
@@ -264,7 +276,7 @@ impl Sandbox {
         // Replace the file atomically, because the node's other process may be about to read it.
         let path = self.path().join("node.toml");
         let temp_path = self.path().join("node.toml.new");
-        fs::write(&temp_path, text).expect("the configuration file");
+        fs::write(&temp_path, text + &self.sections).expect("the configuration file");
         fs::rename(&temp_path, &path).expect("the renamed configuration file");
         path
     }
@@ -298,6 +310,12 @@ impl Node {
     #[must_use]
     pub fn address(&self) -> &str {
         self.url().rsplit('/').next().unwrap_or_default()
+    }
+
+    /// The addresses of the `UDP`, `Graphite` or `collectd` listeners, in the order of the configuration.
+    #[must_use]
+    pub fn listener_addresses(&self, protocol: &str) -> Vec<SocketAddr> {
+        listener_addresses(&self.startup_log, protocol)
     }
 
     /// The resident memory in bytes, according to the kernel.
@@ -378,12 +396,29 @@ pub fn kill_and_reap(child: &mut Child) {
     let _status = child.wait();
 }
 
-/// The URL from the first complete listen message after `offset` in the log.
-fn listening_url(log: &Path, offset: u64) -> Option<String> {
+fn listener_addresses(log: &str, protocol: &str) -> Vec<SocketAddr> {
+    let addresses = log.lines().filter_map(|line| {
+        let (line, _) = line.split_once(" for database ")?;
+        let (subject, url) = line.split_once("listening on ")?;
+        let mut named = ["Graphite", "collectd"].into_iter();
+        let found = named.find(|name| subject.trim_end().ends_with(name));
+        let address = url.split_once("://")?.1.parse().ok()?;
+        (found.unwrap_or("UDP") == protocol).then_some(address)
+    });
+    addresses.collect()
+}
+
+fn read_log(log: &Path, offset: u64) -> Option<String> {
     let mut file = File::open(log).ok()?;
     file.seek(SeekFrom::Start(offset)).ok()?;
     let mut text = String::new();
     file.read_to_string(&mut text).ok()?;
+    Some(text)
+}
+
+/// The URL from the first complete listen message after `offset` in the log.
+fn listening_url(log: &Path, offset: u64) -> Option<String> {
+    let text = read_log(log, offset)?;
     let complete = &text[..=text.rfind('\n')?];
     let line = complete
         .lines()

@@ -9,9 +9,8 @@ use config::origins::AllowedOrigins;
 use config::{Config, Server};
 use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
-use points::line_protocol::Precision;
 use services::statement_summary::StatementRecorder;
-use services::{subscriber, udp};
+use services::subscriber;
 use sql::{EngineLimits, PoolSettings};
 
 /// The lower bound of the default concurrency limit. It is this high because hundreds of clients that each send a
@@ -29,6 +28,7 @@ pub fn auth(config: &Config) -> AuthSettings {
     AuthSettings {
         enabled: config.auth.enabled,
         jwt_secret: config.auth.jwt_secret.clone(),
+        password_checks_max: config.memory().password_checks_max(),
     }
 }
 
@@ -49,25 +49,6 @@ pub fn peer_auth(config: &Config) -> PeerAuth {
         trusts_certificates: !config.server.tls_client_ca_path.is_empty(),
         auth_enabled: config.auth.enabled,
     }
-}
-
-/// The settings of the UDP listener, if it is on.
-#[must_use]
-pub fn udp(config: &Config) -> Option<udp::UdpSettings> {
-    let section = &config.udp;
-    let policy = &section.retention_policy;
-    section.enabled.then(|| udp::UdpSettings {
-        address: section.bind_address.clone(),
-        database: section.database.clone(),
-        policy: (!policy.is_empty()).then(|| policy.clone()),
-        precision: Precision::parse(&section.precision).unwrap_or_default(),
-        batch_points: section.batch_size,
-        max_pending_batches: section.batch_pending,
-        batch_timeout: config::parse_positive_duration(&section.batch_timeout)
-            .unwrap_or(Duration::from_secs(1)),
-        read_buffer_bytes: section.read_buffer,
-        accepts_unsigned: config.write.unsigned_integers,
-    })
 }
 
 /// The settings for delivery to subscribers, if subscriptions are enabled.

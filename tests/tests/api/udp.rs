@@ -152,7 +152,7 @@ fn shutdown_stores_received_datagrams() {
 
 #[test]
 fn invalid_udp_settings_are_reported() {
-    let sandbox = Sandbox::new()
+    let sandbox = udp_sandbox()
         .with("udp", "bind_address", "\"nowhere\"")
         .with("udp", "precision", "\"x\"")
         .with("udp", "batch_timeout", "\"soon\"")

@@ -53,3 +53,17 @@ fn conversion_ignores_encoding_and_line_endings() {
         "{converted:?}"
     );
 }
+
+#[test]
+fn text_in_a_variable_stays_text_whatever_it_looks_like() {
+    let sandbox = Sandbox::new();
+    for text in ["007", "1e3", "true", "[x]", "12345"] {
+        let mut show = sandbox.command(&["config", "show", "--changed"]);
+        show.env("HYPERBYTEDB__UDP__1__DATABASE", text);
+        show.env("HYPERBYTEDB__AUTH__JWT_SECRET", text);
+        let shown = tools::run(&mut show);
+        for key in ["database", "jwt_secret"] {
+            assert!(shown.contains(&format!("{key} = {text:?}")), "{shown}");
+        }
+    }
+}

@@ -5,13 +5,15 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 use proto::config::describe_toml_error;
 use toml::{Table, Value};
 
 use super::Config;
-use super::convert::{ConvertedConfig, convert_layers, flatten_layers, parse_bool, set_key};
+use super::convert::{ConvertedConfig, InfluxDbKeys, convert_keys, flatten, parse_bool, set_key};
+use super::repeated::instance_path;
+use super::sources::Settings;
 use super::variables::InfluxDbVariables;
 
 /// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. That path is
@@ -41,8 +43,7 @@ const V2_V3_VARIABLES: [(&str, &str); 6] = [
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {
     pub converted: ConvertedConfig,
-    /// InfluxDB's settings by `section.name` key.
-    keys: BTreeMap<String, Value>,
+    keys: InfluxDbKeys,
     environment: BTreeMap<String, String>,
 }
 
@@ -66,17 +67,35 @@ impl InfluxDbSettings {
     }
 
     pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {
+        let mut keys = flatten(file);
         let variables = InfluxDbVariables::parse(&environment);
-        let layers = [file, &variables.keys];
-        let mut converted = convert_layers(&layers);
+        variables.apply(&mut keys);
+        let mut converted = convert_keys(&keys);
         for (key, directory) in variables.directories {
             set_key(&mut converted.settings, key, directory);
         }
         converted.unsupported.extend(variables.unknown);
         Self {
             converted,
-            keys: flatten_layers(&layers),
+            keys,
             environment,
+        }
+    }
+
+    /// Lets each listener that InfluxDB's settings enable without an address use the IP address of the HTTP server.
+    /// InfluxDB would listen on all addresses. In our image this does the same, and elsewhere it exposes no more than
+    /// HTTP does.
+    pub fn bind_listeners_like_http(&self, config: &mut Config, settings: &Settings) {
+        let Ok(ip) = config.server.bind_address.parse::<IpAddr>() else {
+            return;
+        };
+        for (name, index) in self.converted.listeners_without_address() {
+            if !settings.contains(&format!("{}.bind_address", instance_path(name, index)))
+                && let Some(address) = config.listener_address_mut(name, index)
+                && let Ok(default) = address.parse::<SocketAddr>()
+            {
+                *address = SocketAddr::new(ip, default.port()).to_string();
+            }
         }
     }
 

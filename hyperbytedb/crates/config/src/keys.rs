@@ -1,22 +1,31 @@
 //! Every key with its default and description. `docs/configuration.md` is generated from this file.
 
+use std::collections::BTreeMap;
+
 use proto::section;
 use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
 
+use super::listeners::{Collectd, Graphite, Udp};
 use super::monitoring::{Logging, Metrics, StatementSummary};
+use super::repeated;
 use super::sql::Sql;
 
 /// The whole configuration.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Config {
     pub server: Server,
     pub storage: Storage,
     pub wal: Wal,
     pub flush: Flush,
     pub write: Write,
-    pub udp: Udp,
+    #[serde(serialize_with = "repeated::serialize")]
+    pub udp: Vec<Udp>,
+    #[serde(serialize_with = "repeated::serialize")]
+    pub graphite: Vec<Graphite>,
+    #[serde(serialize_with = "repeated::serialize")]
+    pub collectd: Vec<Collectd>,
     pub subscriptions: Subscriptions,
     pub query: Query,
     pub sql: Sql,
@@ -35,6 +44,37 @@ pub struct Config {
     pub logging: Logging,
 }
 
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            server: Server::default(),
+            storage: Storage::default(),
+            wal: Wal::default(),
+            flush: Flush::default(),
+            write: Write::default(),
+            udp: vec![Udp::default()],
+            graphite: vec![Graphite::default()],
+            collectd: vec![Collectd::default()],
+            subscriptions: Subscriptions::default(),
+            query: Query::default(),
+            sql: Sql::default(),
+            chdb: Chdb::default(),
+            cardinality: Cardinality::default(),
+            auth: Auth::default(),
+            console: Console::default(),
+            cluster: Cluster::default(),
+            compaction: Compaction::default(),
+            continuous_queries: ContinuousQueries::default(),
+            retention: Retention::default(),
+            statement_summary: StatementSummary::default(),
+            hinted_handoff: HintedHandoff::default(),
+            rate_limit: RateLimit::default(),
+            metrics: Metrics::default(),
+            logging: Logging::default(),
+        }
+    }
+}
+
 section! {
     /// The HTTP server.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -49,9 +89,11 @@ section! {
         /// commas. See [security.md](security.md#web-pages).
         pub allowed_origins: Vec<String> = Vec::new(),
         /// Maximum size of a request body in bytes, before decompression. Larger requests get 413.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_body_size_bytes: usize = 25_000_000,
         /// Maximum size of a request body in bytes after decompression. Larger requests get 413. 0 = ten times
         /// `server.max_body_size_bytes`.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_decompressed_body_size_bytes: usize = 0,
         /// Maximum number of points in a write. Larger writes get 413. 0 = limited only by the size of the body.
         pub max_points_per_request: usize = 0,
@@ -63,6 +105,7 @@ section! {
         pub query_timeout_secs: u64 = 0,
         /// Maximum number of query requests that execute concurrently. Further requests wait. A request does not count
         /// toward the limit while it waits for its client to read the result. 0 = twice `chdb.pool_size`.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_concurrent_queries: usize = 0,
         /// Maximum number of concurrent requests. The limit applies separately to writes and to all other requests.
         /// Excess requests wait in a queue that holds eight times this number, and get 503 if the queue is full. 0 = 16
@@ -73,6 +116,7 @@ section! {
         /// Maximum number of open connections. The value is capped at three quarters of the process's open file limit.
         /// At the maximum, new connections wait while the server closes the connections that have been idle the
         /// longest.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_connections: usize = 10_000,
         /// Maximum size of the request line and headers in bytes. Larger requests get 431, as do requests with more
         /// than 100 headers. Paths longer than 65534 bytes get 414.
@@ -87,7 +131,11 @@ section! {
         pub idle_timeout_secs: u64 = 180,
         /// Maximum total memory in MiB for the bodies of all requests in progress. Both the compressed and the
         /// decompressed form of a body count. A request that would exceed the limit gets 503.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub body_memory_max_mb: usize = 512,
+        /// Memory in MiB that the node may use, from which the [default limits](sizing.md#memory-limits) are derived.
+        /// Set it if the node shares its machine. 0 = the cgroup's limit or the physical memory, whichever is lower.
+        pub memory_mb: u64 = 0,
         /// Seconds that requests may take to finish after SIGTERM. Requests that take longer are logged and abandoned.
         pub shutdown_grace_secs: u64 = 10,
         /// Flush the memtables to data files before the process exits. If this is off, the node replays the WAL at its
@@ -106,6 +154,14 @@ section! {
         pub unix_socket_enabled: bool = false,
         /// Path of the Unix socket. A socket left behind by a killed node is replaced.
         pub unix_socket_path: String = "/var/run/hyperbytedb.sock".into(),
+        /// Mode of the Unix socket, as octal text. A client needs write permission to connect. If InfluxDB's settings
+        /// turn the socket on, the default is InfluxDB's `0777`.
+        pub unix_socket_permissions: String = "0700".into(),
+        /// Name or number of the group that owns the Unix socket. Empty = the group of the process.
+        pub unix_socket_group: String = String::new(),
+        /// Headers to add to every response, as a section of names and values. In the environment, append `__` and the
+        /// name of a header to the variable.
+        pub response_headers: BTreeMap<String, String> = BTreeMap::new(),
     }
 }
 
@@ -123,6 +179,7 @@ section! {
         pub meta_dir: String = "./data/meta".into(),
         /// Maximum MiB of points in memory. When the limit is reached, writes wait for a flush to free memory, and get
         /// 503 if the wait times out.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub cache_max_memory_mb: usize = 512,
         /// Minimum free space in MiB on the disks that hold the WAL and the data files. If less space is free, writes
         /// get 503 and `/health` reports the problem, but queries still work. 0 = no limit.
@@ -203,6 +260,7 @@ section! {
         /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`.
         pub rest_secs: u64 = 3600,
         /// Approximate maximum memory for compactions in MiB.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub memory_max_mb: usize = 128,
         /// Maximum number of concurrent compactions. Each one works on a different measurement. 0 = automatic: 2 on
         /// machines with 8 or more cores, otherwise 1.
@@ -248,6 +306,7 @@ section! {
         /// Seconds after which a point in memory is written to a file.
         pub interval_secs: u64 = 600,
         /// Flush early when the points in memory reach this size in MiB. Must not exceed `storage.cache_max_memory_mb`.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub wal_size_threshold_mb: usize = 64,
         /// Maximum time range that a flushed file covers: `1d` or `1h`. The ranges are aligned to UTC.
         pub time_bucket_duration: String = "1d".into(),
@@ -288,6 +347,7 @@ section! {
         pub enabled: bool = true,
         /// Maximum MiB of undelivered points per retention policy. All destinations of a policy share one buffer. When
         /// it is full, the oldest points are dropped.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
         pub buffer_max_age: String = "10m".into(),
@@ -299,44 +359,24 @@ section! {
 }
 
 section! {
-    /// Line protocol over UDP. Senders are not notified of lost datagrams.
-    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-    pub struct Udp {
-        /// Listen for datagrams.
-        pub enabled: bool = false,
-        /// IP address and port to listen on. Port 0 picks a free port and logs it.
-        pub bind_address: String = "127.0.0.1:8089".into(),
-        /// Database to write to. It is created if it does not exist.
-        pub database: String = "udp".into(),
-        /// Retention policy to write to. Empty = the default policy.
-        pub retention_policy: String = String::new(),
-        /// Unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. Empty = `n`.
-        pub precision: String = String::new(),
-        /// Number of points to write in one batch.
-        pub batch_size: usize = 5000,
-        /// Maximum number of batches that may wait to be written. Further points are dropped, and `SHOW STATS` reports
-        /// how many.
-        pub batch_pending: usize = 10,
-        /// Maximum time that a point waits for its batch to fill.
-        pub batch_timeout: String = "1s".into(),
-        /// Size of the socket's receive buffer in bytes. 0 = the system's default.
-        pub read_buffer: usize = 0,
-    }
-}
-
-section! {
     /// Query limits and caches.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Query {
         /// Maximum memory of a query in MiB. Queries that exceed it fail.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub memory_max_mb: usize = 1024,
         /// Size in MiB of the cache for parsed Parquet footers. The least used entries are evicted first.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub footer_cache_mb: usize = 256,
         /// Size in MiB of the cache for numeric columns that were read from data files. The cache stores the values in
         /// a compact form.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub page_cache_mb: usize = 64,
         /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
         pub max_select_buckets: usize = 0,
+        /// Maximum number of rows in a response of `/query` that is not chunked. A response that is cut short says
+        /// `"partial":true`. 0 = no limit.
+        pub max_row_limit: usize = 0,
         /// No effect: the node executes all InfluxQL itself. `auto`, `direct` and `clickhouse` are accepted.
         pub executor: String = "auto".into(),
     }
@@ -349,6 +389,7 @@ section! {
         /// If `server.max_concurrent_queries` is 0, twice this number of queries execute concurrently (1 to 128).
         pub pool_size: usize = 4,
         /// Maximum number of threads of one InfluxQL query or SQL statement. 0 = one per core.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_threads: usize = 0,
         /// No effect: SQL writes its temporary files to `storage.meta_dir`.
         pub session_data_path: String = "./chdb_data".into(),

@@ -4,13 +4,18 @@
 pub mod bootstrap;
 pub mod convert;
 mod deserialize;
+mod http;
 mod ignored_keys;
 mod influxdb;
 mod keys;
 mod limits;
+mod listeners;
+mod memory;
 mod monitoring;
 pub mod origins;
 pub mod reference;
+mod repeated;
+mod sources;
 mod sql;
 mod validate;
 mod variables;
@@ -18,20 +23,20 @@ mod variables;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use figment::Figment;
-use figment::providers::{Env, Format, Serialized};
-use proto::config::Toml;
 use s3::{AddressingStyle, BucketSettings};
 use storage::{
     CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
 };
 
 use self::influxdb::InfluxDbSettings;
+use self::sources::Settings;
 
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
-    Server, Storage, Subscriptions, Udp, Wal, Write,
+    Server, Storage, Subscriptions, Wal, Write,
 };
+pub use listeners::{Collectd, Graphite, ListenerKeys, ListenerSection, Udp};
+pub use memory::{DerivedLimits, MachineMemory, MemorySource};
 pub use monitoring::{Logging, Metrics, StatementSummary};
 pub use proto::config::{Cluster, HintedHandoff};
 pub use sql::Sql;
@@ -71,43 +76,35 @@ fn core_count() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-const ENV_PREFIX: &str = "HYPERBYTEDB__";
-
 /// Loads the configuration.
 ///
 /// # Errors
 /// When the file cannot be read, or there are unknown keys, wrong types or invalid values. The error lists all of them.
 pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
-    load_with_warnings(file).map(|(config, _)| config)
+    load_with_warnings(file).map(|(config, ..)| config)
 }
 
-/// Like [`load`], but also returns a warning for each key that has no effect in this version.
+/// Like [`load`], but also returns a warning for each key that has no effect in this version, and the limits that were
+/// derived from the memory.
 ///
 /// # Errors
 /// Like [`load`].
-pub fn load_with_warnings(file: Option<&Path>) -> Result<(Config, Vec<String>), ConfigError> {
+pub fn load_with_warnings(
+    file: Option<&Path>,
+) -> Result<(Config, Vec<String>, DerivedLimits), ConfigError> {
     let influxdb = InfluxDbSettings::load().map_err(|error| ConfigError(vec![error]))?;
-    let mut figment = Figment::from(Serialized::defaults(&influxdb.converted.settings));
-    if let Some(file) = file {
-        if !file.is_file() {
-            let message = format!("--config: {} is not a readable file", file.display());
-            return Err(ConfigError(vec![message]));
-        }
-        figment = figment.merge(Toml::file(file));
-    }
-    figment = figment.merge(Env::prefixed(ENV_PREFIX).split("__"));
+    let settings = Settings::load(&influxdb.converted.settings, file).map_err(ConfigError)?;
+    let mut warnings = settings.ignored_key_warnings();
+    let mut config = deserialize::to_config(&settings).map_err(ConfigError)?;
+    influxdb.bind_listeners_like_http(&mut config, &settings);
+    let machine = config.memory();
+    let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
     let mut errors = Vec::new();
-    let settings = validate::filter_known_keys(&figment, &mut errors);
-    if !errors.is_empty() {
-        return Err(ConfigError(errors));
-    }
-    let mut warnings = validate::ignored_key_warnings(&settings);
-    let config = deserialize::to_config(&settings).map_err(ConfigError)?;
     warnings.extend(influxdb.warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));
     if errors.is_empty() {
-        Ok((config, warnings))
+        Ok((config, warnings, limits))
     } else {
         Err(ConfigError(errors))
     }
@@ -243,6 +240,8 @@ impl Config {
                 "export_formats",
                 "http_server",
                 "hyperbytedb",
+                "listener_formats",
+                "listeners",
                 "mirror",
                 "query",
                 "replication",
@@ -273,6 +272,13 @@ fn retain_changed(table: &mut toml::Table, defaults: &toml::Table) {
         (toml::Value::Table(section), Some(toml::Value::Table(defaults))) => {
             retain_changed(section, defaults);
             !section.is_empty()
+        }
+        // Unchanged instances of a repeated section are kept, because their positions number the others.
+        (toml::Value::Array(instances), Some(toml::Value::Table(defaults))) => {
+            for instance in instances.iter_mut().filter_map(toml::Value::as_table_mut) {
+                retain_changed(instance, defaults);
+            }
+            true
         }
         (value, default) => Some(&*value) != default,
     });

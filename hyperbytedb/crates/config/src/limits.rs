@@ -66,6 +66,10 @@ pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
         check(value > 0, format!("server.{key}: must be above 0"));
     }
     check(
+        server.memory_mb == 0 || server.memory_mb >= 128,
+        "server.memory_mb: must be 0 or at least 128".into(),
+    );
+    check(
         (8192..=16 << 20).contains(&server.max_header_bytes),
         "server.max_header_bytes: must be 8192 to 16777216".into(),
     );

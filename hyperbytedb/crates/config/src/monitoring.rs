@@ -40,6 +40,14 @@ section! {
         /// Log statements that take at least this many milliseconds. Literal values are omitted from the log.
         /// 0 = disabled.
         pub slow_query_ms: u64 = 0,
+        /// Log each HTTP request in the format of InfluxDB's access log.
+        pub access_log: bool = false,
+        /// File to which the access log is appended. Empty = standard error.
+        pub access_log_path: String = String::new(),
+        /// Log only requests with these statuses, such as `4xx` or `503`. Empty = all requests.
+        pub access_log_status_filters: Vec<String> = Vec::new(),
+        /// Include writes in the access log.
+        pub access_log_writes: bool = true,
         /// Base URL (`http://…`) of an OpenTelemetry collector that receives the spans. They are sent over OTLP/HTTP,
         /// encoded as JSON. Empty = no spans are sent.
         pub otlp_endpoint: String = String::new(),

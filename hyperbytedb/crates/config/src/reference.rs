@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use proto::config::{ConfigSection, Replication, SyncQuorum};
+use proto::config::{ConfigSection, ENV_PREFIX, Replication, SyncQuorum};
 use toml::{Table, Value};
 
 use super::keys::{Compaction, Retention};
 use super::{
-    Auth, Cardinality, Chdb, Cluster, Config, Console, ContinuousQueries, ENV_PREFIX, Flush,
-    HintedHandoff, Logging, Metrics, Query, RateLimit, S3, Server, Sql, StatementSummary, Storage,
-    Subscriptions, Udp, Wal,
+    Auth, Cardinality, Chdb, Cluster, Collectd, Config, Console, ContinuousQueries, Flush,
+    Graphite, HintedHandoff, Logging, Metrics, Query, RateLimit, S3, Server, Sql, StatementSummary,
+    Storage, Subscriptions, Udp, Wal,
 };
 
 /// All sections, in the order of the documentation.
@@ -23,6 +23,8 @@ const SECTIONS: &[(&str, ConfigSection)] = &[
     ("retention", Retention::SECTION),
     ("write", super::Write::SECTION),
     ("udp", Udp::SECTION),
+    ("graphite", Graphite::SECTION),
+    ("collectd", Collectd::SECTION),
     ("subscriptions", Subscriptions::SECTION),
     ("query", Query::SECTION),
     ("sql", Sql::SECTION),
@@ -111,7 +113,7 @@ fn format_default(defaults: &Table, path: &str) -> Option<String> {
     let mut sections = sections.split('.');
     let section = sections.try_fold(defaults, |table, name| table.get(name)?.as_table())?;
     match section.get(key)? {
-        Value::Table(_) => None,
+        Value::Table(map) => map.is_empty().then(|| "empty".to_string()),
         Value::String(text) if text.is_empty() => Some("empty".to_string()),
         Value::String(text) => Some(format!("`{text}`")),
         value => Some(format!("`{value}`")),
@@ -141,7 +143,9 @@ mod tests {
         for (key, value) in table {
             let path = format!("{prefix}{key}");
             match value {
-                Value::Table(section) => collect_keys(section, &format!("{path}."), keys),
+                Value::Table(section) if !section.is_empty() => {
+                    collect_keys(section, &format!("{path}."), keys)
+                }
                 _ => {
                     keys.insert(path);
                 }

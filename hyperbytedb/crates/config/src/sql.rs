@@ -9,15 +9,18 @@ section! {
     /// [SQL](sql.md), which runs in separate `hyperbytedb-engine` processes. The node starts them on demand.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Sql {
-        /// Accept SQL statements.
+        /// Accept SQL statements. Off by default with less than 768 MiB of memory, unless
+        /// `sql.clickhouse_bind_address` is set.
         pub enabled: bool = true,
         /// Maximum number of engine processes (1 to 64). Each belongs to one user and runs one statement at a time.
         /// Up to 128 further statements wait; more get 503.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub processes_max: usize = 4,
         /// Seconds after which an idle engine process is ended.
         pub idle_secs: u64 = 300,
         /// Maximum memory of a statement in each engine process, in MiB (at least 128). Large sorts and aggregations
         /// spill to disk before they reach it.
+        /// Lower by default on [small machines](sizing.md#memory-limits).
         pub memory_max_mb: u64 = 2048,
         /// Maximum disk space for the spilled data of each engine process, in MiB. It is stored below
         /// `storage.meta_dir`.

@@ -10,7 +10,10 @@ fn load_text(text: &str) -> Result<Config, ConfigError> {
 
 #[test]
 fn empty_file_yields_defaults() {
-    assert_eq!(load_text("").unwrap(), Config::default());
+    let mut expected = Config::default();
+    let machine = expected.memory();
+    memory::derive_limits(&mut expected, machine, &|_| false);
+    assert_eq!(load_text("").unwrap(), expected);
 }
 
 #[test]
@@ -74,7 +77,7 @@ fn ignored_key_is_accepted_with_warning() {
     let text =
         "[flush]\nwal_batch_size = 60\n[cluster]\nnode_id = 3\nreplication_max_retries = 4\n";
     file.write_all(text.as_bytes()).unwrap();
-    let (config, warnings) = load_with_warnings(Some(file.path())).unwrap();
+    let (config, warnings, _) = load_with_warnings(Some(file.path())).unwrap();
     assert_eq!(config.cluster.node_id, 3);
     assert_eq!(
         warnings,
@@ -83,4 +86,69 @@ fn ignored_key_is_accepted_with_warning() {
             "flush.wal_batch_size: has no effect in this version",
         ]
     );
+}
+
+#[test]
+fn repeated_sections_get_their_own_defaults_and_round_trip() {
+    let text = "[[udp]]\ndatabase = \"a\"\n[[udp]]\nenabled = true\n[graphite]\nenabled = true\n";
+    let config = load_text(text).unwrap();
+    let listeners = config
+        .listeners()
+        .map(|(keys, _)| (keys.path, keys.database));
+    assert_eq!(
+        listeners.collect::<Vec<_>>(),
+        [("udp.1".into(), "udp"), ("graphite".into(), "graphite")]
+    );
+    assert_eq!(load_text(&config.to_toml()).unwrap(), config);
+    assert_eq!(load_text(&config.changed_to_toml()).unwrap().udp, config.udp);
+}
+
+#[test]
+fn invalid_listener_and_http_settings_are_reported_with_their_keys() {
+    let graphite = "[[graphite]]\n[[graphite]]\nenabled = true\n";
+    for (text, key) in [
+        (format!("{graphite}databse = \"x\""), "graphite.1.databse"),
+        (
+            format!("{graphite}batch_size = -1"),
+            "graphite.1.batch_size",
+        ),
+        (format!("{graphite}protocol = \"x\""), "graphite.1.protocol"),
+        (
+            format!("{graphite}templates = [\"host\"]"),
+            "graphite.1.templates",
+        ),
+        (format!("{graphite}tags = [\"x\"]"), "graphite.1.tags"),
+        ("udp = [1]".into(), "udp.0"),
+        ("[udp.1.2]\nenabled = true".into(), "udp.1.2"),
+        (
+            "[collectd]\nenabled = true\nsecurity_level = \"x\"".into(),
+            "collectd.security_level",
+        ),
+        (
+            "[server]\nunix_socket_permissions = 0o660".into(),
+            "server.unix_socket_permissions",
+        ),
+        (
+            "[server]\nunix_socket_permissions = \"0888\"".into(),
+            "server.unix_socket_permissions",
+        ),
+        (
+            "[server.response_headers]\nContent-Length = 1".into(),
+            "server.response_headers",
+        ),
+        (
+            "[server.response_headers]\na = \"b\\nc: d\"".into(),
+            "server.response_headers",
+        ),
+        (
+            "[logging]\naccess_log_status_filters = [\"5x0\"]".into(),
+            "logging.access_log_status_filters",
+        ),
+    ] {
+        let errors = load_text(&text).unwrap_err().0;
+        assert!(
+            matches!(&errors[..], [error] if error.starts_with(&format!("{key}: "))),
+            "{text}: {errors:?}"
+        );
+    }
 }

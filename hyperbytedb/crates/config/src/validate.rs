@@ -1,144 +1,16 @@
 //! Validates a configuration.
 
-use std::net::SocketAddr;
 use std::time::Duration;
-
-use figment::Figment;
-use figment::providers::Serialized;
-use figment::value::{Dict, Value};
-use points::line_protocol::Precision;
 
 use observability::secrets::redact_url;
 use observability::tracing::{check_endpoint, check_level};
 
-use super::ignored_keys::IGNORED_KEYS;
-use super::keys::{Config, ContinuousQueries, S3, Subscriptions, Udp};
-use super::limits;
+use super::keys::{Config, ContinuousQueries, S3, Subscriptions};
+use super::{http, limits, listeners};
 use proto::config::SecuritySettings;
 
 /// The maximum number of statement summary entries, each of which takes at most a few KiB.
 const MAX_SUMMARY_ENTRIES: usize = 100_000;
-
-/// Returns the settings that have a known key and the right type, and reports the others as errors.
-pub fn filter_known_keys(source: &Figment, errors: &mut Vec<String>) -> Dict {
-    let extract = |figment: &Figment, errors: &mut Vec<String>| match figment.extract::<Dict>() {
-        Ok(dict) => dict,
-        Err(extract_errors) => {
-            errors.extend(extract_errors.into_iter().map(|error| error.to_string()));
-            Dict::new()
-        }
-    };
-    let defaults = Serialized::defaults(serde_json::json!(Config::default()));
-    let known_keys = extract(&Figment::from(defaults), errors);
-    let settings = extract(source, errors);
-    filter_section(&known_keys, settings, "", errors)
-}
-
-fn filter_section(defaults: &Dict, settings: Dict, prefix: &str, errors: &mut Vec<String>) -> Dict {
-    let mut accepted = Dict::new();
-    for (key, value) in settings {
-        let path = format!("{prefix}{key}");
-        let Some(default) = defaults.get(&key) else {
-            let hint = closest_key(defaults, &key)
-                .map(|name| format!("; did you mean {prefix}{name}?"))
-                .unwrap_or_default();
-            errors.push(format!("{path}: unknown key{hint}"));
-            continue;
-        };
-        match (default, value) {
-            (Value::Dict(_, defaults), Value::Dict(tag, settings)) => {
-                let section = filter_section(defaults, settings, &format!("{path}."), errors);
-                accepted.insert(key, Value::Dict(tag, section));
-            }
-            // Environment variables are not quoted, so a number may be meant as a string.
-            (Value::String(tag, _), Value::Num(_, number)) => {
-                let text = number
-                    .to_i128()
-                    .map_or_else(|| format!("{number:?}"), |n| n.to_string());
-                accepted.insert(key, Value::String(*tag, text));
-            }
-            (Value::String(tag, _), Value::Bool(_, flag)) => {
-                accepted.insert(key, Value::String(*tag, flag.to_string()));
-            }
-            (Value::Array(tag, _), Value::String(_, text)) => {
-                let entries = text.split(',').map(str::trim);
-                let entries = entries.filter(|entry| !entry.is_empty()).map(Value::from);
-                accepted.insert(key, Value::Array(*tag, entries.collect()));
-            }
-            (default, value) if type_name(default) == type_name(&value) => {
-                accepted.insert(key, value);
-            }
-            (default, value) => errors.push(format!(
-                "{path}: expected {}, found {}",
-                type_name(default),
-                type_name(&value)
-            )),
-        }
-    }
-    accepted
-}
-
-/// A warning for each configured key that this version accepts but ignores.
-pub fn ignored_key_warnings(settings: &Dict) -> Vec<String> {
-    fn collect_paths(settings: &Dict, prefix: &str, paths: &mut Vec<String>) {
-        for (key, value) in settings {
-            let path = format!("{prefix}{key}");
-            match value {
-                Value::Dict(_, section) => collect_paths(section, &format!("{path}."), paths),
-                _ => paths.push(path),
-            }
-        }
-    }
-    let mut paths = Vec::new();
-    collect_paths(settings, "", &mut paths);
-    let is_ignored = |path: &String| {
-        let cluster_keys = proto::config::IGNORED_KEYS.iter();
-        IGNORED_KEYS
-            .iter()
-            .chain(cluster_keys)
-            .any(|ignored| match ignored.strip_suffix('.') {
-                Some(_) => path.starts_with(ignored),
-                None => path == ignored,
-            })
-    };
-    let warning = |path: String| format!("{path}: has no effect in this version");
-    paths.into_iter().filter(is_ignored).map(warning).collect()
-}
-
-fn type_name(value: &Value) -> &'static str {
-    match value {
-        Value::String(..) | Value::Char(..) => "text",
-        Value::Bool(..) => "true or false",
-        Value::Num(..) => "a number",
-        Value::Dict(..) => "a section",
-        Value::Array(..) => "a list",
-        Value::Empty(..) => "nothing",
-    }
-}
-
-/// Suggests a correction for a mistyped key: the known key that shares the longest prefix and suffix with it.
-fn closest_key<'a>(defaults: &'a Dict, key: &str) -> Option<&'a str> {
-    let similarity = |name: &str| {
-        let prefix_len = name
-            .bytes()
-            .zip(key.bytes())
-            .take_while(|(a, b)| a == b)
-            .count();
-        let suffix_len = name
-            .bytes()
-            .rev()
-            .zip(key.bytes().rev())
-            .take_while(|(a, b)| a == b)
-            .count();
-        prefix_len + suffix_len
-    };
-    defaults
-        .keys()
-        .map(|name| (similarity(name), name.as_str()))
-        .max()
-        .filter(|(similarity, _)| *similarity >= 3)
-        .map(|(_, name)| name)
-}
 
 /// Parses a positive duration in InfluxQL notation.
 pub fn parse_positive_duration(text: &str) -> Option<Duration> {
@@ -162,37 +34,6 @@ fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
     let errors = config.cluster.validate(security);
     for error in errors.into_iter().chain(config.hinted_handoff.validate()) {
         check(false, error);
-    }
-}
-
-fn check_udp(section: &Udp, check: &mut impl FnMut(bool, String)) {
-    check(
-        section.bind_address.parse::<SocketAddr>().is_ok(),
-        format!(
-            "udp.bind_address: {:?} is not an IP address with a port",
-            section.bind_address
-        ),
-    );
-    check(
-        !section.database.is_empty(),
-        "udp.database: must name a database".into(),
-    );
-    let precision = Precision::parse(&section.precision);
-    if let Err(error) = precision {
-        check(false, format!("udp.precision: {error}"));
-    }
-    check(
-        parse_positive_duration(&section.batch_timeout).is_some(),
-        format!(
-            "udp.batch_timeout: {:?} is not a duration such as 1s",
-            section.batch_timeout
-        ),
-    );
-    for (key, value) in [
-        ("batch_size", section.batch_size),
-        ("batch_pending", section.batch_pending),
-    ] {
-        check(value > 0, format!("udp.{key}: must be above 0"));
     }
 }
 
@@ -436,11 +277,8 @@ pub fn check_values(config: &Config, errors: &mut Vec<String>) {
         "server.max_body_size_bytes: must be above 0".into(),
     );
     limits::check_limits(config, &mut check);
-    check(
-        !server.unix_socket_enabled || !server.unix_socket_path.is_empty(),
-        "server.unix_socket_path: must name a file".into(),
-    );
-    check_udp(&config.udp, &mut check);
+    http::check_http(config, &mut check);
+    listeners::check_listeners(config, &mut check);
     check_subscriptions(&config.subscriptions, &mut check);
     check_continuous_queries(&config.continuous_queries, &mut check);
     check_storage(config, &mut check);

@@ -1,13 +1,14 @@
 //! Reads InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`, so that a container started with
 //! the same variables behaves as InfluxDB's did.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use toml::Table;
+use toml::Value;
 
 use super::bootstrap::is_first_start_variable;
-use super::convert::{key_for_variable, set_key};
+use super::convert::{InfluxDbKeys, is_listener, key_for_variable, split_key};
 use super::influxdb::CONFIG_PATH_VARIABLE;
+use super::repeated::{instance_path, parse_index};
 
 const PREFIX: &str = "INFLUXDB_";
 /// InfluxDB's directory variables and the keys that they set. They are honoured so that data stays on the volumes that
@@ -21,12 +22,75 @@ const DIRECTORIES: [(&str, &str); 3] = [
 /// InfluxDB's environment variables, grouped by purpose.
 #[derive(Default)]
 pub struct InfluxDbVariables {
-    /// The settings, in the form of InfluxDB's configuration file.
-    pub keys: Table,
+    overrides: Vec<KeyOverride>,
     /// The HyperbyteDB key and the path of each configured directory.
     pub directories: Vec<(&'static str, String)>,
     /// A warning for each variable that matches no key.
     pub unknown: Vec<String>,
+}
+
+/// The keys that hold lists, whose entries can be set one by one.
+const LIST_KEYS: [&str; 3] = ["access-log-status-filters", "tags", "templates"];
+
+/// A variable that sets a key, such as `INFLUXDB_GRAPHITE_1_TEMPLATES_0`. The order applies the more specific
+/// variables later, so that they win.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct KeyOverride {
+    /// The number of the listener. Without one, the variable applies to all listeners of its kind, as in InfluxDB.
+    instance: Option<usize>,
+    /// The position in a list.
+    entry: Option<usize>,
+    section: &'static str,
+    name: String,
+    value: String,
+}
+
+impl KeyOverride {
+    /// `variable` excludes the prefix. Returns `None` if InfluxDB has no such key.
+    fn parse(variable: &str, value: &str) -> Option<Self> {
+        let mut words: Vec<&str> = variable.split('_').collect();
+        let numbered = words
+            .get(1)
+            .filter(|_| is_listener(&words[0].to_lowercase()));
+        let instance = numbered.and_then(|word| parse_index(word));
+        if instance.is_some() {
+            words.remove(1);
+        }
+        let entry = words.last().and_then(|word| parse_index(word));
+        if entry.is_some() {
+            words.pop();
+        }
+        let variable = words.join("_");
+        let (section, name) = key_for_variable(&variable)?;
+        (entry.is_none() || LIST_KEYS.contains(&name)).then(|| Self {
+            instance,
+            entry,
+            section,
+            name: name.to_lowercase(),
+            value: value.to_string(),
+        })
+    }
+
+    fn apply(&self, keys: &mut InfluxDbKeys, instance: usize) {
+        let key = match self.section {
+            "" => self.name.clone(),
+            section => format!("{}.{}", instance_path(section, instance), self.name),
+        };
+        let mut value = Value::from(self.value.as_str());
+        if let Some(entry) = self.entry {
+            let mut list = match keys.remove(&key) {
+                Some(Value::Array(list)) => list,
+                Some(Value::String(text)) => text.split(',').map(Value::from).collect(),
+                _ => Vec::new(),
+            };
+            match list.get_mut(entry) {
+                Some(old) => *old = value,
+                None => list.push(value),
+            }
+            value = list.into();
+        }
+        keys.insert(key, value);
+    }
 }
 
 impl InfluxDbVariables {
@@ -48,34 +112,52 @@ impl InfluxDbVariables {
                 parsed.directories.push((key, value.clone()));
                 continue;
             }
-            // InfluxDB numbers its listeners, but only one is supported.
-            let name = name
-                .strip_prefix("UDP_0_")
-                .map_or_else(|| name.to_string(), |key| format!("UDP_{key}"));
-            match key_for_variable(&name) {
-                Some(("", key)) => {
-                    parsed.keys.insert(key.to_string(), value.as_str().into());
-                }
-                Some((section, key)) => {
-                    set_key(
-                        &mut parsed.keys,
-                        &format!("{section}.{key}"),
-                        value.as_str(),
-                    );
-                }
+            match KeyOverride::parse(name, value) {
+                Some(key_override) => parsed.overrides.push(key_override),
                 None => {
                     let warning = format!("{variable}: InfluxDB has no such variable");
                     parsed.unknown.push(warning);
                 }
             }
         }
+        parsed.overrides.sort();
         parsed
+    }
+
+    /// Overrides the settings of the file.
+    pub fn apply(&self, keys: &mut InfluxDbKeys) {
+        for key_override in &self.overrides {
+            let instances = match key_override.instance {
+                Some(instance) => BTreeSet::from([instance]),
+                None => self.instances(keys, key_override.section),
+            };
+            for instance in instances {
+                key_override.apply(keys, instance);
+            }
+        }
+    }
+
+    /// The numbers of the instances of a section that the file or a variable mentions; at least the first.
+    fn instances(&self, keys: &InfluxDbKeys, section: &str) -> BTreeSet<usize> {
+        let in_file = keys.keys().map(|key| split_key(key));
+        let in_file = in_file.map(|(section, instance, _)| (section, instance));
+        let in_variables = self.overrides.iter();
+        let in_variables = in_variables.filter_map(|key| Some((key.section, key.instance?)));
+        let mentioned = in_file
+            .chain(in_variables)
+            .filter(|(name, _)| *name == section);
+        let mut instances: BTreeSet<usize> = mentioned.map(|(_, instance)| instance).collect();
+        if instances.is_empty() {
+            instances.insert(0);
+        }
+        instances
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use toml::Table;
+
     use crate::influxdb::InfluxDbSettings;
 
     #[test]
@@ -94,6 +176,48 @@ mod tests {
             );
         }
         assert_eq!(converted.unsupported, [""; 0]);
+    }
+
+    #[test]
+    fn numbered_variables_override_and_add_listeners() {
+        let file = r#"
+            [[graphite]]
+            templates = ["a.* measurement*", "b.* measurement*"]
+            [[graphite]]
+            database = "second"
+        "#;
+        let variables = [
+            ("INFLUXDB_GRAPHITE_ENABLED", "true"),
+            (
+                "INFLUXDB_GRAPHITE_0_TEMPLATES_1",
+                "c.* .measurement x=1,y=2",
+            ),
+            ("INFLUXDB_GRAPHITE_1_ENABLED", "false"),
+            ("INFLUXDB_GRAPHITE_2_TAGS", "x=1,y=2"),
+            ("INFLUXDB_GRAPHITE_2_BATCH_SIZE", "7"),
+            ("INFLUXDB_OPENTSDB_0_ENABLED", "true"),
+            ("INFLUXDB_UDP_0_DATABASE_0", "x"),
+        ];
+        let variables = variables.map(|(name, value)| (name.to_string(), value.to_string()));
+        let converted = InfluxDbSettings::new(&file.parse().unwrap(), variables.into()).converted;
+        let expected = r#"
+            [[graphite]]
+            enabled = true
+            templates = ["a.* measurement*", "c.* .measurement x=1,y=2"]
+            [[graphite]]
+            enabled = false
+            database = "second"
+            [[graphite]]
+            enabled = true
+            tags = ["x=1", "y=2"]
+            batch_size = 7
+        "#;
+        assert_eq!(converted.to_toml().parse::<Table>(), expected.parse());
+        let [opentsdb, unknown] = converted.unsupported.as_slice() else {
+            panic!("{:?}", converted.unsupported);
+        };
+        assert!(opentsdb.contains("this protocol is not supported"));
+        assert!(unknown.starts_with("INFLUXDB_UDP_0_DATABASE_0"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The services behind the HTTP routes and the UDP listener. [`write`](mod@write) stores points and [`statements`]
+//! The services behind the HTTP routes and the listeners. [`write`](mod@write) stores points and [`statements`]
 //! executes InfluxQL; the other modules build on these two or report on them.
 
 pub mod bootstrap;
@@ -10,5 +10,4 @@ pub mod prometheus;
 pub mod statement_summary;
 pub mod statements;
 pub mod subscriber;
-pub mod udp;
 pub mod write;

@@ -2,8 +2,8 @@
 
 use self::ConversionRule::{Ignored, MapsTo, UnsupportedUnless};
 use self::ValueConversion::{
-    ByteSize, DurationText, FsyncDelay, HostAndPort, Limit, LogFormat, Mebibytes, Milliseconds,
-    Seconds, SocketAddress, TimeoutMs, Unchanged,
+    ByteSize, DurationText, FsyncDelay, HostAndPort, Limit, List, LogFormat, Mebibytes,
+    Milliseconds, Negated, NonEmpty, Seconds, SocketAddress, TimeoutMs, Unchanged,
 };
 
 /// How a key is converted.
@@ -20,6 +20,12 @@ pub enum ConversionRule {
 #[derive(Clone, Copy)]
 pub enum ValueConversion {
     Unchanged,
+    /// Text. Empty text keeps our default.
+    NonEmpty,
+    /// A flag with the opposite meaning.
+    Negated,
+    /// A list of strings.
+    List,
     /// `host:port`, split into two keys.
     HostAndPort,
     /// `host:port`, in one key.
@@ -48,8 +54,15 @@ const AUTOMATIC: &str = "this is automatic";
 const SEE_DEBUG_LOG: &str = "logging.level = \"debug\" logs each request";
 const SEE_METRICS: &str = "use GET /metrics or SHOW STATS";
 
-/// The rules for all keys in the default files of InfluxDB 1.0 to 1.13. `*` matches any other key of its section.
-pub const RULES: &[(&str, &str, ConversionRule)] = &[
+/// A section, a key and its rule. The key `*` matches any other key of its section.
+type Rule = (&'static str, &'static str, ConversionRule);
+
+/// The rules for all keys in the default files of InfluxDB 1.0 to 1.13.
+pub fn rules() -> impl Iterator<Item = &'static Rule> {
+    GENERAL_RULES.iter().chain(LISTENER_RULES)
+}
+
+const GENERAL_RULES: &[Rule] = &[
     (
         "",
         "reporting-enabled",
@@ -304,7 +317,11 @@ pub const RULES: &[(&str, &str, ConversionRule)] = &[
         "enqueued-write-timeout",
         MapsTo("server.request_queue_timeout_ms", TimeoutMs),
     ),
-    ("http", "max-row-limit", UnsupportedUnless("0")),
+    (
+        "http",
+        "max-row-limit",
+        MapsTo("query.max_row_limit", Unchanged),
+    ),
     ("http", "flux-enabled", UnsupportedUnless("false")),
     (
         "http",
@@ -329,13 +346,28 @@ pub const RULES: &[(&str, &str, ConversionRule)] = &[
         UnsupportedUnless("false"),
     ),
     ("http", "flux-testing", UnsupportedUnless("false")),
-    ("http.headers", "*", UnsupportedUnless("")),
-    ("http", "log-enabled", Ignored(SEE_DEBUG_LOG)),
-    ("http", "suppress-write-log", Ignored(SEE_DEBUG_LOG)),
+    (
+        "http",
+        "log-enabled",
+        MapsTo("logging.access_log", Unchanged),
+    ),
+    (
+        "http",
+        "suppress-write-log",
+        MapsTo("logging.access_log_writes", Negated),
+    ),
     ("http", "write-tracing", Ignored(SEE_DEBUG_LOG)),
     ("http", "flux-log-enabled", Ignored(SEE_DEBUG_LOG)),
-    ("http", "access-log-path", Ignored(SEE_DEBUG_LOG)),
-    ("http", "access-log-status-filters", Ignored(SEE_DEBUG_LOG)),
+    (
+        "http",
+        "access-log-path",
+        MapsTo("logging.access_log_path", Unchanged),
+    ),
+    (
+        "http",
+        "access-log-status-filters",
+        MapsTo("logging.access_log_status_filters", List),
+    ),
     ("http", "pprof-enabled", Ignored("pprof is not available")),
     (
         "http",
@@ -345,47 +377,16 @@ pub const RULES: &[(&str, &str, ConversionRule)] = &[
     (
         "http",
         "unix-socket-group",
-        Ignored("the socket belongs to the user that runs the process"),
+        MapsTo("server.unix_socket_group", NonEmpty),
     ),
     (
         "http",
         "unix-socket-permissions",
-        Ignored("the socket belongs to the user that runs the process"),
+        MapsTo("server.unix_socket_permissions", NonEmpty),
     ),
     ("logging", "level", MapsTo("logging.level", Unchanged)),
     ("logging", "format", MapsTo("logging.format", LogFormat)),
     ("logging", "suppress-logo", Ignored("there is no logo")),
-    ("udp", "enabled", MapsTo("udp.enabled", Unchanged)),
-    (
-        "udp",
-        "bind-address",
-        MapsTo("udp.bind_address", SocketAddress),
-    ),
-    ("udp", "database", MapsTo("udp.database", Unchanged)),
-    (
-        "udp",
-        "retention-policy",
-        MapsTo("udp.retention_policy", Unchanged),
-    ),
-    ("udp", "batch-size", MapsTo("udp.batch_size", Unchanged)),
-    (
-        "udp",
-        "batch-pending",
-        MapsTo("udp.batch_pending", Unchanged),
-    ),
-    (
-        "udp",
-        "batch-timeout",
-        MapsTo("udp.batch_timeout", DurationText),
-    ),
-    ("udp", "read-buffer", MapsTo("udp.read_buffer", Unchanged)),
-    ("udp", "precision", MapsTo("udp.precision", Unchanged)),
-    ("udp", "writers", Ignored(AUTOMATIC)),
-    (
-        "udp",
-        "udp-payload-size",
-        Ignored("datagrams of any size are accepted"),
-    ),
     (
         "continuous_queries",
         "enabled",
@@ -428,4 +429,44 @@ pub const RULES: &[(&str, &str, ConversionRule)] = &[
     ),
     ("ifql", "*", Ignored("Flux is not supported")),
     ("flux-controller", "*", Ignored("Flux is not supported")),
+];
+
+#[rustfmt::skip]
+const LISTENER_RULES: &[Rule] = &[
+    ("udp", "enabled", MapsTo("udp.enabled", Unchanged)),
+    ("udp", "bind-address", MapsTo("udp.bind_address", SocketAddress)),
+    ("udp", "database", MapsTo("udp.database", NonEmpty)),
+    ("udp", "retention-policy", MapsTo("udp.retention_policy", Unchanged)),
+    ("udp", "batch-size", MapsTo("udp.batch_size", Limit)),
+    ("udp", "batch-pending", MapsTo("udp.batch_pending", Limit)),
+    ("udp", "batch-timeout", MapsTo("udp.batch_timeout", DurationText)),
+    ("udp", "precision", MapsTo("udp.precision", Unchanged)),
+    ("udp", "read-buffer", MapsTo("udp.read_buffer", Unchanged)),
+    ("udp", "writers", Ignored(AUTOMATIC)),
+    ("udp", "udp-payload-size", Ignored("datagrams of any size are accepted")),
+    ("graphite", "enabled", MapsTo("graphite.enabled", Unchanged)),
+    ("graphite", "bind-address", MapsTo("graphite.bind_address", SocketAddress)),
+    ("graphite", "database", MapsTo("graphite.database", NonEmpty)),
+    ("graphite", "retention-policy", MapsTo("graphite.retention_policy", Unchanged)),
+    ("graphite", "batch-size", MapsTo("graphite.batch_size", Limit)),
+    ("graphite", "batch-pending", MapsTo("graphite.batch_pending", Limit)),
+    ("graphite", "batch-timeout", MapsTo("graphite.batch_timeout", DurationText)),
+    ("graphite", "protocol", MapsTo("graphite.protocol", NonEmpty)),
+    ("graphite", "separator", MapsTo("graphite.separator", NonEmpty)),
+    ("graphite", "tags", MapsTo("graphite.tags", List)),
+    ("graphite", "templates", MapsTo("graphite.templates", List)),
+    ("graphite", "udp-read-buffer", MapsTo("graphite.read_buffer", Unchanged)),
+    ("graphite", "consistency-level", Ignored("InfluxDB ignores it too")),
+    ("collectd", "enabled", MapsTo("collectd.enabled", Unchanged)),
+    ("collectd", "bind-address", MapsTo("collectd.bind_address", SocketAddress)),
+    ("collectd", "database", MapsTo("collectd.database", NonEmpty)),
+    ("collectd", "retention-policy", MapsTo("collectd.retention_policy", Unchanged)),
+    ("collectd", "batch-size", MapsTo("collectd.batch_size", Limit)),
+    ("collectd", "batch-pending", MapsTo("collectd.batch_pending", Limit)),
+    ("collectd", "batch-timeout", MapsTo("collectd.batch_timeout", DurationText)),
+    ("collectd", "read-buffer", MapsTo("collectd.read_buffer", Unchanged)),
+    ("collectd", "typesdb", MapsTo("collectd.typesdb", NonEmpty)),
+    ("collectd", "security-level", MapsTo("collectd.security_level", NonEmpty)),
+    ("collectd", "auth-file", MapsTo("collectd.auth_file", NonEmpty)),
+    ("collectd", "parse-multivalue-plugin", MapsTo("collectd.parse_multivalue_plugin", NonEmpty)),
 ];

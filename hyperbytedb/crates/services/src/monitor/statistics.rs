@@ -1,12 +1,15 @@
 //! Counters since startup, under InfluxDB's names.
 
 use std::net::SocketAddr;
-use std::sync::OnceLock;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::Mutex;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell};
 use storage::{Engine, EngineStatus};
+
+use super::listeners::{ListenerProtocol, ListenerStatistics};
 
 /// A counter, or a gauge of the current state.
 #[derive(Debug, Default)]
@@ -66,8 +69,26 @@ pub struct Statistics {
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
-    pub udp: UdpStatistics,
     pub subscriptions: SubscriptionStatistics,
+    listeners: Mutex<Vec<Arc<ListenerStatistics>>>,
+}
+
+impl Statistics {
+    /// Registers a listener and returns its counters.
+    pub fn add_listener(
+        &self,
+        protocol: ListenerProtocol,
+        transport: &'static str,
+        address: SocketAddr,
+    ) -> Arc<ListenerStatistics> {
+        let listener = Arc::new(ListenerStatistics::new(protocol, transport, address));
+        self.listeners.lock().push(listener.clone());
+        listener
+    }
+
+    pub(super) fn listeners(&self) -> Vec<Arc<ListenerStatistics>> {
+        self.listeners.lock().clone()
+    }
 }
 
 /// Deliveries to subscribers.
@@ -83,51 +104,6 @@ impl SubscriptionStatistics {
     /// Counts points that will not be delivered.
     pub fn record_lost(&self, points: u64) {
         self.points_lost.add(points);
-    }
-}
-
-/// Points received over UDP.
-#[derive(Debug, Default)]
-pub struct UdpStatistics {
-    /// The address of the listener, if there is one.
-    address: OnceLock<SocketAddr>,
-    pub bytes_received: Counter,
-    pub points_received: Counter,
-    /// Lines that could not be parsed.
-    pub parse_failed: Counter,
-    pub read_failed: Counter,
-    pub batches_written: Counter,
-    pub batches_failed: Counter,
-    /// Batches waiting to be written.
-    pub batches_waiting: Counter,
-    pub points_written: Counter,
-    pub points_dropped: Counter,
-}
-
-impl UdpStatistics {
-    /// Records the address of the listener.
-    pub fn set_address(&self, address: SocketAddr) {
-        // A process has at most one UDP listener.
-        let _already_set = self.address.set(address);
-    }
-
-    fn group(&self) -> Option<StatisticsGroup> {
-        let address = self.address.get()?;
-        let mut group = StatisticsGroup::new(
-            "udp",
-            vec![
-                ("batchesTx", self.batches_written.get()),
-                ("batchesTxFail", self.batches_failed.get()),
-                ("bytesRx", self.bytes_received.get()),
-                ("pointsDropped", self.points_dropped.get()),
-                ("pointsParseFail", self.parse_failed.get()),
-                ("pointsRx", self.points_received.get()),
-                ("pointsTx", self.points_written.get()),
-                ("readFail", self.read_failed.get()),
-            ],
-        );
-        group.tags.push(("bind", address.to_string()));
-        Some(group)
     }
 }
 
@@ -166,7 +142,7 @@ impl StatisticsGroup {
 }
 
 /// All groups, in InfluxDB's order: process, queries, databases, writes, subscriptions, continuous queries, groups
-/// specific to this engine, HTTP, UDP.
+/// specific to this engine, HTTP, listeners.
 #[must_use]
 pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup> {
     let stats = statistics;
@@ -220,7 +196,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
     ));
     groups.extend(background_groups(&engine.status()));
     groups.push(StatisticsGroup::new("httpd", http_values(stats)));
-    groups.extend(stats.udp.group());
+    groups.extend(stats.listeners().iter().map(|listener| listener.group()));
     groups
 }
 
@@ -310,8 +286,14 @@ fn database_groups(engine: &Engine) -> Vec<StatisticsGroup> {
 /// The resident memory of the process, or 0 if the system does not report it.
 #[must_use]
 pub fn resident_bytes() -> u64 {
+    process_status_bytes("VmRSS:")
+}
+
+/// The size that follows `label` in `/proc/self/status`, or 0 if the system does not report it.
+#[must_use]
+pub fn process_status_bytes(label: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let line = status.lines().find_map(|line| line.strip_prefix(label));
     let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
     kilobytes.unwrap_or(0) * 1024
 }

@@ -7,7 +7,7 @@ use super::diagnostics::Diagnostics;
 use super::statistics::{Statistics, collect, resident_bytes};
 
 /// Builds the whole document: `system`, `cmdline`, `memstats`, and one member for each group of counters. A group's key
-/// is its name, followed by the value of its first tag if it has one, as in `database:telegraf`.
+/// is its name, followed by the values of its tags, as in `database:telegraf`.
 #[must_use]
 pub fn debug_vars(statistics: &Statistics, engine: &Engine, diagnostics: &Diagnostics) -> Value {
     let mut document = Map::new();
@@ -38,10 +38,12 @@ pub fn debug_vars(statistics: &Statistics, engine: &Engine, diagnostics: &Diagno
             .iter()
             .map(|(name, value)| ((*name).to_string(), json!(value)))
             .collect();
-        let key = match group.tags.first() {
-            Some((_, value)) => format!("{}:{value}", group.name),
-            None => group.name.to_string(),
-        };
+        let tag_values = group.tags.iter().map(|(_, value)| value.as_str());
+        let key = [group.name]
+            .into_iter()
+            .chain(tag_values)
+            .collect::<Vec<_>>()
+            .join(":");
         let body = json!({ "name": group.name, "tags": tags, "values": values });
         document.insert(key, body);
     }

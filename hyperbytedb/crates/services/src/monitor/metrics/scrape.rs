@@ -9,7 +9,7 @@ use metrics_exporter_prometheus::PrometheusHandle;
 use storage::{ContentStats, Engine, EngineStatus};
 
 use crate::monitor::statistics::resident_bytes;
-use crate::monitor::{Diagnostics, Statistics};
+use crate::monitor::{Counter, Diagnostics, ListenerProtocol, ListenerStatistics, Statistics};
 use crate::statement_summary::StatementRecorder;
 
 /// The names of the metrics that are read at scrape time.
@@ -74,6 +74,14 @@ pub(super) mod names {
     pub const SUBSCRIPTION_POINTS: &str = "hyperbytedb_subscription_points_total";
     pub const SUBSCRIPTION_LOST: &str = "hyperbytedb_subscription_points_lost_total";
     pub const SUBSCRIPTION_FAILURES: &str = "hyperbytedb_subscription_failures_total";
+    pub const LISTENER_BYTES: &str = "hyperbytedb_listener_received_bytes_total";
+    pub const LISTENER_REJECTED: &str = "hyperbytedb_listener_rejected_total";
+    pub const LISTENER_POINTS: &str = "hyperbytedb_listener_points_total";
+    pub const LISTENER_WRITTEN: &str = "hyperbytedb_listener_points_written_total";
+    pub const LISTENER_DROPPED: &str = "hyperbytedb_listener_points_dropped_total";
+    pub const LISTENER_WAITING: &str = "hyperbytedb_listener_batches_waiting";
+    pub const LISTENER_CONNECTIONS: &str = "hyperbytedb_listener_connections";
+    pub const LISTENER_EVICTED: &str = "hyperbytedb_listener_connections_evicted_total";
     pub const UDP_BYTES: &str = "hyperbytedb_udp_received_bytes_total";
     pub const UDP_POINTS: &str = "hyperbytedb_udp_points_total";
     pub const UDP_DROPPED: &str = "hyperbytedb_udp_points_dropped_total";
@@ -165,9 +173,6 @@ fn update_counters(stats: &Statistics) {
         ),
         (names::SUBSCRIPTION_LOST, &stats.subscriptions.points_lost),
         (names::SUBSCRIPTION_FAILURES, &stats.subscriptions.failures),
-        (names::UDP_BYTES, &stats.udp.bytes_received),
-        (names::UDP_POINTS, &stats.udp.points_received),
-        (names::UDP_DROPPED, &stats.udp.points_dropped),
     ] {
         counter!(name).absolute(value.get());
     }
@@ -175,7 +180,41 @@ fn update_counters(stats: &Statistics) {
     counter!(names::CQ_RUNS).absolute(runs);
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
     gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
-    set_gauge(names::UDP_WAITING, stats.udp.batches_waiting.get());
+    update_listener_metrics(&stats.listeners());
+}
+
+fn update_listener_metrics(listeners: &[Arc<ListenerStatistics>]) {
+    for listener in listeners {
+        let labels = [
+            ("protocol", listener.protocol.name().to_string()),
+            ("address", listener.url()),
+        ];
+        for (name, value) in [
+            (names::LISTENER_BYTES, &listener.bytes_received),
+            (names::LISTENER_REJECTED, &listener.parse_failed),
+            (names::LISTENER_POINTS, &listener.points_received),
+            (names::LISTENER_WRITTEN, &listener.points_written),
+            (names::LISTENER_DROPPED, &listener.points_dropped),
+            (names::LISTENER_EVICTED, &listener.connections_evicted),
+        ] {
+            counter!(name, &labels).absolute(value.get());
+        }
+        for (name, value) in [
+            (names::LISTENER_WAITING, &listener.batches_waiting),
+            (names::LISTENER_CONNECTIONS, &listener.connections_open),
+        ] {
+            gauge!(name, &labels).set(value.get() as f64);
+        }
+    }
+    let udp_sum = |counter: fn(&ListenerStatistics) -> &Counter| {
+        let all = listeners.iter();
+        let udp = all.filter(|listener| listener.protocol == ListenerProtocol::LineProtocol);
+        udp.map(|listener| counter(listener).get()).sum()
+    };
+    counter!(names::UDP_BYTES).absolute(udp_sum(|udp| &udp.bytes_received));
+    counter!(names::UDP_POINTS).absolute(udp_sum(|udp| &udp.points_received));
+    counter!(names::UDP_DROPPED).absolute(udp_sum(|udp| &udp.points_dropped));
+    set_gauge(names::UDP_WAITING, udp_sum(|udp| &udp.batches_waiting));
 }
 
 fn update_engine_metrics(status: &EngineStatus) {

@@ -43,6 +43,8 @@ const BYTES_BUCKETS: &[f64] = &[
 ];
 const ENTRIES_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 512.0];
 
+const LISTENER_LABELS: &[&str] = &["protocol", "address"];
+
 const fn counter(name: &'static str, help: &'static str) -> Metric {
     metric(name, MetricKind::Counter, &[], help)
 }
@@ -124,6 +126,10 @@ pub const METRICS: &[Metric] = &[
     gauge(
         layers::HTTP_WAITING,
         "HTTP requests queued because the concurrency limit is reached.",
+    ),
+    counter(
+        layers::ACCESS_LOG_DROPPED,
+        "Lines of the access log that were lost because its disk was too slow or full.",
     ),
     metric(
         layers::HTTP_REJECTED,
@@ -476,22 +482,75 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         names::SUBSCRIPTION_LOST,
-        "Points not delivered to a subscription destination, because it rejected them or was unreachable for too \
-         long.",
+        "Points not delivered to a subscription destination, for any reason; the log names it.",
     ),
     counter(
         names::SUBSCRIPTION_FAILURES,
         "Failed requests to subscription destinations.",
     ),
-    counter(names::UDP_BYTES, "Bytes received over UDP."),
-    counter(names::UDP_POINTS, "Points received over UDP."),
+    metric(
+        names::LISTENER_BYTES,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Bytes that a UDP, Graphite or collectd listener has received.",
+    ),
+    metric(
+        names::LISTENER_REJECTED,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Lines, value lists or datagrams that were malformed, too long or not authorized.",
+    ),
+    metric(
+        names::LISTENER_POINTS,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Points that a listener has parsed.",
+    ),
+    metric(
+        names::LISTENER_WRITTEN,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Points that a listener has stored.",
+    ),
+    metric(
+        names::LISTENER_DROPPED,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Points that a listener has parsed but not stored.",
+    ),
+    metric(
+        names::LISTENER_WAITING,
+        MetricKind::Gauge,
+        LISTENER_LABELS,
+        "Batches waiting to be written. The limit is the key `batch_pending` of the listener.",
+    ),
+    metric(
+        names::LISTENER_CONNECTIONS,
+        MetricKind::Gauge,
+        LISTENER_LABELS,
+        "Open TCP connections. The maximum is `graphite.max_connections`.",
+    ),
+    metric(
+        names::LISTENER_EVICTED,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "TCP connections that were closed to make room for new ones.",
+    ),
+    counter(
+        names::UDP_BYTES,
+        "Bytes received by all `[[udp]]` listeners.",
+    ),
+    counter(
+        names::UDP_POINTS,
+        "Points received by all `[[udp]]` listeners.",
+    ),
     counter(
         names::UDP_DROPPED,
-        "Points received over UDP that were not stored.",
+        "Points received by all `[[udp]]` listeners that were not stored.",
     ),
     gauge(
         names::UDP_WAITING,
-        "UDP batches waiting to be written. The maximum is `udp.batch_pending`.",
+        "Batches of all `[[udp]]` listeners that are waiting to be written.",
     ),
 ];
 

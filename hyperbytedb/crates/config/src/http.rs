@@ -1,0 +1,77 @@
+//! The keys for the Unix socket's permissions, additional response headers and the access log.
+
+use super::Config;
+use super::keys::Server;
+
+/// Headers that describe how a response is transferred. A fixed value would corrupt responses.
+const FRAMING_HEADERS: [&str; 7] = [
+    "connection",
+    "content-encoding",
+    "content-length",
+    "keep-alive",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+
+impl Server {
+    /// The mode of the Unix socket; `None` if the key is invalid, which loading the configuration rules out.
+    #[must_use]
+    pub fn unix_socket_mode(&self) -> Option<u32> {
+        let text = &self.unix_socket_permissions;
+        let mode = u32::from_str_radix(text, 8).ok()?;
+        (mode <= 0o777 && !text.starts_with('+')).then_some(mode)
+    }
+}
+
+/// Returns true for a status such as `503`, or a class such as `5xx` or `50x`.
+fn is_status_filter(filter: &str) -> bool {
+    let digits = filter.trim_end_matches(['x', 'X']);
+    filter.len() == 3
+        && digits.starts_with(['1', '2', '3', '4', '5'])
+        && digits.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn is_header_name(name: &str) -> bool {
+    let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
+    !name.is_empty() && name.bytes().all(is_token)
+}
+
+/// Reports invalid values.
+pub fn check_http(config: &Config, check: &mut impl FnMut(bool, String)) {
+    let server = &config.server;
+    check(
+        !server.unix_socket_enabled || !server.unix_socket_path.is_empty(),
+        "server.unix_socket_path: must name a file".into(),
+    );
+    check(
+        server.unix_socket_mode().is_some(),
+        format!(
+            "server.unix_socket_permissions: {:?} is not an octal mode such as \"0770\"",
+            server.unix_socket_permissions
+        ),
+    );
+    // Values are left out of the messages, because they may be secrets.
+    for (name, value) in &server.response_headers {
+        check(
+            is_header_name(name),
+            format!("server.response_headers: {name:?} is not the name of a header"),
+        );
+        check(
+            !FRAMING_HEADERS.contains(&name.to_ascii_lowercase().as_str()),
+            format!("server.response_headers: {name:?} is set by the server; remove it"),
+        );
+        check(
+            !value.contains(|character: char| character.is_control() && character != '\t'),
+            format!("server.response_headers: the value of {name:?} has a control character"),
+        );
+    }
+    for filter in &config.logging.access_log_status_filters {
+        check(
+            is_status_filter(filter),
+            format!(
+                "logging.access_log_status_filters: {filter:?} is not a status such as 503 or 5xx"
+            ),
+        );
+    }
+}

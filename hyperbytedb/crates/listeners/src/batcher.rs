@@ -1,0 +1,182 @@
+//! Parses the input of a listener, and decides when its points are written.
+//!
+//! A batch is due when it is full or its first point has waited for the timeout. While the writer is busy, the batches
+//! that become due stay in one builder and are then written together, as in a group commit. The storage engine has a
+//! cost for each measurement in a write, and Graphite without templates makes a measurement of every name, so larger
+//! writes are several times cheaper exactly when the listener is behind.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::Duration;
+
+use listener_formats::{BatchBuilder, Parser};
+use points::Batch;
+use services::monitor::ListenerStatistics;
+use storage::Engine;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::Instant;
+
+use crate::ListenerSettings;
+use crate::throttle::WarningThrottle;
+use crate::writer::WriteJob;
+
+/// A batch is full once it takes this much memory, even if it has few points.
+const MAX_BATCH_BYTES: usize = 4 << 20;
+/// Batches are combined up to this size.
+const MAX_WRITE_BYTES: usize = 12 << 20;
+
+/// Batches that will be written together.
+#[derive(Default)]
+struct BatchGroup {
+    builder: BatchBuilder,
+    full_batches: usize,
+    /// The size of the builder when the last batch became full.
+    full_points: usize,
+    full_bytes: usize,
+    /// When the group is due without a full batch; `None` while it is empty.
+    deadline: Option<Instant>,
+}
+
+pub struct Batcher {
+    parser: Box<dyn Parser>,
+    batch_points: usize,
+    batch_timeout: Duration,
+    max_pending_batches: usize,
+    open_group: BatchGroup,
+    /// Groups that have reached their maximum size, oldest first, each with its number of batches.
+    closed_groups: VecDeque<(Batch, usize)>,
+    /// The number of full batches in all groups.
+    pending_batches: usize,
+    /// The source of the time for points without a timestamp.
+    engine: Arc<Engine>,
+    jobs: mpsc::UnboundedSender<WriteJob>,
+    /// Has a permit while the writer is idle, which bounds `jobs`.
+    idle_writer: Arc<Semaphore>,
+    statistics: Arc<ListenerStatistics>,
+    rejection_warnings: WarningThrottle,
+    overflow_warnings: WarningThrottle,
+}
+
+impl Batcher {
+    pub fn new(
+        settings: &ListenerSettings,
+        parser: Box<dyn Parser>,
+        engine: Arc<Engine>,
+        jobs: mpsc::UnboundedSender<WriteJob>,
+        statistics: &Arc<ListenerStatistics>,
+    ) -> Self {
+        Self {
+            parser,
+            batch_points: settings.batch_points,
+            batch_timeout: settings.batch_timeout,
+            max_pending_batches: settings.max_pending_batches,
+            open_group: BatchGroup::default(),
+            closed_groups: VecDeque::new(),
+            pending_batches: 0,
+            engine,
+            jobs,
+            idle_writer: Arc::new(Semaphore::new(1)),
+            statistics: statistics.clone(),
+            rejection_warnings: WarningThrottle::default(),
+            overflow_warnings: WarningThrottle::default(),
+        }
+    }
+
+    /// Returns false while the maximum number of batches is waiting.
+    pub fn has_room(&self) -> bool {
+        self.pending_batches < self.max_pending_batches
+    }
+
+    /// Parses a datagram or whole lines. Invalid input is counted and skipped. Without room, so are the points.
+    pub fn add(&mut self, input: &[u8]) {
+        if !self.has_room() {
+            return self.discard(input);
+        }
+        let mut group = std::mem::take(&mut self.open_group);
+        if self.parse(input, &mut group.builder) > 0 {
+            let timeout = self.batch_timeout;
+            group
+                .deadline
+                .get_or_insert_with(|| Instant::now() + timeout);
+        }
+        let (points, bytes) = (group.builder.points(), group.builder.bytes());
+        if points - group.full_points >= self.batch_points
+            || bytes.saturating_sub(group.full_bytes) >= MAX_BATCH_BYTES
+        {
+            (group.full_points, group.full_bytes) = (points, bytes);
+            group.full_batches += 1;
+            self.set_pending_batches(self.pending_batches + 1);
+        }
+        if bytes >= MAX_WRITE_BYTES {
+            self.closed_groups
+                .push_back((group.builder.take(), group.full_batches));
+        } else {
+            self.open_group = group;
+        }
+    }
+
+    /// Waits until points are due and the writer is idle, and passes them on. It is safe to cancel.
+    pub async fn write_when_due(&mut self) {
+        if self.closed_groups.is_empty() && self.open_group.full_batches == 0 {
+            match self.open_group.deadline {
+                Some(deadline) => tokio::time::sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        }
+        self.write_oldest().await;
+    }
+
+    /// Passes all remaining points to the writer.
+    pub async fn finish(mut self) {
+        while !self.closed_groups.is_empty() || self.open_group.builder.points() > 0 {
+            self.write_oldest().await;
+        }
+    }
+
+    async fn write_oldest(&mut self) {
+        let permit = self.idle_writer.clone().acquire_owned().await;
+        let (batch, batches) = self.closed_groups.pop_front().unwrap_or_else(|| {
+            let mut group = std::mem::take(&mut self.open_group);
+            (group.builder.take(), group.full_batches)
+        });
+        self.set_pending_batches(self.pending_batches - batches);
+        let points = batch.rows() as u64;
+        let sent = permit.map(|permit| self.jobs.send(WriteJob { batch, permit }));
+        if !matches!(sent, Ok(Ok(()))) {
+            // Only a panic ends the writer early.
+            self.statistics.points_dropped.add(points);
+        }
+    }
+
+    fn set_pending_batches(&mut self, batches: usize) {
+        self.pending_batches = batches;
+        self.statistics.batches_waiting.set(batches as u64);
+    }
+
+    fn discard(&mut self, input: &[u8]) {
+        let points = self.parse(input, &mut BatchBuilder::default());
+        let listener = &self.statistics;
+        listener.points_dropped.add(points);
+        if points > 0 && self.overflow_warnings.allows() {
+            tracing::warn!(%listener, "dropping points, because storage is behind; raise batch_pending to absorb bursts");
+        }
+    }
+
+    /// Returns the number of points added to `builder`.
+    fn parse(&mut self, input: &[u8], builder: &mut BatchBuilder) -> u64 {
+        let points_before = builder.points();
+        let report = self.parser.parse(input, self.engine.now_ns(), builder);
+        let points = (builder.points() - points_before) as u64;
+        let (listener, invalid_points) = (&self.statistics, report.dropped_points as u64);
+        listener.points_received.add(points + invalid_points);
+        listener.points_invalid.add(invalid_points);
+        listener.points_dropped.add(invalid_points);
+        listener.parse_failed.add(report.rejected as u64);
+        if let Some(reason) = report.first_error
+            && self.rejection_warnings.allows()
+        {
+            tracing::warn!(%listener, reason, "input skipped; SHOW STATS counts it");
+        }
+        points
+    }
+}

@@ -1,0 +1,187 @@
+//! Stores the batches of a listener, and creates its database.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use auth::Identity;
+use points::Batch;
+use replication::{ReplicationError, SchemaChanger};
+use services::monitor::ListenerStatistics;
+use services::write::{WriteDestination, WriteError, WriteService};
+use storage::{Engine, OldNamePolicy, PolicyChange, SchemaChange, StorageError};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+
+use crate::throttle::WarningThrottle;
+
+const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// The number of attempts for a batch whose database or policy is being changed by someone else.
+const MAX_SCHEMA_ATTEMPTS: usize = 3;
+
+/// Where the points of a listener go.
+#[derive(Debug, Clone)]
+pub struct Destination {
+    /// Created if it does not exist.
+    pub database: String,
+    /// `None` for the default policy.
+    pub policy: Option<String>,
+    /// Create the policy if it does not exist.
+    pub creates_policy: bool,
+}
+
+/// The services through which listeners write.
+#[derive(Clone)]
+pub struct WriteBackend {
+    pub engine: Arc<Engine>,
+    pub schema_changer: SchemaChanger,
+    pub write: WriteService,
+}
+
+pub struct WriteJob {
+    pub batch: Batch,
+    /// Released when the writer can take the next job.
+    pub permit: OwnedSemaphorePermit,
+}
+
+/// What to do with a batch that was not stored.
+enum Recovery {
+    /// The node is busy, or cut off from its cluster. An HTTP client would get 503 and try again.
+    Wait,
+    /// The database or policy was created or dropped concurrently.
+    RereadSchema,
+    None,
+}
+
+impl Recovery {
+    fn after(error: &WriteError) -> Self {
+        match error {
+            WriteError::Storage(error)
+            | WriteError::Replication(ReplicationError::Storage(error)) => match error {
+                StorageError::WriteBufferFull { .. } | StorageError::DiskFull(_) => Self::Wait,
+                StorageError::DatabaseNotFound(_)
+                | StorageError::DatabaseReplaced(_)
+                | StorageError::PolicyConflict
+                | StorageError::PolicyNotDefault => Self::RereadSchema,
+                _ => Self::None,
+            },
+            WriteError::Replication(
+                ReplicationError::ReplicatorDown { .. }
+                | ReplicationError::Unavailable(_)
+                | ReplicationError::Syncing { .. }
+                | ReplicationError::OutcomeUnknown(_),
+            ) => Self::Wait,
+            WriteError::Replication(ReplicationError::Rejected(_)) => Self::RereadSchema,
+            _ => Self::None,
+        }
+    }
+}
+
+pub struct BatchWriter {
+    destination: Destination,
+    backend: WriteBackend,
+    statistics: Arc<ListenerStatistics>,
+    retry_warnings: WarningThrottle,
+    loss_warnings: WarningThrottle,
+}
+
+impl BatchWriter {
+    pub fn new(
+        destination: Destination,
+        backend: WriteBackend,
+        statistics: Arc<ListenerStatistics>,
+    ) -> Self {
+        Self {
+            destination,
+            backend,
+            statistics,
+            retry_warnings: WarningThrottle::default(),
+            loss_warnings: WarningThrottle::default(),
+        }
+    }
+
+    pub async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<WriteJob>) {
+        while let Some(WriteJob { batch, permit }) = jobs.recv().await {
+            let result = self.store_with_retries(&batch).await;
+            self.record(batch.rows() as u64, result);
+            drop(permit);
+        }
+    }
+
+    async fn store_with_retries(&mut self, batch: &Batch) -> Result<(), WriteError> {
+        let mut schema_attempts = 1;
+        loop {
+            let Err(error) = self.store(batch.clone()).await else {
+                return Ok(());
+            };
+            match Recovery::after(&error) {
+                Recovery::Wait if self.retry_warnings.allows() => {
+                    tracing::warn!(listener = %self.statistics, %error, "cannot store a batch yet; retrying");
+                }
+                Recovery::Wait => {}
+                Recovery::RereadSchema if schema_attempts < MAX_SCHEMA_ATTEMPTS => {
+                    schema_attempts += 1;
+                }
+                Recovery::RereadSchema | Recovery::None => return Err(error),
+            }
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn store(&self, batch: Batch) -> Result<(), WriteError> {
+        if let Some(change) = self.missing_schema() {
+            let schema_changer = self.backend.schema_changer.clone();
+            let task = tokio::task::spawn_blocking(move || schema_changer.apply(&change));
+            task.await.map_err(|_| WriteError::Interrupted)??;
+        }
+        let Destination {
+            database, policy, ..
+        } = self.destination.clone();
+        let destination = WriteDestination::new(database, policy, OldNamePolicy::Forward);
+        let write = &self.backend.write;
+        write.store(Identity::Server, destination, batch).await
+    }
+
+    /// The change that creates the database or the policy, if one is missing.
+    fn missing_schema(&self) -> Option<SchemaChange> {
+        let destination = &self.destination;
+        let policy = destination.policy.as_ref();
+        let policy = policy.filter(|_| destination.creates_policy);
+        let now_ns = self.backend.engine.now_ns();
+        self.backend.engine.with_schema(|schema| {
+            let Ok(database) = schema.write_target(&destination.database, now_ns) else {
+                return Some(SchemaChange::CreateDatabase {
+                    name: destination.database.clone(),
+                    policy: policy.map(|name| (name.clone(), PolicyChange::default())),
+                });
+            };
+            let missing = policy.filter(|name| database.policy(Some(name)).is_err())?;
+            // Unlike in InfluxDB it does not become the default, which would hide the existing data from queries.
+            Some(SchemaChange::CreatePolicy {
+                database: database.name.clone(),
+                name: missing.clone(),
+                policy: PolicyChange::default(),
+            })
+        })
+    }
+
+    fn record(&mut self, points: u64, result: Result<(), WriteError>) {
+        let listener = &self.statistics;
+        let (batches, dropped) = match &result {
+            // With too few nodes, this one has stored the batch and goes on replicating it.
+            Ok(()) | Err(WriteError::Replication(ReplicationError::TooFewNodes { .. })) => {
+                (&listener.batches_written, 0)
+            }
+            Err(WriteError::Partial { rejected, .. }) => {
+                (&listener.batches_written, points.min(*rejected as u64))
+            }
+            Err(_) => (&listener.batches_failed, points),
+        };
+        batches.add(1);
+        listener.points_written.add(points - dropped);
+        listener.points_dropped.add(dropped);
+        if let Err(error) = result
+            && self.loss_warnings.allows()
+        {
+            tracing::warn!(%listener, %error, dropped, "a batch was not stored completely");
+        }
+    }
+}
