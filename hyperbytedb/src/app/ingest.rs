@@ -1,0 +1,99 @@
+//! Binds the configured UDP, Graphite and collectd listeners.
+
+use config::{Config, ListenerKeys, ListenerSection};
+use http_server::server::raise_open_file_limit;
+use listener_formats::collectd::CollectdParser;
+use listener_formats::{LineProtocolParser, Parser};
+use listeners::{Destination, Listener, ListenerSettings, TcpLimits};
+use points::Precision;
+use services::monitor::{ListenerProtocol, Statistics};
+
+use super::AppError;
+
+/// All Graphite connections together get this fraction of the open file limit. It comes out of the quarter that HTTP
+/// leaves to the storage engine.
+const OPEN_FILES_DIVISOR: usize = 12;
+
+/// Binds every enabled listener.
+pub async fn bind_listeners(
+    config: &Config,
+    statistics: &Statistics,
+) -> Result<Vec<Listener>, AppError> {
+    let graphite = config.graphite.iter();
+    let tcp_listeners = graphite.filter(|section| section.enabled && section.uses_tcp());
+    let open_files = raise_open_file_limit() / OPEN_FILES_DIVISOR / tcp_listeners.count().max(1);
+    let mut listeners = Vec::new();
+    for (keys, section) in config.listeners() {
+        let parser = parser(config, section).map_err(|reason| AppError::Listener {
+            section: keys.path.clone(),
+            reason,
+        })?;
+        let settings = settings(&keys, section, open_files.max(1));
+        let transport = settings.tcp.map_or("udp", |_| "tcp");
+        let address = format!(
+            "{transport}://{} ({}.bind_address)",
+            settings.address, keys.path
+        );
+        let listener = Listener::bind(settings, parser, statistics).await;
+        listeners.push(listener.map_err(|error| AppError::Listen { address, error })?);
+    }
+    Ok(listeners)
+}
+
+fn parser(
+    config: &Config,
+    section: ListenerSection<'_>,
+) -> Result<Box<dyn Parser>, Box<dyn std::error::Error + Send + Sync>> {
+    Ok(match section {
+        ListenerSection::Udp(udp) => Box::new(LineProtocolParser {
+            precision: Precision::parse(&udp.precision)?,
+            allow_unsigned: config.write.unsigned_integers,
+        }),
+        ListenerSection::Graphite(graphite) => Box::new(graphite.parser()?),
+        ListenerSection::Collectd(collectd) => {
+            Box::new(CollectdParser::open(&collectd.options()?)?)
+        }
+    })
+}
+
+fn settings(
+    keys: &ListenerKeys<'_>,
+    section: ListenerSection<'_>,
+    open_files: usize,
+) -> ListenerSettings {
+    let (protocol, tcp) = match section {
+        ListenerSection::Udp(_) => (ListenerProtocol::LineProtocol, None),
+        ListenerSection::Collectd(_) => (ListenerProtocol::Collectd, None),
+        ListenerSection::Graphite(graphite) => {
+            let limits = graphite.uses_tcp().then(|| {
+                if open_files < graphite.max_connections {
+                    let (section, connections) = (&keys.path, open_files);
+                    tracing::warn!(
+                        connections,
+                        "{section}.max_connections: reduced because of the open file limit"
+                    );
+                }
+                TcpLimits {
+                    max_connections: graphite.max_connections.min(open_files),
+                    max_line_bytes: graphite.max_line_bytes,
+                }
+            });
+            (ListenerProtocol::Graphite, limits)
+        }
+    };
+    ListenerSettings {
+        protocol,
+        address: keys.bind_address.to_string(),
+        tcp,
+        read_buffer_bytes: keys.read_buffer,
+        destination: Destination {
+            database: keys.database.to_string(),
+            policy: Some(keys.retention_policy.to_string()).filter(|name| !name.is_empty()),
+            // As in InfluxDB. Users of the other listeners create the policy themselves, with its duration.
+            creates_policy: protocol == ListenerProtocol::Graphite,
+        },
+        batch_points: keys.batch_size,
+        batch_timeout: keys.batch_timeout().unwrap_or_default(),
+        max_pending_batches: keys.batch_pending,
+    }
+}
