@@ -1,6 +1,8 @@
 //! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crates [`commands`],
 //! [`import`] and [`migrate`].
 
+mod aliases;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,21 +15,25 @@ use client::output::{EXIT_MISCONFIGURED, fail, print, print_json, report_outcome
 use commands::compact::CompactCommand;
 use commands::inspect::InspectCommand;
 use commands::{
-    backup, check, cluster, compact, convert, demo, doctor, export, files, health, inspect, manual,
-    query, restore,
+    backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
+    inspect, manual, query, restore,
 };
 use config::Config;
 use daemon::private_files::{make_private, set_private_umask};
+use http_server::layers::VERSION;
 use observability::secrets::redact_url;
 
-use crate::app::{App, AppError};
+use self::aliases::InfluxProgram;
+use crate::app::{App, AppError, influxdb_volume};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB 1.x's programs.";
+
 /// A time-series database that speaks InfluxDB 1.x.
 #[derive(Debug, Parser)]
-#[command(name = "hyperbytedb", version)]
+#[command(name = "hyperbytedb", version, after_help = INFLUX_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -58,6 +64,7 @@ enum Command {
     Import(import::ImportCommand),
     Write(import::WriteCommand),
     Migrate(migrate::MigrateCommand),
+    MigrateVolume(influxdb_volume::MigrateVolumeCommand),
     Shadow(migrate::ShadowCommand),
     Doctor(doctor::DoctorCommand),
     Demo(demo::DemoCommand),
@@ -184,6 +191,17 @@ fn command_with_default_url((url, certificate): (String, Option<String>)) -> cla
 /// Runs the command given on the command line.
 #[must_use]
 pub fn run() -> ExitCode {
+    let command_line: Vec<_> = std::env::args_os().collect();
+    match InfluxProgram::detect(&command_line) {
+        Some((InfluxProgram::Client, arguments)) => influx::run(arguments, VERSION),
+        Some((InfluxProgram::Server, arguments)) => {
+            influxd::run(arguments, VERSION, serve_from_environment)
+        }
+        None => run_subcommand(),
+    }
+}
+
+fn run_subcommand() -> ExitCode {
     let arguments = parse();
     // These two commands keep the default umask, because other users must be able to read what they write: manual
     // pages, and a configuration file for the account that runs the service.
@@ -225,7 +243,7 @@ pub fn run() -> ExitCode {
         }
         _ => {}
     }
-    let (config, warnings) = match config::load_with_warnings(config) {
+    let (config, warnings, limits) = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
         Err(error) => {
             let _failed = fail(&error);
@@ -251,20 +269,38 @@ pub fn run() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
+        Some(Command::MigrateVolume(command)) => command.run(&config),
         Some(Command::Health(health)) => health::run(&health, &config),
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, &config),
         Some(Command::Restore(restore)) => restore::run(&restore, &config),
         Some(Command::Recover(recover)) => restore::run_recover(&recover, &config),
-        _ => serve(config, &warnings),
+        _ => serve(config, &warnings, &limits),
     }
 }
 
-fn serve(config: Config, warnings: &[String]) -> ExitCode {
+fn serve_from_environment() -> ExitCode {
+    match config::load_with_warnings(None) {
+        Ok((config, warnings, limits)) => serve(config, &warnings, &limits),
+        Err(error) => report_outcome(Err::<(), _>(error)),
+    }
+}
+
+fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) -> ExitCode {
+    let is_small = config.memory().is_small();
+    let restart = is_small.then(services::memory::restart_with_low_memory_allocator);
     if let Err(error) = observability::tracing::init(&config.tracing()) {
         return fail(&error);
     }
+    tracing::info!("{limits}");
+    if let Some(Err(error)) = restart {
+        tracing::warn!(%error, "cannot apply the allocator settings for small machines");
+    }
     for warning in warnings {
         tracing::warn!("{warning}");
+    }
+    let influxdb_conf = std::env::var_os("INFLUXDB_CONFIG_PATH").map(PathBuf::from);
+    if let Err(error) = influxdb_volume::check(&config, influxdb_conf.as_deref()) {
+        return fail(&error);
     }
     if let Err(reason) = check::check_write_access(&config) {
         return fail(&reason);

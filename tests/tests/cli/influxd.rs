@@ -1,1 +1,270 @@
-//! To be written.
+//! The program under the name `influxd`.
+
+use std::fs;
+use std::process::Command;
+use std::time::Duration;
+
+use process_tests::https::SelfSignedCert;
+use process_tests::{Client, InfluxDb, Node, Sandbox, binary, tools, wait};
+use serde_json::{Value, json};
+
+use crate::influx::{assert_failure, link};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// A command in the environment of the node's container.
+fn influxd(sandbox: &Sandbox, node: &Node, arguments: &str) -> Command {
+    let mut command = sandbox.command_for(&link(sandbox, "influxd"), &[]);
+    command.env("INFLUXDB_HTTP_BIND_ADDRESS", node.address());
+    // An explicit file keeps the command from looking at process 1 of the machine that runs the tests.
+    let (subcommand, flags) = arguments.split_once(' ').unwrap();
+    command
+        .args([subcommand, "-config", "/dev/null"])
+        .args(flags.split(' '));
+    command
+}
+
+fn values(node: &Node, database: &str) -> Value {
+    json!(node.client().rows(database, "SELECT * FROM m"))
+}
+
+fn databases(node: &Node) -> Vec<String> {
+    let rows = node.client().rows("", "SHOW DATABASES");
+    let mut names: Vec<String> = rows
+        .iter()
+        .map(|row| row[0].as_str().unwrap().to_string())
+        .collect();
+    names.retain(|name| name != "_internal");
+    names.sort();
+    names
+}
+
+/// Writes an `influxdb.conf` with the given keys in `[http]`, and returns the node's address.
+fn write_influxdb_conf(sandbox: &Sandbox, http_keys: &str) -> String {
+    let address = tools::free_address();
+    let text = format!("[http]\nbind-address = '{address}'\n{http_keys}");
+    fs::write(sandbox.path().join("influxdb.conf"), text).unwrap();
+    address
+}
+
+#[test]
+fn every_form_of_the_run_command_applies_the_config_file() {
+    let sandbox = Sandbox::new();
+    for (program, arguments) in [
+        (link(&sandbox, "influxd"), "-config influxdb.conf"),
+        (binary::hyperbytedb(), "influxd run --config=influxdb.conf"),
+        (binary::hyperbytedb(), "-config influxdb.conf"),
+    ] {
+        let address = write_influxdb_conf(&sandbox, "auth-enabled = true");
+        let mut command = sandbox.command_for(&program, &[]);
+        command
+            .args(arguments.split(' '))
+            .args(["-pidfile", "run/pid"]);
+        let _node = tools::start(
+            command.env("INFLUXDB_CONFIG_PATH", "overridden"),
+            &sandbox.path().join("node.log"),
+        );
+        let client = Client::new(&format!("http://{address}"));
+        let reply = wait::until("the node responds", TIMEOUT, || {
+            client
+                .try_query("", "SHOW DATABASES")
+                .ok()
+                .filter(|reply| reply.status != 503)
+        });
+        assert!(matches!(reply.status, 401 | 403), "{}", reply.text());
+        let pid_file = sandbox.path().join("run/pid");
+        tools::run(Command::new("kill").arg(fs::read_to_string(&pid_file).unwrap()));
+        wait::until("the node removes its PID file", TIMEOUT, || {
+            (!pid_file.exists()).then_some(())
+        });
+    }
+    let config =
+        tools::run(&mut sandbox.command(&["influxd", "config", "-config", "influxdb.conf"]));
+    assert!(config.starts_with("# This is HyperbyteDB's"), "{config}");
+    assert!(config.contains("[auth]\nenabled = true"), "{config}");
+    assert!(tools::run(&mut sandbox.command(&["influxd", "version"])).starts_with("InfluxDB v1."));
+    assert!(tools::run(&mut sandbox.command(&["influxd", "help"])).contains("influxd restore"));
+}
+
+#[test]
+fn flag_without_effect_is_refused_by_name() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    for (arguments, message) in [
+        ("run -config absent.conf", "-config: absent.conf"),
+        ("run -cpuprofile f", "-cpuprofile is not"),
+        (
+            "backup -portable -start 2020-01-01T00:00:00Z b",
+            "-start is not",
+        ),
+        ("backup -since=2020-01-01T00:00:00Z b", "-since is not"),
+        ("backup -db d -rp r b", "-rp is not"),
+        ("backup b -db d", "one directory"),
+        ("restore -portable -shard 1 b", "-shard is not"),
+        ("restore -portable -newdb n b", "-newdb needs -db"),
+        ("restore -metadir m b", "-metadir is not"),
+        ("restore b", "-portable"),
+        ("upgrade x", "run, backup"),
+    ] {
+        assert_failure(&mut influxd(&sandbox, &node, arguments), 2, message);
+    }
+}
+
+#[test]
+fn restore_takes_the_newest_backup_of_each_database() {
+    let (sandbox, other_sandbox) = (Sandbox::new(), Sandbox::new());
+    let (node, other) = (sandbox.start(), other_sandbox.start());
+    let run = |node: &Node, arguments: &str| tools::run(&mut influxd(&sandbox, node, arguments));
+    let client = node.client();
+    client.run("CREATE DATABASE a; CREATE DATABASE b; CREATE DATABASE dropped");
+    client.write("dropped", "m v=0 0");
+    assert!(run(&node, "backup -portable nightly").contains("HyperbyteDB's format"));
+    client.run("DROP DATABASE dropped");
+    client.write("a", "m v=1 1");
+    run(&node, "backup -portable -host localhost:8088 nightly");
+    client.write("a", "m v=9 9");
+    client.write("b", "m v=2 2");
+    run(&node, "backup -portable -database b nightly");
+
+    other.client().run("CREATE DATABASE b");
+    assert_failure(
+        &mut influxd(&sandbox, &other, "restore -portable nightly"),
+        1,
+        "-newdb",
+    );
+    assert_eq!(databases(&other), ["b"]);
+    other.client().run("DROP DATABASE b");
+    run(
+        &node,
+        &format!("restore -portable -host {} nightly", other.address()),
+    );
+    assert_eq!(databases(&other), ["a", "b"]);
+    assert_eq!(
+        [values(&other, "a"), values(&other, "b")],
+        [json!([[1, 1]]), json!([[2, 2]])]
+    );
+
+    // The job goes on after the node was replaced.
+    other.client().write("a", "m v=3 3");
+    run(&other, "backup -portable nightly");
+    run(&other, "restore -portable -db a -newdb copy nightly");
+    assert_eq!(values(&other, "copy"), json!([[1, 1], [3, 3]]));
+    run(&other, "restore -portable -db dropped nightly");
+    assert_eq!(values(&other, "dropped"), json!([[0, 0]]));
+    assert_failure(
+        &mut influxd(&sandbox, &other, "restore -portable -db x nightly"),
+        1,
+        "no database x",
+    );
+    assert_failure(
+        &mut influxd(&sandbox, &other, "restore -portable run"),
+        1,
+        "run: No such file",
+    );
+}
+
+#[test]
+fn restore_reads_the_backups_of_influxdb() {
+    let influxdb = InfluxDb::start().unwrap();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let run = |arguments: &str| tools::run(&mut influxd(&sandbox, &node, arguments));
+    let source = influxdb.client();
+    source.run(
+        "CREATE DATABASE a; CREATE DATABASE b; CREATE USER old WITH PASSWORD 'p';
+         CREATE CONTINUOUS QUERY q ON a BEGIN SELECT max(v) INTO hourly FROM m GROUP BY time(1h) END",
+    );
+    source.write("a", "m v=1 1");
+    source.write("b", "m v=2 2");
+    influxdb.back_up(&sandbox.path().join("nightly"), None);
+    influxdb.back_up(&sandbox.path().join("legacy"), Some("b"));
+
+    run("restore -online legacy");
+    assert_eq!(databases(&node), ["b"]);
+    assert_failure(
+        &mut influxd(&sandbox, &node, "restore -portable nightly"),
+        1,
+        "already has a database b",
+    );
+    node.client().run("DROP DATABASE b");
+    run("restore -portable nightly");
+    run("restore -portable -db a -newdb copy nightly");
+    assert_eq!(databases(&node), ["a", "b", "copy"]);
+    for (database, original) in [("a", "a"), ("b", "b"), ("copy", "a")] {
+        assert_eq!(
+            values(&node, database),
+            json!(source.rows(original, "SELECT * FROM m"))
+        );
+    }
+    let queries = node
+        .client()
+        .query("", "SHOW CONTINUOUS QUERIES")
+        .to_string();
+    assert_eq!(
+        queries.matches("CREATE CONTINUOUS QUERY").count(),
+        1,
+        "{queries}"
+    );
+    assert!(node.client().rows("", "SHOW USERS").is_empty());
+
+    // The job goes on after the switch from InfluxDB.
+    node.client().write("a", "m v=3 3");
+    run("backup -portable -db a nightly");
+    run("restore -portable -db a -newdb newer nightly");
+    assert_eq!(values(&node, "newer"), json!([[1, 1], [3, 3]]));
+    run("restore -portable -db b -newdb older nightly");
+    assert_eq!(values(&node, "older"), json!([[2, 2]]));
+}
+
+#[test]
+fn backup_and_restore_use_the_tls_settings_and_administrator_of_the_container() {
+    let sandbox = Sandbox::new();
+    let tls = SelfSignedCert::new(sandbox.path());
+    let (certificate, key) = (tls.certificate.display(), tls.key.display());
+    let keys = format!(
+        "auth-enabled = true\nhttps-enabled = true\nhttps-certificate = '{certificate}'\nhttps-private-key = '{key}'"
+    );
+    write_influxdb_conf(&sandbox, &keys);
+    fs::write(sandbox.path().join("secret"), "p w\n").unwrap();
+    let in_container = |arguments: &str| {
+        let mut command = sandbox.command(&arguments.split(' ').collect::<Vec<_>>());
+        command.envs([
+            ("INFLUXDB_CONFIG_PATH", "influxdb.conf"),
+            ("INFLUXDB_DB", "d"),
+            ("INFLUXDB_ADMIN_USER", "root"),
+            ("INFLUXDB_ADMIN_PASSWORD_FILE", "secret"),
+        ]);
+        command
+    };
+    let _node = tools::start(
+        &mut in_container("influxd"),
+        &sandbox.path().join("node.log"),
+    );
+    wait::until("the node is ready", TIMEOUT, || {
+        in_container("health --ready")
+            .output()
+            .unwrap()
+            .status
+            .success()
+            .then_some(())
+    });
+    let backup = || in_container("influxd backup -portable b");
+    assert_failure(
+        backup().env_remove("INFLUXDB_ADMIN_USER"),
+        1,
+        "set INFLUX_USERNAME",
+    );
+    assert_failure(backup().env("INFLUX_USERNAME", "root"), 1, "401");
+    tools::run(&mut backup());
+    let mut restore = in_container("influxd restore -portable -db d -newdb e b");
+    restore.env_remove("INFLUXDB_ADMIN_USER");
+    tools::run(restore.envs([("INFLUX_USERNAME", "root"), ("INFLUX_PASSWORD", "p w")]));
+    assert_failure(&mut restore, 1, "already has a database e");
+
+    let influxdb = InfluxDb::start().unwrap();
+    influxdb.client().run("CREATE DATABASE old");
+    influxdb.client().write("old", "m v=1 1");
+    influxdb.back_up(&sandbox.path().join("old"), None);
+    let report = tools::run(&mut in_container("influxd restore -portable old"));
+    assert!(report.contains("equal"), "{report}");
+}

@@ -4,13 +4,13 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 use std::time::Duration;
 
-use process_tests::node::kill_and_reap;
-use process_tests::{Node, Sandbox, binary, tools, wait};
+use process_tests::{Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
+
+use crate::prompt::Terminal;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const ALL_POINTS: &str = "SELECT time, host, n FROM m ORDER BY time";
@@ -149,76 +149,18 @@ fn response_without_final_chunk_is_reported_as_incomplete() {
     server.join().unwrap();
 }
 
-/// The command, running on a pseudo-terminal.
-struct Terminal {
-    child: Child,
-    screen: PathBuf,
-    /// The number of bytes of output that [`Terminal::expect`] has passed.
-    seen: usize,
-}
-
-impl Terminal {
-    fn open(sandbox: &Sandbox, node: &Node, arguments: &[&str]) -> Self {
-        let spawn =
-            "import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
-        let screen = sandbox.path().join("screen");
-        let child = sandbox
-            .command_for(Path::new("python3"), &["-c", spawn])
-            .arg(binary::hyperbytedb())
-            .args(["sql", "--url", node.url()])
-            .args(arguments)
-            .env("TERM", "xterm")
-            .env("XDG_STATE_HOME", sandbox.path().join("state"))
-            .stdin(Stdio::piped())
-            .stdout(File::create(&screen).unwrap())
-            .spawn()
-            .unwrap();
-        Self {
-            child,
-            screen,
-            seen: 0,
-        }
-    }
-
-    /// Waits until each of the texts has appeared, in order.
-    fn expect(&mut self, texts: &[&str]) {
-        for text in texts {
-            let end = wait::until(&format!("{text:?} on the terminal"), TIMEOUT, || {
-                let screen = fs::read(&self.screen).unwrap();
-                let mut windows = screen[self.seen..].windows(text.len());
-                windows.position(|window| window == text.as_bytes())
-            });
-            self.seen += end + text.len();
-        }
-    }
-
-    fn press(&mut self, keys: &str, expected: &[&str]) {
-        let stdin = self.child.stdin.as_mut().unwrap();
-        stdin.write_all(keys.as_bytes()).unwrap();
-        self.expect(expected);
-    }
-
-    fn exit_code(&mut self) -> Option<i32> {
-        wait::until("the command exits", TIMEOUT, || {
-            self.child.try_wait().unwrap()
-        })
-        .code()
-    }
-}
-
-impl Drop for Terminal {
-    fn drop(&mut self) {
-        if matches!(self.child.try_wait(), Ok(None)) {
-            kill_and_reap(&mut self.child);
-        }
-    }
+fn open_terminal(sandbox: &Sandbox, node: &Node, arguments: &[&str]) -> Terminal {
+    Terminal::open(
+        sandbox,
+        &[&["sql", "--url", node.url()], arguments].concat(),
+    )
 }
 
 #[test]
 fn prompt_survives_errors_and_keeps_a_private_history() {
     let sandbox = Sandbox::new();
     let node = start_with_points(&sandbox);
-    let mut terminal = Terminal::open(&sandbox, &node, &[]);
+    let mut terminal = open_terminal(&sandbox, &node, &[]);
     terminal.expect(&["sql> "]);
     terminal.press("USE nope\r", &["404", "sql> "]);
     terminal.press("USE d\r", &["d> "]);
@@ -233,7 +175,7 @@ fn prompt_survives_errors_and_keeps_a_private_history() {
     let history = sandbox.path().join("state/hyperbytedb/sql_history");
     let mode = fs::metadata(&history).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    let mut terminal = Terminal::open(&sandbox, &node, &["--db", "d"]);
+    let mut terminal = open_terminal(&sandbox, &node, &["--db", "d"]);
     terminal.expect(&["d> "]);
     let arrow_up = "\x1b[A";
     terminal.press(arrow_up, &["FROM m;"]);
@@ -250,7 +192,7 @@ fn ctrl_c_at_the_prompt_cancels_the_statement_on_the_node() {
         let queries = node.client().query("d", "SHOW QUERIES");
         queries.to_string().contains("cityHash64")
     };
-    let mut terminal = Terminal::open(&sandbox, &node, &["--db", "d"]);
+    let mut terminal = open_terminal(&sandbox, &node, &["--db", "d"]);
     terminal.expect(&["d> "]);
     let endless = "SELECT sum(cityHash64(number)) FROM numbers(1000000000000000);\r";
     // The second round shows that the line editor leaves the signal handler in place.
@@ -269,7 +211,7 @@ fn ctrl_c_at_the_prompt_cancels_the_statement_on_the_node() {
 fn binary_format_is_refused_on_a_terminal() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut terminal = Terminal::open(&sandbox, &node, &["--format", "parquet", "SELECT 1"]);
+    let mut terminal = open_terminal(&sandbox, &node, &["--format", "parquet", "SELECT 1"]);
     terminal.expect(&["redirect the output"]);
     assert_eq!(terminal.exit_code(), Some(2));
 }

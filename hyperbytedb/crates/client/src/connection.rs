@@ -1,15 +1,14 @@
 //! The HTTP connection through which commands talk to a running node.
 
 mod streaming;
+mod tls;
 
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use certificates::{ClientTlsFiles, PemContents, TlsError};
 use clap::Args;
 use http_body_util::{BodyExt, Full};
 use http_client::HttpClientError;
@@ -19,7 +18,6 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Method, Request, Response};
 use observability::secrets::redact_url;
 use percent_encoding::percent_decode_str;
-use rustls::ClientConfig;
 use serde_json::Value;
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
@@ -73,6 +71,8 @@ value_parser = parse_database_url
     headers: Vec<(&'static str, &'static str)>,
     #[arg(skip)]
     server: ServerKind,
+    #[arg(skip)]
+    accepts_any_certificate: bool,
 }
 
 /// The kind of server at the other end. It determines which login options an error message names.
@@ -81,6 +81,8 @@ enum ServerKind {
     #[default]
     Node,
     InfluxDb,
+    /// A node, reached by a command that has its own way to log in. Holds the advice on it.
+    NodeWithAdvice(&'static str),
 }
 
 /// Returns true for the statuses with which a server rejects a request's credentials or privileges.
@@ -151,7 +153,11 @@ impl HttpSession {
         body: Bytes,
         time_limit: Duration,
     ) -> Result<HttpResponse, ConnectionError> {
-        let headers = [(CONTENT_TYPE.to_string(), content_type.to_string())];
+        let headers = [
+            (CONTENT_TYPE.to_string(), content_type.to_string()),
+            // Subcommands act on whole results, so `query.max_row_limit` must not shorten them.
+            ("x-hyperbytedb-all-rows".to_string(), "1".to_string()),
+        ];
         let response = self.send_with_headers(method, path, &headers, body, time_limit)?;
         let numeric_header = |name: &str| response.headers().get(name)?.to_str().ok()?.parse().ok();
         Ok(HttpResponse {
@@ -299,6 +305,7 @@ impl Connection {
             ca: certificate.map(PathBuf::from),
             headers: Vec::new(),
             server: ServerKind::Node,
+            accepts_any_certificate: false,
         })
     }
 
@@ -326,6 +333,44 @@ impl Connection {
         self.user = user.or(self.user);
         self.password = password.or(self.password);
         self
+    }
+
+    /// Replaces the credentials, including those from a password file.
+    #[must_use]
+    pub fn with_login(mut self, user: String, password: String) -> Self {
+        self.password_file = None;
+        self.with_credentials(Some(user), Some(password))
+    }
+
+    /// Replaces the advice on `--user` in the error for denied access.
+    #[must_use]
+    pub fn with_login_advice(mut self, advice: &'static str) -> Self {
+        self.server = ServerKind::NodeWithAdvice(advice);
+        self
+    }
+
+    /// Connects through a Unix socket, or with `None` to the URL's host.
+    #[must_use]
+    pub fn with_unix_socket(mut self, path: Option<PathBuf>) -> Self {
+        self.unix_socket = path;
+        self
+    }
+
+    /// Turns the check of the server's identity off or on.
+    #[must_use]
+    pub fn accepting_any_certificate(mut self, accepts: bool) -> Self {
+        self.accepts_any_certificate = accepts;
+        self
+    }
+
+    #[must_use]
+    pub fn uses_tls(&self) -> bool {
+        self.url.scheme() == "https"
+    }
+
+    #[must_use]
+    pub fn user(&self) -> Option<String> {
+        self.credentials().map(|(user, _)| user)
     }
 
     /// The URL without credentials.
@@ -409,6 +454,12 @@ impl Connection {
         let (server, prefix, variable) = match self.server {
             ServerKind::Node => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
             ServerKind::InfluxDb => ("InfluxDB", "--from-", "INFLUX_PASSWORD"),
+            ServerKind::NodeWithAdvice(advice) => {
+                let url = self.redacted_url();
+                return ConnectionError::Rejected(format!(
+                    "the node at {url} rejected the request ({status}: {message}); {advice}"
+                ));
+            }
         };
         let user = match status {
             401 => "a user",
@@ -464,13 +515,12 @@ impl Connection {
 
     async fn open(&self) -> Result<SendRequest<Full<Bytes>>, ConnectionError> {
         let Some(path) = &self.unix_socket else {
-            let tls = match self.url.scheme() {
-                "https" => Some(
-                    self.tls_config()
-                        .map_err(|error| self.unreachable_error(error))?,
-                ),
-                _ => None,
-            };
+            let tls = self
+                .uses_tls()
+                .then(|| tls::client_config(self.ca.clone(), self.accepts_any_certificate));
+            let tls = tls
+                .transpose()
+                .map_err(|error| self.unreachable_error(error))?;
             let sender = http_client::connect(&self.url, tls).await;
             return sender.map_err(|error| self.unreachable_error(error));
         };
@@ -484,14 +534,6 @@ impl Connection {
         timeout(http_client::CONNECT_TIMEOUT, connect)
             .await
             .map_err(|_| self.unreachable_error(HttpClientError::ConnectTimeout))?
-    }
-
-    fn tls_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        let files = ClientTlsFiles {
-            authorities: self.ca.clone(),
-        };
-        let contents = PemContents::read(&files.paths())?;
-        files.config(&contents, None).map(Arc::new)
     }
 }
 

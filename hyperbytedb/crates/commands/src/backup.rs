@@ -67,6 +67,21 @@ pub struct BackupCommand {
     connection: Connection,
 }
 
+impl BackupCommand {
+    /// A backup with default settings, for [`create_backup`].
+    pub(crate) fn new(connection: Connection, database: Option<String>) -> Self {
+        Self {
+            subcommand: None,
+            to: None,
+            database,
+            keep: None,
+            max_mb_per_sec: None,
+            json: false,
+            connection,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Subcommand)]
 enum BackupSubcommand {
     /// Check all files against their checksums
@@ -101,7 +116,10 @@ pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
     })
 }
 
-fn create_backup(command: &BackupCommand, store: &FileStore) -> Result<(), CommandError> {
+pub(crate) fn create_backup(
+    command: &BackupCommand,
+    store: &FileStore,
+) -> Result<(), CommandError> {
     let mut session = command.connection.session()?;
     let database = command.database.as_deref().map(encode_parameter);
     let path = match database {

@@ -104,7 +104,9 @@ fn describe_permission_error(
     };
     format!(
         "{} belongs to user {owner} (mode {mode:o}), and this process (user {user}) cannot write to it: \
-         run `{fix_command} {}`, or start the process as the owner (docker run --user {owner}:{owner_group})",
+         run `{fix_command} {}`, or start the process as the owner (docker run --user {owner}:{owner_group}). For a \
+         directory mounted into a container, run `chown -R {user}:{group}` on the host's directory, or add \
+         `user: \"{owner}:{owner_group}\"` to the Compose service",
         nearest_existing.display(),
         directory.display()
     )

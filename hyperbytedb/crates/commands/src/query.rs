@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use client::connection::{Connection, ConnectionError, encode_parameter};
 use client::output::{
-    escape_line, fail, format_table, format_value, print, print_raw, report_outcome, truncate_lines,
+    CommandError, EXIT_MISCONFIGURED, escape_line, fail, format_table, format_value, print,
+    print_raw, report_outcome, truncate_lines,
 };
 use console::Term;
 use file_formats::csv::format_series;
@@ -16,6 +17,7 @@ use influxql::parse_query;
 use serde_json::Value;
 
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
+use super::shell::{Shell, ShellFormat, ShellSettings, TimePrecision, run_prompt};
 
 /// The timeout is long because the node sends nothing until the query has produced its first result.
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -26,7 +28,7 @@ const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
 /// Run InfluxQL statements and print their results
 #[derive(Debug, Clone, Args)]
 pub struct QueryCommand {
-    /// Statements to run (default: read from standard input)
+    /// Statements to run (default: a prompt on a terminal, otherwise read from standard input)
     text: Option<String>,
     /// Database to query
     #[arg(long, short, visible_alias = "db")]
@@ -61,11 +63,46 @@ enum OutputFormat {
 /// Runs the command. Fails if a statement fails.
 #[must_use]
 pub fn run(command: &QueryCommand) -> ExitCode {
+    if command.text.is_none() && io::stdin().is_terminal() && io::stdout().is_terminal() {
+        return match prompt_settings(command) {
+            Ok(settings) => report_outcome(open_prompt(command, settings)),
+            Err(reason) => {
+                let _failed = fail(&reason);
+                ExitCode::from(EXIT_MISCONFIGURED)
+            }
+        };
+    }
     match execute(command) {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(error)) => fail(&error),
         Err(error) => report_outcome(Err::<(), _>(error)),
     }
+}
+
+/// Fails for options that cannot take effect at the prompt.
+fn prompt_settings(command: &QueryCommand) -> Result<ShellSettings, &'static str> {
+    let format = match command.output {
+        None | Some(OutputFormat::Table) => ShellFormat::Column,
+        Some(OutputFormat::Csv) => ShellFormat::Csv,
+        Some(OutputFormat::Json) => ShellFormat::Json,
+        Some(OutputFormat::Spreadsheet | OutputFormat::Chart) => {
+            return Err("--output spreadsheet and --output chart need a statement");
+        }
+    };
+    let precision = command.epoch.as_deref().map(str::parse).transpose();
+    let precision = precision.map_err(|_| "--epoch must be ns, u, ms, s, m or h")?;
+    Ok(ShellSettings {
+        database: command.database.clone(),
+        policy: command.policy.clone(),
+        format,
+        precision: precision.unwrap_or(TimePrecision::RFC3339),
+        ..ShellSettings::default()
+    })
+}
+
+fn open_prompt(command: &QueryCommand, settings: ShellSettings) -> Result<(), CommandError> {
+    let shell = Shell::connect(command.connection.clone(), settings)?;
+    Ok(run_prompt(shell)?)
 }
 
 /// Prints the response. Returns the error of a statement, if there is one.

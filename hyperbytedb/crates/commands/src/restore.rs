@@ -255,8 +255,7 @@ fn fetch_files(
     Ok(())
 }
 
-/// Restores one database to a running node. The points are sent as ordinary client writes, so that they also reach the
-/// other nodes of a cluster.
+/// Restores one database to a running node.
 fn restore_database(
     command: &RestoreCommand,
     database: &str,
@@ -269,28 +268,45 @@ fn restore_database(
             .iter()
             .any(|entry| entry.name == database)
     };
-    let (_, mut manifest) = select_backup(command, &store, has_database)?;
-    let name = command.name.as_deref().unwrap_or(database);
+    let (_, manifest) = select_backup(command, &store, has_database)?;
+    let (connection, new_name) = (&command.connection, command.name.as_deref());
+    check_name_available(
+        &mut connection.session()?,
+        new_name.unwrap_or(database),
+        "--as",
+    )?;
+    write_database(&store, manifest, database, new_name, connection)
+}
+
+/// Writes one database of a backup to a node that does not have it. The points are sent as ordinary client writes, so
+/// that they also reach the other nodes of a cluster.
+pub(crate) fn write_database(
+    store: &FileStore,
+    mut manifest: Manifest,
+    database: &str,
+    new_name: Option<&str>,
+    connection: &Connection,
+) -> Result<(), CommandError> {
+    let name = new_name.unwrap_or(database);
     let grants = grant_statements(&manifest, database, name);
     retain_database(&mut manifest, database, name);
     let Some(source_database) = manifest.databases.first().cloned() else {
         return Err(format!("the backup has no database {database}").into());
     };
-    let mut session = command.connection.session()?;
-    check_name_available(&mut session, name)?;
-    // On the same file system as the backup, files can be linked instead of copied.
-    let scratch = match &store {
-        FileStore::Directory(root) => TempDir::new_in(root)?,
+    // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
+    let scratch = match store {
+        FileStore::Directory(root) => TempDir::new_in(root).or_else(|_| TempDir::new())?,
         FileStore::Bucket(_) => TempDir::new()?,
     };
     let engine_config = EngineConfig::in_directory(scratch.path());
     fs::create_dir_all(&engine_config.data_dir)?;
-    fetch_files(&store, &manifest, &engine_config.data_dir)?;
+    fetch_files(store, &manifest, &engine_config.data_dir)?;
     backup::restore(&engine_config, &manifest)?;
     let engine = Engine::open(engine_config)?;
-    let rejected_count = copy_lines(&engine, name, &command.connection)?;
+    let rejected_count = copy_lines(&engine, name, connection)?;
+    let mut session = connection.session()?;
     for query in &source_database.continuous_queries {
-        match command.name {
+        match new_name {
             None => import::execute(&mut session, &query.text)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.text)),
@@ -320,8 +336,13 @@ fn restore_database(
     }
 }
 
-/// Checks that a name is neither a database on the node nor the old name of a renamed one.
-fn check_name_available(session: &mut HttpSession, name: &str) -> Result<(), CommandError> {
+/// Checks that a name is neither a database on the node nor the old name of a renamed one. The error recommends
+/// `rename_option`.
+pub(crate) fn check_name_available(
+    session: &mut HttpSession,
+    name: &str,
+    rename_option: &str,
+) -> Result<(), CommandError> {
     let response = session.query(
         "q=SHOW%20DATABASES&chunked=false".into(),
         import::STATEMENT_TIMEOUT,
@@ -330,7 +351,7 @@ fn check_name_available(session: &mut HttpSession, name: &str) -> Result<(), Com
     let values = response["results"][0]["series"][0]["values"].as_array();
     if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
         return Err(format!(
-            "the node already has a database {name}; use --as to restore it under another name"
+            "the node already has a database {name}; use {rename_option} to restore it under another name"
         )
         .into());
     }
@@ -346,8 +367,8 @@ fn check_name_available(session: &mut HttpSession, name: &str) -> Result<(), Com
     session.read_to_end(probe.body)?;
     if status == StatusCode::NO_CONTENT {
         return Err(format!(
-            "{name} is the old name of a renamed database, which still receives writes to that name; use --as, or free the name \
-             with DROP DATABASE {}",
+            "{name} is the old name of a renamed database, which still receives writes to that name; use {rename_option}, \
+             or free the name with DROP DATABASE {}",
             quote_ident(name)
         ).into());
     }

@@ -157,7 +157,7 @@ impl FileStore {
                 let temp_path = NamedTempFile::new_in(remote.scratch.path())?.into_temp_path();
                 if write_file(&temp_path)? {
                     let bytes = fs::metadata(&temp_path)?.len();
-                    let upload = remote.bucket.put_file(key, &temp_path, bytes);
+                    let upload = remote.bucket.replace_file(key, &temp_path, bytes);
                     remote.runtime.block_on(upload)?;
                 }
                 Ok(())

@@ -89,6 +89,11 @@ pub struct ImportCommand {
     dry_run: bool,
     #[arg(skip)]
     directives: DirectiveMode,
+    /// The database of the points for which the file names none
+    #[arg(skip)]
+    default_database: Option<String>,
+    #[arg(skip)]
+    consistency: Option<&'static str>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -144,6 +149,32 @@ impl From<WriteCommand> for ImportCommand {
     }
 }
 
+/// The options of `influx -import`.
+#[derive(Debug)]
+pub struct InfluxImport {
+    pub connection: Connection,
+    pub path: PathBuf,
+    /// Unlike `--database`, this does not override the databases that the file names.
+    pub default_database: Option<String>,
+    pub precision: Option<&'static str>,
+    pub consistency: Option<&'static str>,
+    /// 0 means no limit.
+    pub lines_per_second: u64,
+}
+
+impl From<InfluxImport> for ImportCommand {
+    fn from(import: InfluxImport) -> Self {
+        Self {
+            file: Some(import.path),
+            default_database: import.default_database,
+            precision: import.precision.map(str::to_string),
+            consistency: import.consistency,
+            pps: import.lines_per_second,
+            ..Self::with_connection(import.connection)
+        }
+    }
+}
+
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     find_encoding(name).ok_or_else(|| {
         "unknown encoding; valid names include utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
@@ -183,6 +214,8 @@ impl ImportCommand {
             encoding: None,
             dry_run: false,
             directives: DirectiveMode::Apply,
+            default_database: None,
+            consistency: None,
             connection,
             csv: CsvArguments::default(),
         }

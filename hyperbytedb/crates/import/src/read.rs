@@ -227,7 +227,8 @@ impl BatchReader<'_> {
         if self.lines.is_empty() {
             return Ok(());
         }
-        let database = self.checkpoint.database.as_ref().ok_or(
+        let database = self.checkpoint.database.as_ref();
+        let database = database.or(self.import.default_database.as_ref()).ok_or(
             "the file does not name a database before its first point; specify one with --database",
         )?;
         let mut path = format!(
@@ -242,6 +243,9 @@ impl BatchReader<'_> {
         }
         if let Some(policy) = &self.checkpoint.policy {
             path.push_str(&format!("&rp={}", encode_parameter(policy)));
+        }
+        if let Some(level) = self.import.consistency {
+            path.push_str(&format!("&consistency={level}"));
         }
         self.queued_lines += self.lines.len() as u64;
         self.progress.add(self.text.len() as u64);

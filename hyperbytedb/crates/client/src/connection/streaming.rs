@@ -6,6 +6,7 @@
 use std::io;
 use std::time::Duration;
 
+use bytes::Bytes;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
@@ -32,6 +33,9 @@ pub struct StreamingRequest<'a> {
 pub enum StreamingError {
     #[error(transparent)]
     Connection(#[from] ConnectionError),
+    /// The response has a failure status.
+    #[error("{error}")]
+    Rejected { error: ConnectionError, body: Bytes },
     #[error("the result is incomplete: {0}; the node's log may give the cause")]
     Incomplete(String),
     #[error("cannot write the result: {0}")]
@@ -94,7 +98,7 @@ async fn post(
     connection: &Connection,
     path: &str,
     form: String,
-) -> Result<Incoming, ConnectionError> {
+) -> Result<Incoming, StreamingError> {
     let headers = [(CONTENT_TYPE.to_string(), FORM_CONTENT_TYPE.to_string())];
     let request = connection.build_request(Method::POST, path, &headers, form.into());
     let request = request.map_err(|error| connection.unreachable_error(error))?;
@@ -110,6 +114,9 @@ async fn post(
     }
     let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
     let body = body.collect().await;
-    let body = body.map_err(|error| connection.unreachable_error(error))?;
-    Err(connection.rejection_error(status.as_u16(), &error_message(&body.to_bytes())))
+    let body = body
+        .map_err(|error| connection.unreachable_error(error))?
+        .to_bytes();
+    let error = connection.rejection_error(status.as_u16(), &error_message(&body));
+    Err(StreamingError::Rejected { error, body })
 }

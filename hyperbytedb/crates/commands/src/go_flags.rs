@@ -1,0 +1,169 @@
+//! Parses flags as Go's `flag` package does, for the command lines of `influx` and `influxd`.
+//!
+//! A flag has one or two dashes. Its value follows `=` or is the next argument, even if that begins with a dash. A
+//! switch takes a value only after `=`. The last occurrence wins, and flags end at `--` or the first other argument.
+//! Errors never quote an argument, which could be a misplaced password.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::process::ExitCode;
+use std::str::FromStr;
+
+use client::output::{EXIT_MISCONFIGURED, print, warn};
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum FlagKind {
+    Switch,
+    Value,
+    /// Another name of the given flag, which takes a value.
+    Alias(&'static str),
+    /// A flag of InfluxDB that cannot take effect, with the reason or the alternative.
+    Unsupported(&'static str),
+}
+
+/// A command line that cannot be run.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FlagError {
+    #[error("help requested")]
+    Help,
+    #[error("an argument is not valid UTF-8")]
+    NotUtf8,
+    #[error("flag provided but not defined: -{0}")]
+    Unknown(String),
+    #[error("flag needs an argument: -{0}")]
+    MissingValue(&'static str),
+    #[error("invalid value for flag -{0}: expected {1}")]
+    InvalidValue(&'static str, &'static str),
+    #[error("-{0} is not supported: {1}")]
+    Unsupported(&'static str, &'static str),
+    #[error("-{0} needs -{1}")]
+    Requires(&'static str, &'static str),
+    #[error("-{0} has no effect with -{1}")]
+    Conflicts(&'static str, &'static str),
+    #[error("unexpected arguments; expected {0}")]
+    Operands(&'static str),
+}
+
+impl FlagError {
+    /// Prints the help or the error, and returns the exit status.
+    pub(crate) fn report(&self, program: &str, usage: &str) -> ExitCode {
+        if *self == Self::Help {
+            print(usage);
+            return ExitCode::SUCCESS;
+        }
+        warn(&format!("{self}\nRun '{program} -help' for usage."));
+        ExitCode::from(EXIT_MISCONFIGURED)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct GoFlags {
+    values: BTreeMap<&'static str, String>,
+    /// The arguments after the flags.
+    pub(crate) operands: Vec<String>,
+}
+
+impl GoFlags {
+    pub(crate) fn parse(
+        known: &[(&'static str, FlagKind)],
+        arguments: &[OsString],
+    ) -> Result<Self, FlagError> {
+        let arguments: Option<Vec<&str>> = arguments.iter().map(|text| text.to_str()).collect();
+        let mut arguments = arguments.ok_or(FlagError::NotUtf8)?.into_iter().peekable();
+        let mut flags = Self::default();
+        while let Some(argument) = arguments.next_if(|text| text.starts_with('-') && *text != "-") {
+            let text = argument.strip_prefix("--").unwrap_or(&argument[1..]);
+            if text.is_empty() {
+                break;
+            }
+            let (name, value) = match text.split_once('=') {
+                Some((name, value)) => (name, Some(value)),
+                None => (text, None),
+            };
+            let (name, kind) = match known.iter().find(|(known, _)| *known == name) {
+                Some(&(_, FlagKind::Alias(name))) => (name, FlagKind::Value),
+                Some(&flag) => flag,
+                None if matches!(name, "h" | "help") => return Err(FlagError::Help),
+                None => return Err(FlagError::Unknown(name.to_string())),
+            };
+            match (kind, value) {
+                (FlagKind::Unsupported(reason), _) => {
+                    return Err(FlagError::Unsupported(name, reason));
+                }
+                (FlagKind::Switch, None | Some("1" | "t" | "T" | "true" | "TRUE" | "True")) => {
+                    flags.values.insert(name, "true".to_string());
+                }
+                (FlagKind::Switch, Some("0" | "f" | "F" | "false" | "FALSE" | "False")) => {
+                    flags.values.remove(name);
+                }
+                (FlagKind::Switch, _) => {
+                    return Err(FlagError::InvalidValue(name, "true or false"));
+                }
+                (FlagKind::Value | FlagKind::Alias(_), _) => {
+                    let value = value.or_else(|| arguments.next());
+                    let value = value.ok_or(FlagError::MissingValue(name))?;
+                    flags.values.insert(name, value.to_string());
+                }
+            }
+        }
+        flags.operands = arguments.map(str::to_string).collect();
+        Ok(flags)
+    }
+
+    /// The value of a flag. InfluxDB treats an empty value like an absent flag.
+    pub(crate) fn get(&self, name: &str) -> Option<&str> {
+        let value = self.values.get(name).map(String::as_str);
+        value.filter(|value| !value.is_empty())
+    }
+
+    pub(crate) fn is_set(&self, name: &str) -> bool {
+        self.get(name).is_some()
+    }
+
+    /// Returns true if a flag was given with an empty value.
+    pub(crate) fn is_blank(&self, name: &str) -> bool {
+        self.values.get(name).is_some_and(String::is_empty)
+    }
+
+    /// Parses the value of a flag. `expected` describes the valid values.
+    pub(crate) fn parsed<T: FromStr>(
+        &self,
+        name: &'static str,
+        expected: &'static str,
+    ) -> Result<Option<T>, FlagError> {
+        let value = self.get(name).map(str::parse).transpose();
+        value.map_err(|_| FlagError::InvalidValue(name, expected))
+    }
+
+    /// Fails if the flag `name` is set without the flag `required`.
+    pub(crate) fn require(
+        &self,
+        name: &'static str,
+        required: &'static str,
+    ) -> Result<(), FlagError> {
+        if self.is_set(name) && !self.is_set(required) {
+            return Err(FlagError::Requires(name, required));
+        }
+        Ok(())
+    }
+
+    /// Fails if both flags are set.
+    pub(crate) fn exclude(&self, name: &'static str, other: &'static str) -> Result<(), FlagError> {
+        if self.is_set(name) && self.is_set(other) {
+            return Err(FlagError::Conflicts(name, other));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn without_operands(self) -> Result<Self, FlagError> {
+        if self.operands.is_empty() {
+            return Ok(self);
+        }
+        Err(FlagError::Operands("only flags"))
+    }
+}
+
+/// The value of an environment variable, unless it is empty.
+pub(crate) fn environment_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}

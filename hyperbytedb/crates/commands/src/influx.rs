@@ -1,0 +1,202 @@
+//! `influx`: the command line of InfluxDB 1.x's client.
+
+use std::ffi::OsString;
+use std::io::{self, IsTerminal};
+use std::net::Ipv6Addr;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use client::connection::{Connection, ConnectionError};
+use client::output::{print, warn};
+use import::InfluxImport;
+
+use crate::go_flags::{FlagError, FlagKind, GoFlags, environment_variable};
+use crate::line_editor::read_password;
+use crate::shell::{Shell, ShellCommand, ShellError, ShellSettings, run_prompt, split_script};
+
+const FLAGS: [(&str, FlagKind); 22] = [
+    ("host", FlagKind::Value),
+    ("port", FlagKind::Value),
+    ("path-prefix", FlagKind::Value),
+    ("url-prefix", FlagKind::Alias("path-prefix")),
+    ("socket", FlagKind::Value),
+    ("ssl", FlagKind::Switch),
+    ("unsafeSsl", FlagKind::Switch),
+    ("username", FlagKind::Value),
+    ("password", FlagKind::Value),
+    ("database", FlagKind::Value),
+    ("execute", FlagKind::Value),
+    ("type", FlagKind::Value),
+    ("format", FlagKind::Value),
+    ("pretty", FlagKind::Switch),
+    ("precision", FlagKind::Value),
+    ("consistency", FlagKind::Value),
+    ("import", FlagKind::Switch),
+    ("path", FlagKind::Value),
+    ("compressed", FlagKind::Switch),
+    ("pps", FlagKind::Value),
+    ("version", FlagKind::Switch),
+    (
+        "node",
+        FlagKind::Unsupported("every node holds all data; choose one with -host"),
+    ),
+];
+
+const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
+  -host NAME, -port NUMBER    the node to connect to (default: localhost, 8086)
+  -path-prefix PATH           the path under which a proxy serves the node
+  -socket PATH                connect through this Unix socket
+  -ssl                        use HTTPS; SSL_CERT_FILE may name the certificates to trust
+  -unsafeSsl                  with -ssl, accept any certificate
+  -username NAME              the user (default: INFLUX_USERNAME)
+  -password TEXT              the password (default: INFLUX_PASSWORD); '' prompts for it
+  -database NAME              the database to use
+  -execute COMMANDS           run each line and quit (default: read standard input, or open a prompt)
+  -type influxql              the query language
+  -format json|csv|column     the output format (default: column)
+  -pretty                     indent JSON
+  -precision rfc3339|h|m|s|ms|u|ns
+                              the format of timestamps (default: ns)
+  -consistency any|one|quorum|all
+                              the consistency level of writes (default: the node's)
+  -import -path FILE          import an export file
+  -compressed                 the file is compressed with gzip
+  -pps NUMBER                 import at most this many points per second
+  -version                    print the version
+";
+
+const LOGIN_ADVICE: &str =
+    "pass -username and -password, or set INFLUX_USERNAME and INFLUX_PASSWORD";
+
+/// A valid command line.
+struct InfluxCommand {
+    flags: GoFlags,
+    connection: Connection,
+    settings: ShellSettings,
+    lines_per_second: u64,
+}
+
+/// Runs `influx`. `version` is the InfluxDB version that the program reports.
+#[must_use]
+pub fn run(arguments: &[OsString], version: &str) -> ExitCode {
+    let command = match InfluxCommand::parse(arguments) {
+        Ok(command) => command,
+        Err(error) => return error.report("influx", USAGE),
+    };
+    if command.flags.is_set("version") {
+        print(&format!("InfluxDB shell version: {version}\n"));
+        return ExitCode::SUCCESS;
+    }
+    command.run().unwrap_or_else(|error| {
+        warn(error.to_string().trim_end());
+        ExitCode::FAILURE
+    })
+}
+
+impl InfluxCommand {
+    fn parse(arguments: &[OsString]) -> Result<Self, FlagError> {
+        let flags = GoFlags::parse(&FLAGS, arguments)?.without_operands()?;
+        match flags.get("type") {
+            None | Some("influxql") => {}
+            Some("flux") => return Err(FlagError::Unsupported("type flux", "use InfluxQL")),
+            Some(_) => return Err(FlagError::InvalidValue("type", "influxql")),
+        }
+        for name in ["path", "compressed", "pps"] {
+            flags.require(name, "import")?;
+        }
+        for name in ["execute", "format", "pretty"] {
+            flags.exclude(name, "import")?;
+        }
+        flags.require("import", "path")?;
+        flags.require("unsafeSsl", "ssl")?;
+        flags.exclude("ssl", "socket")?;
+        let defaults = ShellSettings::default();
+        let format = flags.parsed("format", "json, csv or column")?;
+        let precision = flags.parsed("precision", "rfc3339, h, m, s, ms, u or ns")?;
+        Ok(Self {
+            connection: connection_from_flags(&flags)?,
+            settings: ShellSettings {
+                database: flags.get("database").map(str::to_string),
+                format: format.unwrap_or(defaults.format),
+                precision: precision.unwrap_or(defaults.precision),
+                consistency: flags.parsed("consistency", "any, one, quorum or all")?,
+                is_pretty: flags.is_set("pretty"),
+                ..defaults
+            },
+            lines_per_second: flags.parsed("pps", "a number")?.unwrap_or(0),
+            flags,
+        })
+    }
+
+    fn run(self) -> Result<ExitCode, ShellError> {
+        let flags = &self.flags;
+        let setting = |flag: &str, variable: &str| {
+            let value = flags.get(flag).map(str::to_string);
+            value.or_else(|| environment_variable(variable))
+        };
+        let password = if flags.is_blank("password") {
+            Some(read_password()?)
+        } else {
+            setting("password", "INFLUX_PASSWORD")
+        };
+        let user = setting("username", "INFLUX_USERNAME");
+        let connection = self.connection.with_credentials(user, password);
+        let import = flags.get("path").map(|path| InfluxImport {
+            connection: connection.clone(),
+            path: path.into(),
+            default_database: self.settings.database.clone(),
+            precision: self.settings.precision.unit(),
+            consistency: self.settings.consistency.map(|level| level.0),
+            lines_per_second: self.lines_per_second,
+        });
+        let mut shell = Shell::connect(connection, self.settings).map_err(connect_error)?;
+        if let Some(import) = import {
+            return Ok(import::run(&import.into()));
+        }
+        if let Some(script) = flags.get("execute") {
+            let lines = script.split('\n').filter(|line| !line.trim().is_empty());
+            shell.run_script(lines.map(ShellCommand::parse))?;
+        } else if io::stdin().is_terminal() {
+            run_prompt(shell)?;
+        } else {
+            shell.run_script(split_script(&io::read_to_string(io::stdin())?))?;
+        }
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+/// Scripts that wait for a server look for the words of InfluxDB's client.
+fn connect_error(error: ConnectionError) -> ConnectionError {
+    match error {
+        ConnectionError::Unreachable { url, message } => ConnectionError::Rejected(format!(
+            "Failed to connect to {}: {message}\n\
+             Please check your connection settings and ensure 'influxd' is running.",
+            url.trim_end_matches('/')
+        )),
+        error => error,
+    }
+}
+
+fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
+    let invalid_host = FlagError::InvalidValue("host", "a name or an address, without a port");
+    let host = flags.get("host").unwrap_or("localhost");
+    let host = match host.parse::<Ipv6Addr>() {
+        Ok(address) => url::Host::Ipv6(address),
+        Err(_) => url::Host::parse(host).map_err(|_| invalid_host)?,
+    };
+    let port: u16 = flags.parsed("port", "a port number")?.unwrap_or(8086);
+    let prefix = flags
+        .get("path-prefix")
+        .unwrap_or_default()
+        .trim_matches('/');
+    let scheme = if flags.is_set("ssl") { "https" } else { "http" };
+    let accepts_any_certificate = flags.is_set("unsafeSsl");
+    // Go programs read this variable.
+    let trusted = environment_variable("SSL_CERT_FILE").filter(|_| !accepts_any_certificate);
+    let connection = Connection::from_url(&format!("{scheme}://{host}:{port}/{prefix}"), trusted)
+        .map_err(|_| FlagError::InvalidValue("path-prefix", "the path of a URL"))?;
+    Ok(connection
+        .with_unix_socket(flags.get("socket").map(PathBuf::from))
+        .accepting_any_certificate(accepts_any_certificate)
+        .with_login_advice(LOGIN_ADVICE))
+}

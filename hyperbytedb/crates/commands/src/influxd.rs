@@ -1,0 +1,259 @@
+//! `influxd`: the command line of InfluxDB 1.x's server.
+//!
+//! The configuration is loaded from the environment, which safe code cannot change. To apply `-config FILE`, the
+//! program therefore executes itself again, with the same arguments and with the variable that names the file.
+
+mod influxdb_backup;
+mod restore;
+mod target;
+
+use std::ffi::OsString;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::{env, fs};
+
+use client::output::{CommandError, print, report_outcome};
+use config::{Config, ConfigError};
+use daemon::private_files::set_private_umask;
+
+use self::restore::RestoreRequest;
+use self::target::{ConfigFiles, NodeTarget};
+use crate::backup::{BackupCommand, create_backup};
+use crate::go_flags::{FlagError, FlagKind, GoFlags};
+use crate::store::FileStore;
+
+const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
+
+const NO_PROFILER: FlagKind = FlagKind::Unsupported("HyperbyteDB is not a Go program; use perf");
+const RUN_FLAGS: [(&str, FlagKind); 5] = [
+    ("config", FlagKind::Value),
+    ("pidfile", FlagKind::Value),
+    (
+        "hostname",
+        FlagKind::Unsupported("InfluxDB ignores it too; remove it"),
+    ),
+    ("cpuprofile", NO_PROFILER),
+    ("memprofile", NO_PROFILER),
+];
+
+const WHOLE_DATABASES: FlagKind = FlagKind::Unsupported(
+    "backups and restores cover whole databases; `hyperbytedb export` and `hyperbytedb migrate run` can select a part",
+);
+/// The flags of both `backup` and `restore`.
+const TRANSFER_FLAGS: [(&str, FlagKind); 8] = [
+    ("portable", FlagKind::Switch),
+    ("host", FlagKind::Value),
+    ("config", FlagKind::Value),
+    ("db", FlagKind::Value),
+    ("database", FlagKind::Alias("db")),
+    ("rp", WHOLE_DATABASES),
+    ("retention", WHOLE_DATABASES),
+    ("shard", WHOLE_DATABASES),
+];
+const INCREMENTAL: FlagKind = FlagKind::Unsupported(
+    "every backup is complete, and copies only the files that its directory lacks; remove the flag",
+);
+const BACKUP_FLAGS: [(&str, FlagKind); 4] = [
+    ("since", INCREMENTAL),
+    ("start", INCREMENTAL),
+    ("end", INCREMENTAL),
+    (
+        "skip-errors",
+        FlagKind::Unsupported("a backup is complete or fails; remove the flag"),
+    ),
+];
+const OFFLINE: FlagKind = FlagKind::Unsupported(
+    "use -portable to restore to a running node, or `hyperbytedb restore` for a stopped one",
+);
+const RESTORE_FLAGS: [(&str, FlagKind); 5] = [
+    ("online", FlagKind::Switch),
+    ("newdb", FlagKind::Value),
+    (
+        "newrp",
+        FlagKind::Unsupported("retention policies keep their names"),
+    ),
+    ("metadir", OFFLINE),
+    ("datadir", OFFLINE),
+];
+
+const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
+  influxd [run] [-config FILE] [-pidfile FILE]
+        Run a node. FILE is an influxdb.conf (default: INFLUXDB_CONFIG_PATH).
+  influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
+        Back up a running node, in HyperbyteDB's format. A directory may hold many backups.
+  influxd restore -portable [-db NAME [-newdb NAME]] [-host HOST:8088] [-config FILE] DIRECTORY
+        Restore databases to a running node, from a backup of HyperbyteDB or of InfluxDB.
+  influxd config [-config FILE]
+        Print the configuration in effect, in HyperbyteDB's format.
+  influxd version
+
+With authentication, backup and restore log in with INFLUX_USERNAME and INFLUX_PASSWORD, or else with
+INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD.
+";
+
+const CONFIG_HEADER: &str = "\
+# This is HyperbyteDB's configuration, not an influxdb.conf. Use it with `hyperbytedb --config FILE`.
+
+";
+
+enum InfluxdCommand {
+    Run,
+    Config,
+    Version,
+    Backup,
+    Restore,
+}
+
+/// Runs `influxd`. `version` is the InfluxDB version that the program reports, and `serve` runs a node with
+/// the configuration in the environment.
+#[must_use]
+pub fn run(arguments: &[OsString], version: &str, serve: fn() -> ExitCode) -> ExitCode {
+    let (command, flags) = match parse(arguments) {
+        Ok(parsed) => parsed,
+        Err(error) => return error.report("influxd", USAGE),
+    };
+    let outcome = match command {
+        InfluxdCommand::Run => run_node(&flags, serve),
+        InfluxdCommand::Config => print_config(&flags).map(|()| ExitCode::SUCCESS),
+        InfluxdCommand::Version => {
+            print(&format!("InfluxDB v{version} (HyperbyteDB)\n"));
+            Ok(ExitCode::SUCCESS)
+        }
+        InfluxdCommand::Backup => back_up(&flags).map(|()| ExitCode::SUCCESS),
+        InfluxdCommand::Restore => restore(&flags),
+    };
+    outcome.unwrap_or_else(|error| report_outcome(Err::<(), _>(error)))
+}
+
+fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError> {
+    let (name, arguments) = match arguments.split_first() {
+        Some((name, rest)) if !name.as_encoded_bytes().starts_with(b"-") => (name.to_str(), rest),
+        _ => (Some("run"), arguments),
+    };
+    let with_directory = |specific: &[(&'static str, FlagKind)]| {
+        let flags = GoFlags::parse(&[&TRANSFER_FLAGS, specific].concat(), arguments)?;
+        match &flags.operands[..] {
+            [directory] if !directory.is_empty() => Ok(flags),
+            _ => Err(FlagError::Operands("flags, and then one directory")),
+        }
+    };
+    let only_flags = |known| GoFlags::parse(known, arguments)?.without_operands();
+    Ok(match name {
+        Some("run") => (InfluxdCommand::Run, only_flags(&RUN_FLAGS)?),
+        Some("config") => (
+            InfluxdCommand::Config,
+            only_flags(&[("config", FlagKind::Value)])?,
+        ),
+        Some("version") => (InfluxdCommand::Version, only_flags(&[])?),
+        Some("backup") => (InfluxdCommand::Backup, with_directory(&BACKUP_FLAGS)?),
+        Some("restore") => {
+            let flags = with_directory(&RESTORE_FLAGS)?;
+            if !flags.is_set("portable") && !flags.is_set("online") {
+                return Err(FlagError::Operands(
+                    "-portable, which restores to a running node",
+                ));
+            }
+            flags.require("newdb", "db")?;
+            (InfluxdCommand::Restore, flags)
+        }
+        Some("help") => return Err(FlagError::Help),
+        _ => {
+            return Err(FlagError::Operands(
+                "run, backup, restore, config, version or help",
+            ));
+        }
+    })
+}
+
+/// Makes `path` the `influxdb.conf` of this process. Returns only if it already is, or on failure.
+fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
+    let Some(path) = path else {
+        return Ok(());
+    };
+    if let Err(error) = fs::metadata(path) {
+        return Err(ConfigError(vec![format!("-config: {}: {error}", path.display())]).into());
+    }
+    if env::var_os(CONFIG_PATH_VARIABLE).is_some_and(|current| current == path.as_os_str()) {
+        return Ok(());
+    }
+    let mut arguments = env::args_os();
+    let error = Command::new(env::current_exe()?)
+        .arg0(arguments.next().unwrap_or_default())
+        .args(arguments)
+        .env(CONFIG_PATH_VARIABLE, path)
+        .exec();
+    Err(format!("cannot apply -config: {error}; set {CONFIG_PATH_VARIABLE} instead").into())
+}
+
+fn run_node(flags: &GoFlags, serve: fn() -> ExitCode) -> Result<ExitCode, CommandError> {
+    use_influxdb_config(flags.get("config").map(Path::new))?;
+    // The file is created before the umask changes, because other users must be able to read it.
+    let _pid_file = flags.get("pidfile").map(PidFile::create).transpose()?;
+    set_private_umask();
+    Ok(serve())
+}
+
+/// A file with the ID of this process, which is removed on drop.
+struct PidFile(PathBuf);
+
+impl PidFile {
+    fn create(path: &str) -> Result<Self, String> {
+        let directory = Path::new(path).parent();
+        directory
+            .map_or(Ok(()), fs::create_dir_all)
+            .and_then(|()| fs::write(path, std::process::id().to_string()))
+            .map_err(|error| format!("-pidfile: {path}: {error}"))?;
+        Ok(Self(path.into()))
+    }
+}
+
+impl Drop for PidFile {
+    fn drop(&mut self) {
+        // The next start overwrites a file that stays behind.
+        let _ignored = fs::remove_file(&self.0);
+    }
+}
+
+fn print_config(flags: &GoFlags) -> Result<(), CommandError> {
+    let config = load_node_config(flags)?;
+    print(&format!("{CONFIG_HEADER}{}", config.to_toml()));
+    Ok(())
+}
+
+/// Loads the configuration that `-config` names, or else that of the node which runs in this container.
+fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
+    let files = match flags.get("config") {
+        Some(path) => ConfigFiles {
+            influxdb: Some(path.into()),
+            native: None,
+        },
+        None => ConfigFiles::from_container_command(),
+    };
+    use_influxdb_config(files.influxdb.as_deref())?;
+    Ok(config::load(files.native.as_deref())?)
+}
+
+fn back_up(flags: &GoFlags) -> Result<(), CommandError> {
+    let node = NodeTarget::find(flags.get("host"), &load_node_config(flags)?)?;
+    set_private_umask();
+    let directory = &flags.operands[0];
+    let command = BackupCommand::new(node.connection()?, flags.get("db").map(str::to_string));
+    create_backup(&command, &FileStore::Directory(directory.into()))?;
+    print(&format!(
+        "backup complete: {directory} has HyperbyteDB's format, which InfluxDB cannot restore\n"
+    ));
+    Ok(())
+}
+
+fn restore(flags: &GoFlags) -> Result<ExitCode, CommandError> {
+    let node = NodeTarget::find(flags.get("host"), &load_node_config(flags)?)?;
+    set_private_umask();
+    let request = RestoreRequest {
+        node,
+        directory: Path::new(&flags.operands[0]),
+        database: flags.get("db"),
+        new_name: flags.get("newdb"),
+    };
+    restore::run(&request)
+}

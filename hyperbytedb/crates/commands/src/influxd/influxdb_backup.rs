@@ -1,0 +1,101 @@
+//! Restores a backup that InfluxDB wrote, as a migration that is opened and closed at once.
+
+use std::process::ExitCode;
+
+use clap::{Args, FromArgMatches};
+use client::output::{CommandError, print, warn};
+use hyper::Method;
+use influxdb_files::{Database, Dataset, FindOptions, InfluxSource};
+use migrate::MigrateCommand;
+use migration_protocol::{MigrationStatus, StatusRequest};
+use tempfile::TempDir;
+
+use super::restore::RestoreRequest;
+use super::target::NodeTarget;
+
+pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
+    let directory = request.directory.display();
+    let source = match InfluxSource::find(request.directory, &FindOptions::default()) {
+        Ok(source @ InfluxSource::Backup { .. }) => source,
+        Ok(_) | Err(influxdb_files::Error::NotInfluxDb { .. }) => {
+            return Err(format!("{directory} has no backup of HyperbyteDB or InfluxDB").into());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let dataset = influxdb_files::open(&source)?;
+    let databases = dataset.schema.databases.iter();
+    let databases: Vec<&Database> = databases
+        .filter(|database| request.includes(&database.name) && is_covered(&dataset, database))
+        .collect();
+    let names: Vec<&str> = databases.iter().map(|database| &*database.name).collect();
+    request.check_databases(&names)?;
+    check_no_open_migration(&request.node)?;
+
+    print(
+        "this backup is InfluxDB's; it is restored as a migration, which this command also finishes\n",
+    );
+    let scratch = TempDir::new()?;
+    let state = format!("--state={}", scratch.path().join("report").display());
+    // The node has none of the databases, so `--force` only allows restoring one that was restored and dropped before.
+    let mut arguments = ["run", "--force", "--skip=users,cqs,subscriptions", &state]
+        .map(str::to_string)
+        .to_vec();
+    arguments.push(format!("--from=backup:{directory}"));
+    arguments.extend(names.iter().map(|name| match request.new_name {
+        Some(new_name) => format!("--db={name}:{new_name}"),
+        None => format!("--db={name}"),
+    }));
+    let status = run_migrate(&request.node, arguments)?;
+    if status != ExitCode::SUCCESS {
+        run_migrate(&request.node, vec!["cancel".to_string()])?;
+        return Ok(status);
+    }
+    let status = run_migrate(&request.node, vec!["finish".to_string(), state])?;
+    let mut session = request.node.connection()?.session()?;
+    for query in databases
+        .iter()
+        .flat_map(|database| &database.continuous_queries)
+    {
+        match request.new_name {
+            None => import::execute(&mut session, &query.query)?,
+            // The text of the query contains the old database name.
+            Some(_) => warn(&format!("not restored: {}", query.query)),
+        }
+    }
+    Ok(status)
+}
+
+/// A backup lists all databases of the server, even if it has the shards of only one.
+fn is_covered(dataset: &Dataset, database: &Database) -> bool {
+    let mut policies = database.policies.iter();
+    dataset
+        .shards
+        .iter()
+        .any(|shard| shard.database == database.name)
+        || policies.all(|policy| dataset.is_complete(&database.name, &policy.name))
+}
+
+/// A node has one migration at a time, and the restore would close it.
+fn check_no_open_migration(node: &NodeTarget) -> Result<(), CommandError> {
+    let status = node.connection()?.request_json(
+        Method::POST,
+        "/api/v1/migration/status",
+        Some(&serde_json::to_value(StatusRequest { as_of_ns: None })?),
+        import::STATEMENT_TIMEOUT,
+    )?;
+    if serde_json::from_value::<MigrationStatus>(status)?.is_open() {
+        return Err(
+            "a migration is open on the node; end it with `hyperbytedb migrate finish` or \
+                    `hyperbytedb migrate cancel` first"
+                .into(),
+        );
+    }
+    Ok(())
+}
+
+/// Runs a subcommand of `hyperbytedb migrate` in this process.
+fn run_migrate(node: &NodeTarget, arguments: Vec<String>) -> Result<ExitCode, CommandError> {
+    let parser = MigrateCommand::augment_args(clap::Command::new("migrate").no_binary_name(true));
+    let matches = parser.try_get_matches_from([arguments, node.connection_options()].concat())?;
+    Ok(migrate::run(&MigrateCommand::from_arg_matches(&matches)?))
+}

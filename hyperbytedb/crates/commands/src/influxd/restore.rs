@@ -1,0 +1,129 @@
+//! `influxd restore -portable`: restores databases to a running node.
+//!
+//! A nightly job that outlives the switch from InfluxDB leaves backups of both formats in one directory, possibly from
+//! several nodes and of single databases. As in InfluxDB, the newest backup of each database is restored, a database
+//! that the node already has is an error, and users are not restored.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::process::ExitCode;
+
+use client::output::{CommandError, PartialFailure, print, warn};
+
+use super::influxdb_backup;
+use super::target::NodeTarget;
+use crate::backup::{list_backup_names, read_manifest};
+use crate::restore::{check_name_available, write_database};
+use crate::store::FileStore;
+
+/// The database of a server's own statistics, which is restored only if `-db` names it.
+const INTERNAL_DATABASE: &str = "_internal";
+/// The names of both formats' manifests begin with the time, as in `20240131T235959`.
+const TIME_PREFIX_BYTES: usize = 15;
+
+pub(super) struct RestoreRequest<'a> {
+    pub(super) node: NodeTarget,
+    pub(super) directory: &'a Path,
+    pub(super) database: Option<&'a str>,
+    pub(super) new_name: Option<&'a str>,
+}
+
+impl RestoreRequest<'_> {
+    pub(super) fn includes(&self, database: &str) -> bool {
+        match self.database {
+            Some(selected) => selected == database,
+            None => database != INTERNAL_DATABASE,
+        }
+    }
+
+    /// Fails unless there is something to restore, and the node has none of it.
+    pub(super) fn check_databases(&self, databases: &[&str]) -> Result<(), CommandError> {
+        if databases.is_empty() {
+            let name = self.database.unwrap_or("to restore");
+            let directory = self.directory.display();
+            return Err(format!("the backups in {directory} have no database {name}").into());
+        }
+        let mut session = self.node.connection()?.session()?;
+        databases.iter().try_for_each(|database| {
+            check_name_available(
+                &mut session,
+                self.new_name.unwrap_or(database),
+                "-db and -newdb",
+            )
+        })
+    }
+}
+
+pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
+    let influxdb_time = newest_influxdb_time(request.directory)?;
+    let store = FileStore::Directory(request.directory.into());
+    let names = list_backup_names(&store)?;
+    let backups = select_backups(request, &store, &names)?;
+    let time = backups
+        .values()
+        .max()
+        .and_then(|name| name.get(..TIME_PREFIX_BYTES));
+    if names.is_empty() || influxdb_time.as_deref() > time {
+        return influxdb_backup::restore(request);
+    }
+    request.check_databases(&backups.keys().map(String::as_str).collect::<Vec<_>>())?;
+    if influxdb_time.is_some() {
+        warn("the older backups of InfluxDB in this directory are not restored");
+    }
+    let connection = request.node.connection()?;
+    let mut partial_failure = None;
+    for (database, name) in backups {
+        print(&format!("restoring {database} from the backup {name}\n"));
+        let manifest = read_manifest(&store, name)?;
+        match write_database(&store, manifest, &database, request.new_name, &connection) {
+            Err(error) if error.is::<PartialFailure>() => {
+                warn(&format!("{database}: {error}"));
+                partial_failure = Some(PartialFailure("some points were not restored".into()));
+            }
+            outcome => outcome?,
+        }
+    }
+    partial_failure.map_or(Ok(ExitCode::SUCCESS), |error| Err(error.into()))
+}
+
+/// Maps each database to restore to the name of its newest backup.
+fn select_backups<'a>(
+    request: &RestoreRequest<'_>,
+    store: &FileStore,
+    names: &'a [String],
+) -> Result<BTreeMap<String, &'a String>, CommandError> {
+    let mut backups = BTreeMap::new();
+    for name in names.iter().rev() {
+        let manifest = read_manifest(store, name)?;
+        for database in &manifest.databases {
+            if request.includes(&database.name) {
+                backups.entry(database.name.clone()).or_insert(name);
+            }
+        }
+        // A database that a backup of the whole node lacks had been dropped, so it comes back only if it is named.
+        let is_done = match request.database {
+            Some(_) => !backups.is_empty(),
+            None => manifest.database.is_none(),
+        };
+        if is_done {
+            break;
+        }
+    }
+    Ok(backups)
+}
+
+/// The time of the newest portable backup of InfluxDB in a directory.
+fn newest_influxdb_time(directory: &Path) -> Result<Option<String>, CommandError> {
+    let entries = fs::read_dir(directory);
+    let entries = entries.map_err(|error| format!("{}: {error}", directory.display()))?;
+    let mut newest = None;
+    for entry in entries {
+        let name = entry?.file_name();
+        let stem = name
+            .to_str()
+            .and_then(|name| name.strip_suffix(".manifest"));
+        newest = newest.max(stem.and_then(|stem| Some(stem.get(..TIME_PREFIX_BYTES)?.to_string())));
+    }
+    Ok(newest)
+}
