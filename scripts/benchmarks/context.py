@@ -20,6 +20,7 @@ class Context:
         self.files = number("BENCH_FILES", 10_000)
         self.sql_days = number("BENCH_SQL_DAYS", 10)
         self.sql_files = number("BENCH_SQL_FILES", 3_653)
+        self.graphite_minutes = number("BENCH_GRAPHITE_MINUTES", 60)
         self.cache = cache
         self.cache.mkdir(parents=True, exist_ok=True)
 

@@ -50,6 +50,15 @@ def small_writes(part: ReportPart) -> Rows:
     yield "writes", ("Server CPU per request, µs", *all_servers(part, "server CPU, µs a line"))
 
 
+def graphite(part: ReportPart) -> Rows:
+    size = part.find(r"([\d,]+ lines with [\d,]+ names over \d+ TCP connections)")
+    method = "timed until all points are queryable; without templates, each name is a measurement"
+    yield "workloads", (f"{size}, into an empty server; {method}",)
+    for heading in ("With a template", "Without templates"):
+        cells = by_server(part.under(heading), "points/s", ratios=True)
+        yield "writes", (f"Graphite {heading.lower()}, points/s", *cells)
+
+
 def compare(part: ReportPart) -> Rows:
     queries = part.under("Queries, in files")
     count = len(queries.column("ratio")) - 1
@@ -202,7 +211,7 @@ def migration(part: ReportPart) -> Rows:
 SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
-        *(ingest, small_writes, compare, compare_large, clients, cardinality, floats, startup, formats),
+        *(ingest, small_writes, graphite, compare, compare_large, clients, cardinality, floats, startup, formats),
         *(wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
     )
 }
