@@ -86,7 +86,6 @@ fn create_certificate(kubelet: &Kubelet) {
 fn on_node(kubelet: &Kubelet, node: u32, arguments: &[&str]) -> Command {
     let mut command = kubelet.exec(&format!("{NAME}-{node}"));
     command.arg("hyperbytedb").args(arguments);
-    command.args(["--url", "https://127.0.0.1:8086"]);
     command.args(["--config", "/etc/hyperbytedb/node.toml", "--user", ADMIN]);
     command.args(["--password-file", "/etc/hyperbytedb-admin/password"]);
     command
@@ -155,7 +154,7 @@ fn check_service_ports(kubelet: &Kubelet) {
     assert_replicated(kubelet, "load", "2.5");
 }
 
-/// Evicts node 1 and deletes its volume. Until it is back, the budget must protect the other nodes.
+/// Evicts node 1 and replaces its volume as the manual says. Until it is back, the budget must protect the others.
 fn replace_first_node(kubelet: &Kubelet) {
     let plane = kubelet.plane;
     let evict = |node: u32| {
@@ -169,6 +168,7 @@ fn replace_first_node(kubelet: &Kubelet) {
         )
     };
     plane.kubectl(&format!("delete pvc data-{NAME}-1 --wait=false"));
+    fs::remove_file(plane.path().join("s3/files/first/node-1/owner")).unwrap();
     let pod = || plane.get(&format!("{NAMESPACE}/pods/{NAME}-1"));
     let old_uid = pod().unwrap()["metadata"]["uid"].clone();
     wait::until("an eviction", TIMEOUT, || evict(1));
