@@ -19,7 +19,7 @@ const PARTIAL_EXTENSION: &str = "part";
 /// A store of files, addressed by `/`-separated keys. A file is either complete or absent.
 pub enum FileStore {
     Directory(PathBuf),
-    Bucket(RemoteBucket),
+    Bucket(Box<RemoteBucket>),
 }
 
 /// A bucket, with a local directory for files that are written or inspected.
@@ -60,11 +60,11 @@ impl FileStore {
             .build()?;
         let bucket = runtime.block_on(Bucket::open(&settings))?;
         let scratch = TempDir::new()?;
-        Ok(Self::Bucket(RemoteBucket {
+        Ok(Self::Bucket(Box::new(RemoteBucket {
             bucket,
             runtime,
             scratch,
-        }))
+        })))
     }
 
     /// Lists the files below a prefix, with their lengths. The prefix must consist of whole key components.
