@@ -2,7 +2,7 @@
 //!
 //! - `common` defines requests, responses and errors.
 //! - `route_table` describes every route.
-//! - `v1`, `v2`, `sql`, `admin`, `console` and `replicate` contain the handlers.
+//! - `v1`, `v2`, `v3`, `sql`, `admin`, `console` and `replicate` contain the handlers.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
 //! - `clickhouse` serves ClickHouse's HTTP interface through the same middleware.
@@ -19,6 +19,7 @@ mod service;
 mod sql;
 mod v1;
 mod v2;
+mod v3;
 
 pub use admin::backup::ActiveBackups;
 pub use admin::compaction::CompactionQueue;
@@ -30,7 +31,9 @@ pub use common::request::{Admission, RequestParameters};
 pub use common::response::{HttpResponse, ResponseBody};
 pub use dispatch::{Dispatcher, RouteBackends};
 pub use layers::access::HttpGate;
+pub use layers::access_log::AccessLog;
 pub use layers::error_response::{HandleError, HandleErrorLayer};
 pub use layers::origin::HttpOriginGuard;
+pub use layers::response_headers::ResponseHeaders;
 pub use route_table::{metric_label, request_class};
 pub use service::HttpService;

@@ -2,16 +2,17 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 
 use config::Config;
 use http_server::server::{
-    CONNECTIONS_MAX, DrainingServer, Listeners, Server, ServerSettings, UnixSocket, listen,
-    raise_open_file_limit,
+    CONNECTIONS_MAX, DrainingServer, Listeners, Server, ServerError, ServerSettings, SocketAccess,
+    UnixSocket, listen, raise_open_file_limit,
 };
 use tokio::sync::watch;
 
 use super::{AppError, settings};
-use crate::http::{ClickHouseBackends, ClickHouseService, HttpService};
+use crate::http::{AccessLog, ClickHouseBackends, ClickHouseService, HttpService, ResponseHeaders};
 
 /// The ClickHouse port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
 /// within the open file limit, and SQL clients cannot take the connections of writers.
@@ -22,10 +23,43 @@ pub struct HttpServers {
     main: Server,
     clickhouse: Option<Server>,
     connections_max: usize,
+    outer_layers: OuterLayers,
+}
+
+/// The optional layers around the service of each port. One that is off is not in the request's path at all.
+struct OuterLayers {
+    response_headers: ResponseHeaders,
+    access_log: Option<Arc<AccessLog>>,
+}
+
+impl OuterLayers {
+    fn new(config: &Config) -> Result<Self, ServerError> {
+        let logging = &config.logging;
+        let access_log = logging.access_log.then(|| AccessLog::open(logging));
+        Ok(Self {
+            response_headers: ResponseHeaders::new(&config.server.response_headers)
+                .map_err(ServerError::ResponseHeaders)?,
+            access_log: access_log
+                .transpose()
+                .map_err(|error| ServerError::AccessLog {
+                    path: logging.access_log_path.clone(),
+                    error,
+                })?,
+        })
+    }
+
+    fn wrap(&self, server: &mut Server, service: HttpService) -> HttpService {
+        let service = self.response_headers.wrap(service);
+        let Some(access_log) = &self.access_log else {
+            return service;
+        };
+        server.attach_client_addresses();
+        access_log.wrap(service)
+    }
 }
 
 impl HttpServers {
-    /// Binds the listeners and loads the certificates.
+    /// Binds the listeners, loads the certificates and opens the access log.
     pub fn bind(config: &Config) -> Result<Self, AppError> {
         let mut settings = settings::connections(&config.server, raise_open_file_limit());
         let connections_max = settings.connections_max;
@@ -42,6 +76,7 @@ impl HttpServers {
             settings.connections_max = (connections_max - settings.connections_max).max(1);
         }
         Ok(Self {
+            outer_layers: OuterLayers::new(config)?,
             main: bind_main(&config.server, &settings)?,
             clickhouse,
             connections_max,
@@ -61,7 +96,7 @@ impl HttpServers {
 
     /// Accepts connections until `stop` completes. Open connections then finish their running requests.
     pub async fn run(
-        self,
+        mut self,
         stack: HttpService,
         backends: ClickHouseBackends,
         stop: impl Future<Output = ()>,
@@ -72,8 +107,11 @@ impl HttpServers {
         let clickhouse = async {
             // The value never changes, so this returns when the sender is dropped.
             let stop = async { drop(stopped.changed().await) };
-            Some(self.clickhouse?.run(clickhouse_service, stop).await)
+            let mut server = self.clickhouse?;
+            let service = self.outer_layers.wrap(&mut server, clickhouse_service);
+            Some(server.run(service, stop).await)
         };
+        let stack = self.outer_layers.wrap(&mut self.main, stack);
         let main = self.main.run(stack, async {
             stop.await;
             drop(running);
@@ -94,15 +132,20 @@ fn bind_main(keys: &config::Server, settings: &ServerSettings) -> Result<Server,
     };
     let tcp = listener.map_err(|error| AppError::Listen { address, error })?;
     let unix = if keys.unix_socket_enabled {
-        Some(bind_unix_socket(&keys.unix_socket_path)?)
+        Some(bind_unix_socket(keys)?)
     } else {
         None
     };
     Ok(Server::new(Listeners { tcp, unix }, settings)?)
 }
 
-fn bind_unix_socket(path: &str) -> Result<UnixSocket, AppError> {
-    let socket = UnixSocket::bind(path).map_err(|error| AppError::Listen {
+fn bind_unix_socket(keys: &config::Server) -> Result<UnixSocket, AppError> {
+    let (path, group) = (&keys.unix_socket_path, &keys.unix_socket_group);
+    let socket = match keys.unix_socket_mode() {
+        Some(mode) => UnixSocket::bind(path, SocketAccess { mode, group }),
+        None => Err(io::ErrorKind::InvalidInput.into()),
+    };
+    let socket = socket.map_err(|error| AppError::Listen {
         address: format!("unix://{path}"),
         error,
     })?;

@@ -81,9 +81,6 @@ impl NodeServices {
     /// Opens the storage engine.
     pub fn open(config: &Config, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
-        if meta_dir.join("meta.db").exists() {
-            return Err(AppError::InfluxDbDirectory(meta_dir.into()));
-        }
         let environment = Environment {
             remote,
             ..Environment::default()
@@ -187,6 +184,7 @@ impl NodeServices {
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             console_enabled: config.console.enabled,
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),
+            max_row_limit: config.query.max_row_limit,
         }))
     }
 }

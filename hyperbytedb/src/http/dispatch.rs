@@ -35,9 +35,9 @@ use super::common::format::ResponseFormat;
 use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::route_table::{self, Route, RouteAction};
-use super::v1::{ping, prometheus, query, write};
+use super::v1::{ping, query, remote_read, remote_write, write};
 use super::v2::{buckets, delete};
-use super::{console, replicate, sql};
+use super::{console, replicate, sql, v3};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
@@ -69,6 +69,8 @@ pub struct RouteBackends {
     pub data_dir: PathBuf,
     /// The maximum size of a body after decompression, in bytes.
     pub max_decompressed_body_bytes: usize,
+    /// The maximum number of rows in a response of `/query` that is not chunked; 0 = no limit.
+    pub max_row_limit: usize,
 }
 
 /// Validates everything that can be checked from the request head, so that a request can be rejected before its body
@@ -93,12 +95,13 @@ pub fn check_head(
             write::check(parameters, identity, engine).map(|_| ())
         }
         RouteAction::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
+        RouteAction::WriteV3 => v3::check(parameters, identity, engine).map(|_| ()),
         RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
         RouteAction::DeleteV2 => delete::check(parameters, identity, engine).map(|_| ()),
         RouteAction::PrometheusWrite => {
-            prometheus::check_write(parameters, identity, engine).map(|_| ())
+            remote_write::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
-        RouteAction::PrometheusRead => prometheus::check_read(parameters, identity).map(|_| ()),
+        RouteAction::PrometheusRead => remote_read::check(parameters, identity).map(|_| ()),
         _ => Ok(()),
     }
 }
@@ -165,13 +168,14 @@ impl RouteBackends {
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
-        let parameters = &request.parameters;
+        let (parameters, queries) = (&request.parameters, self.query.unguarded());
         if route.returns_points {
-            self.query.unguarded().check_synced()?;
+            queries.check_synced()?;
         }
         match route.action {
             RouteAction::Query => {
-                query::handle(self.query.clone(), request, unknown_page, &self.statements).await
+                let (service, row_limit) = (self.query.clone(), self.max_row_limit);
+                query::handle(service, request, unknown_page, &self.statements, row_limit).await
             }
             RouteAction::Sql => Box::pin(sql::handle(self.sql.clone(), request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
@@ -179,30 +183,19 @@ impl RouteBackends {
             }
             RouteAction::Write => write::handle(self.write.clone(), request, engine).await,
             RouteAction::WriteV2 => write::handle_v2(self.write.clone(), request, engine).await,
+            RouteAction::WriteV3 => {
+                Box::pin(v3::write(self.write.clone(), queries, request, engine)).await
+            }
             RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
-            RouteAction::DeleteV2 => delete::handle(self.query.unguarded(), request, engine).await,
+            RouteAction::DeleteV2 => delete::handle(queries, request, engine).await,
             RouteAction::BucketsV2 => {
-                Box::pin(buckets::handle_collection(
-                    self.query.unguarded(),
-                    request,
-                    engine,
-                ))
-                .await
+                Box::pin(buckets::handle_collection(queries, request, engine)).await
             }
-            RouteAction::BucketV2 => {
-                Box::pin(buckets::handle_item(
-                    self.query.unguarded(),
-                    request,
-                    engine,
-                ))
-                .await
-            }
+            RouteAction::BucketV2 => Box::pin(buckets::handle_item(queries, request, engine)).await,
             RouteAction::PrometheusWrite => {
-                prometheus::write(self.write.unguarded(), request, engine).await
+                remote_write::handle(self.write.unguarded(), request, engine).await
             }
-            RouteAction::PrometheusRead => {
-                prometheus::read_samples(self.query.unguarded(), request).await
-            }
+            RouteAction::PrometheusRead => remote_read::handle(queries, request).await,
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(ping::health(engine, &self.panicked_workers, &self.mirror)),

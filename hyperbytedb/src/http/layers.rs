@@ -1,5 +1,7 @@
 //! Connects the generic middleware of `http_server` to the routes, users and errors of this server.
 
 pub mod access;
+pub mod access_log;
 pub mod error_response;
 pub mod origin;
+pub mod response_headers;

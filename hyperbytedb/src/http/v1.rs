@@ -2,7 +2,8 @@
 
 pub mod params;
 pub mod ping;
-pub mod prometheus;
 pub mod query;
 pub mod read_only;
+pub mod remote_read;
+pub mod remote_write;
 pub mod write;

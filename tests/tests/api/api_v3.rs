@@ -1,1 +1,191 @@
-//! To be written.
+//! `/api/v3/write_lp`, the write route of InfluxDB 3.
+
+use std::collections::BTreeMap;
+
+use process_tests::client::url_encode;
+use process_tests::random::{SeededRng, seed};
+use process_tests::{Client, Reply, Sandbox};
+use serde_json::{Value, json};
+
+const PARTIAL_WRITE: &str = "partial write of line protocol occurred";
+
+fn write(client: &Client, parameters: &str, lines: &str) -> Reply {
+    let target = format!("/api/v3/write_lp?{parameters}");
+    client.send("POST", &target, &[], lines).unwrap()
+}
+
+fn assert_written(reply: &Reply) {
+    assert_eq!(reply.status, 204, "{}", reply.text());
+}
+
+/// Maps the value of `v` to the time of its point.
+fn times(client: &Client) -> BTreeMap<usize, i64> {
+    let rows = client.rows("db", "SELECT v FROM m");
+    let pair = |row: &Vec<Value>| (row[1].as_u64().unwrap() as usize, row[0].as_i64().unwrap());
+    rows.iter().map(pair).collect()
+}
+
+#[test]
+fn auto_precision_infers_the_unit_of_each_line() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let mut rng = SeededRng::new(seed());
+    // Pairs of a timestamp and its unit in nanoseconds. First come both sides of InfluxDB 3's thresholds.
+    let mut cases: Vec<(i64, i64)> = vec![
+        (0, 1_000_000_000),
+        (4_999_999_999, 1_000_000_000),
+        (5_000_000_000, 1_000_000),
+        (4_999_999_999_999, 1_000_000),
+        (5_000_000_000_000, 1_000),
+        (4_999_999_999_999_999, 1_000),
+        (5_000_000_000_000_000, 1),
+    ];
+    for _ in 0..200 {
+        let time_ns = rng.between(1_500_000_000 << 30, 1_510_000_000 << 30) as i64;
+        let unit = 1000_i64.pow(rng.below(4) as u32);
+        cases.push((time_ns / unit, unit));
+    }
+    cases.extend_from_within(..7);
+    for (timestamp, _) in cases.iter_mut().rev().take(7) {
+        *timestamp = -*timestamp;
+    }
+    let lines = cases.iter().enumerate();
+    let lines = lines.map(|(number, (time, _))| format!("m,n={number} v={number}i {time}\n"));
+    assert_written(&write(node.client(), "db=db", &lines.collect::<String>()));
+    let expected = cases.iter().map(|(timestamp, unit)| timestamp * unit);
+    assert_eq!(times(node.client()), expected.enumerate().collect());
+
+    assert_written(&write(node.client(), "db=db&precision=auto", "current v=1"));
+    let recent = "SELECT v FROM current WHERE time > now() - 1h AND time <= now()";
+    assert_eq!(node.client().rows("db", recent).len(), 1);
+}
+
+#[test]
+fn explicit_precision_overrides_the_magnitude() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let names = ["nanosecond", "microsecond", "millisecond", "second"];
+    let names = names.into_iter().chain(["ns", "us", "ms", "s"]);
+    for (number, name) in names.enumerate() {
+        let parameters = format!("db=db&precision={name}&no_sync=true");
+        let line = format!("m,n={number} v={number}i 7");
+        assert_written(&write(node.client(), &parameters, &line));
+        let unit = 1000_i64.pow(number as u32 % 4);
+        assert_eq!(times(node.client())[&number], 7 * unit, "{name}");
+    }
+}
+
+#[test]
+fn invalid_parameters_are_rejected_before_a_database_is_created() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    for (parameters, cause) in [
+        ("", "database is required"),
+        ("db=db&precision=h", "invalid precision"),
+        ("db=db&accept_partial=no", "accept_partial must be"),
+        ("db=db&no_sync=1", "no_sync must be"),
+        ("db=a%0Ab", "invalid name"),
+    ] {
+        let reply = write(node.client(), parameters, "m v=1");
+        assert_eq!(reply.status, 400, "{parameters}");
+        assert!(reply.text().contains(cause), "{}", reply.text());
+    }
+    assert!(node.client().rows("", "SHOW DATABASES").is_empty());
+}
+
+#[test]
+fn errors_number_the_invalid_lines_and_accept_partial_decides_about_the_others() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    let mut rng = SeededRng::new(seed());
+    for round in 0..60 {
+        let (mut body, mut errors, mut valid) = (String::new(), Vec::new(), 0);
+        for time in 0..rng.between(1, 8) {
+            let line_number = body.matches('\n').count() + 1;
+            let mut invalid = |line: &str, quoted: &str, message: &str| {
+                errors.push(json!({
+                    "error_message": message, "line_number": line_number, "original_line": quoted
+                }));
+                line.to_string()
+            };
+            body += &match rng.below(10) {
+                0 => invalid("  m v=", "m v=", "missing field value"),
+                1 => invalid("éééééééééxé", "éééééééééx", "missing fields"),
+                2 => invalid("m s=\"a\nb\" x", "m s=\"a\nb\" x", "bad timestamp"),
+                3 => "# m v=".to_string(),
+                4 => String::new(),
+                _ => {
+                    valid += 1;
+                    format!("m{round} v=1,s=\"two\nlines\" {time}")
+                }
+            };
+            body += ["\n", "\r\n"][rng.below(2)];
+        }
+        let accept_partial = ["", "&accept_partial=true", "&accept_partial=false"][rng.below(3)];
+        let reply = write(client, &format!("db=db{accept_partial}"), &body);
+        if errors.is_empty() {
+            assert_written(&reply);
+        } else if accept_partial.ends_with("false") {
+            let expected = json!({ "error": "line protocol parsing error", "data": errors[0] });
+            assert_eq!((reply.status, reply.json()), (400, expected), "{body:?}");
+            valid = 0;
+        } else {
+            let expected = json!({ "error": PARTIAL_WRITE, "data": errors });
+            assert_eq!((reply.status, reply.json()), (400, expected), "{body:?}");
+        }
+        let stored = client.rows("db", &format!("SELECT v FROM m{round}"));
+        assert_eq!(stored.len(), valid, "{body:?}");
+    }
+}
+
+#[test]
+fn type_conflict_is_reported_as_a_partial_write_even_without_accept_partial() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let (client, parameters) = (node.client(), "db=db&accept_partial=false");
+    assert_written(&write(client, parameters, "m v=1i 1"));
+    let reply = write(client, parameters, "m v=2i 2\nm,time=a v=3i 3");
+    assert_eq!(reply.json()["error"], "line protocol parsing error");
+    assert_eq!(times(client).len(), 1);
+    let reply = write(client, parameters, "m v=2i 2\nm v=true 3");
+    assert_eq!(reply.status, 400);
+    assert_eq!(reply.header("X-Hyperbytedb-Refused"), "1");
+    assert_eq!(reply.json()["error"], PARTIAL_WRITE);
+    let cause = reply.json()["data"][0]["error_message"].to_string();
+    assert!(cause.contains("field type conflict"), "{cause}");
+    assert_eq!(times(client).len(), 2);
+}
+
+#[test]
+fn only_an_admin_creates_a_database_and_others_get_a_status_that_keeps_their_batch() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    let status = |database: &str, token: &str| {
+        let target = format!("/api/v3/write_lp?db={database}");
+        let header = format!("Bearer {token}");
+        let reply = client.send("POST", &target, &[("Authorization", &header)], "m v=1");
+        reply.unwrap().status
+    };
+    let run = |statements: &str| {
+        let target = format!("/query?u=admin&p=a:b&q={}", url_encode(statements));
+        let text = client.send("POST", &target, &[], ()).unwrap().text();
+        assert!(!text.contains("error"), "{text}");
+        text
+    };
+    assert_eq!(status("early", "admin:a:b"), 403);
+    run("CREATE USER admin WITH PASSWORD 'a:b' WITH ALL PRIVILEGES");
+    run("CREATE USER agent WITH PASSWORD 'secret'");
+    assert_eq!(status("db", "admin:wrong"), 401);
+    assert_eq!(status("db", "apiv3_token"), 401);
+    assert_eq!(status("db", "agent:secret"), 403);
+    assert!(!run("SHOW DATABASES").contains("values"));
+    assert_eq!(status("db", "admin:a:b"), 204);
+    assert_eq!(status("db", "agent:secret"), 403);
+    run("GRANT WRITE ON db TO agent; CREATE RETENTION POLICY week ON db DURATION 1w REPLICATION 1");
+    assert_eq!(status("db%2Fweek", "agent:secret"), 204);
+    assert!(run("SELECT v FROM db.week.m").contains("values"));
+    run("DROP DATABASE db");
+    assert_eq!(status("db", "agent:secret"), 403);
+}

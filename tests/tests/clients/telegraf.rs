@@ -1,4 +1,4 @@
-//! Telegraf: `outputs.influxdb`, `outputs.influxdb_v2`, `inputs.influxdb`.
+//! Telegraf: `outputs.influxdb`, `outputs.influxdb_v2`, `outputs.influxdb_v3`, `inputs.influxdb`.
 
 use std::io::{Cursor, Write};
 
@@ -124,6 +124,39 @@ fn v2_output_plugin_can_write_points() {
     let target = "/api/v2/write?bucket=nowhere&org=influxdata";
     let rejection = send(client, "POST", target, &headers, gzip_body("m v=1\n"));
     assert_error(&rejection, 404, "database not found: \"nowhere\"");
+}
+
+/// The plugin never creates its database, names no precision, and sends unsigned integers by default.
+#[test]
+fn v3_output_plugin_can_write_to_a_new_database() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    let headers = [
+        ("User-Agent", "Telegraf"),
+        ("Content-Type", "text/plain; charset=utf-8"),
+        ("Content-Encoding", "gzip"),
+        ("Authorization", "Bearer telegraf:metrics"),
+    ];
+    let write = |lines| {
+        let target = "/api/v3/write_lp?db=telegraf";
+        send(client, "POST", target, &headers, gzip_body(lines))
+    };
+    assert_written(&write("mem,host=a free=123u 1700000000000000000\n"));
+    assert_eq!(
+        client.rows("telegraf", "SELECT free FROM mem"),
+        [[json!(1_700_000_000_000_000_000_i64), json!(123)]]
+    );
+    // The plugin decodes these members, with these types.
+    let rejection = write("mem,host=a free=true 1700000000000000001\nmem free=\n");
+    assert_eq!(rejection.status, 400);
+    let body = rejection.json();
+    let entries = body["data"].as_array().expect("a list");
+    assert!(body["error"].is_string() && entries.len() == 2, "{body}");
+    for entry in entries {
+        assert!(entry["line_number"].is_u64(), "{body}");
+        assert!(entry["original_line"].is_string() && entry["error_message"].is_string());
+    }
 }
 
 /// The input plugin expects a JSON object whose values are objects. Except for five special keys, each entry must

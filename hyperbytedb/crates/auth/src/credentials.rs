@@ -75,7 +75,8 @@ fn parse_header(header: &str) -> Option<Credentials> {
         return parse_pair(&String::from_utf8(text).ok()?);
     }
     match scheme {
-        "Bearer" => Some(Credentials::Bearer(rest.to_string())),
+        // InfluxDB 3's clients send any token this way. A JSON Web Token never contains a colon.
+        "Bearer" => parse_pair(rest).or_else(|| Some(Credentials::Bearer(rest.to_string()))),
         "Token" => parse_pair(rest),
         _ => None,
     }
@@ -117,6 +118,10 @@ mod tests {
         assert_eq!(
             credentials("/", Some("Token me:a:b")),
             password("me", "a:b")
+        );
+        assert_eq!(
+            credentials("/", Some("Bearer me:a.b:c")),
+            password("me", "a.b:c")
         );
         assert_eq!(credentials("/", Some("basic dTpw")), password("u", "p"));
         assert_eq!(

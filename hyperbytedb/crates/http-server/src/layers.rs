@@ -20,6 +20,7 @@ mod shed;
 mod timeout;
 mod trace;
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use hyper::HeaderMap;
@@ -38,7 +39,8 @@ pub use loop_guard::{
 };
 pub use metrics::{Metrics, MetricsLayer};
 pub use origin::{
-    CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy, UnknownPage,
+    CONSOLE_HEADER, CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy,
+    UnknownPage,
 };
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
 pub use receive::{
@@ -56,6 +58,10 @@ pub struct RequestId(pub Arc<str>);
 /// `server.tls_client_ca_path` signed the certificate.
 #[derive(Debug, Clone)]
 pub struct PeerCertificate(pub Arc<[u8]>);
+
+/// The address from which a TCP connection comes.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientAddress(pub IpAddr);
 
 /// The class of a request, which decides the limits that apply to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

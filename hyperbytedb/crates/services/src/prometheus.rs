@@ -3,15 +3,16 @@
 
 mod messages;
 mod read;
+mod skipped;
 mod symbols;
 mod write;
 
-pub use messages::{ReadRequest, ReadResponse, WriteRequest};
+pub use messages::{ReadRequest, ReadResponse};
 use prost::Message;
 use query::error::QueryError;
 pub use read::execute_read;
-pub use symbols::SymbolRequest;
-pub use write::to_batch;
+pub use skipped::SkippedData;
+pub use write::{RemoteWriteVersion, decode_write};
 
 /// The label that holds the metric name.
 const NAME_LABEL: &str = "__name__";
@@ -33,6 +34,11 @@ pub enum PrometheusError {
     Protobuf(#[from] prost::DecodeError),
     #[error("proto: label reference {0} has no symbol")]
     MissingSymbol(u64),
+    /// A message of either version also decodes as an empty one of the other, so its samples would vanish.
+    #[error(
+        "the body is {message}: send it with Content-Type: application/x-protobuf;proto={message}"
+    )]
+    WrongVersion { message: &'static str },
     #[error("unknown match type {0}")]
     UnknownMatchType(i64),
     #[error("{0}")]
@@ -69,6 +75,7 @@ pub fn encode(response: &ReadResponse) -> Result<Vec<u8>, PrometheusError> {
 
 #[cfg(test)]
 mod tests {
+    use super::messages::WriteRequest;
     use super::*;
 
     #[test]

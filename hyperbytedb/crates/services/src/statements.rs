@@ -11,6 +11,7 @@ mod names;
 mod query_thread;
 mod renames;
 mod request;
+mod row_limit;
 mod running;
 mod schema;
 mod service;

@@ -158,6 +158,7 @@ impl HttpError {
             HttpError::Prometheus(error) => match error {
                 PrometheusError::Query(_) => StatusCode::INTERNAL_SERVER_ERROR,
                 PrometheusError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
+                PrometheusError::WrongVersion { .. } => StatusCode::UNSUPPORTED_MEDIA_TYPE,
                 _ => StatusCode::BAD_REQUEST,
             },
             HttpError::UnsupportedMediaType(_) | HttpError::UnsupportedEncoding(_) => {
@@ -245,6 +246,7 @@ impl HttpError {
             HttpError::Write(
                 WriteError::Parse { rejected, .. } | WriteError::Partial { rejected, .. },
             ) => Some(*rejected as u64),
+            HttpError::Write(WriteError::Lines(lines)) => Some(lines.count as u64),
             _ => None,
         }
     }
@@ -312,7 +314,8 @@ fn write_status(error: &WriteError) -> StatusCode {
         | WriteError::Precision(_)
         | WriteError::InvalidConsistency
         | WriteError::Parse { .. }
-        | WriteError::Partial { .. } => StatusCode::BAD_REQUEST,
+        | WriteError::Partial { .. }
+        | WriteError::Lines(_) => StatusCode::BAD_REQUEST,
         WriteError::TooManyPoints(_) => StatusCode::PAYLOAD_TOO_LARGE,
         WriteError::Forbidden(_) => StatusCode::FORBIDDEN,
         WriteError::OldName { .. } => StatusCode::CONFLICT,

@@ -14,6 +14,7 @@ use crate::http::common::cors;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
+use crate::http::v1::remote_write;
 
 /// Wraps services in [`HandleError`].
 #[derive(Debug, Clone, Copy)]
@@ -62,6 +63,7 @@ where
             uri: request.uri().clone(),
             is_http1: request.version() <= Version::HTTP_11,
             origin: headers.get(ORIGIN).cloned(),
+            expects_counts: remote_write::expects_counts(&request),
         };
         FinishFuture::new(self.inner.call(request), context)
     }
@@ -76,16 +78,26 @@ pub struct ErrorContext {
     /// cannot be mistaken for the next request, which uses another stream.
     is_http1: bool,
     origin: Option<HeaderValue>,
+    /// True for remote write 2.0, whose responses say how much was written even if a layer has rejected the request.
+    expects_counts: bool,
 }
 
 impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext {
     type Output = Result<HttpResponse, Infallible>;
 
     fn finish(self, result: Result<HttpResponse, E>) -> Self::Output {
-        let error = match result {
-            Ok(response) => return Ok(response),
-            Err(error) => HttpError::from_layer_error(error.into()),
-        };
+        let expects_counts = self.expects_counts;
+        let mut response = result
+            .unwrap_or_else(|error| self.into_response(&HttpError::from_layer_error(error.into())));
+        if expects_counts {
+            remote_write::complete_counts(response.headers_mut());
+        }
+        Ok(response)
+    }
+}
+
+impl ErrorContext {
+    fn into_response(self, error: &HttpError) -> HttpResponse {
         let format =
             ResponseFormat::from_accept(self.accept.as_ref(), is_pretty_requested(&self.uri));
         let mut response = error.to_response(format);
@@ -97,7 +109,7 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
         if let Some(origin) = self.origin {
             cors::allow_origin(origin, response.headers_mut());
         }
-        Ok(response)
+        response
     }
 }
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use http_server::layers::{Authorize, OriginError, UnknownPage};
-use hyper::{Method, StatusCode};
+use http_server::layers::{Authorize, CONSOLE_HEADER, OriginError, UnknownPage};
+use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
 use query::encode::{EncodeOptions, Epoch};
 use query::error::QueryError;
@@ -23,6 +23,14 @@ use crate::http::common::response::{HttpResponse, ResponseBody, no_content, resp
 
 /// The default number of rows in a document with `chunked=true`.
 const DEFAULT_CHUNK_ROWS: usize = 10_000;
+
+/// Exempts a request from `query.max_row_limit`. Any client can get all rows anyway, by asking for chunks.
+const ALL_ROWS_HEADER: &str = "x-hyperbytedb-all-rows";
+
+/// Returns true for the console and the subcommands, which take a result for complete and act on it.
+fn needs_all_rows(headers: &HeaderMap) -> bool {
+    headers.contains_key(ALL_ROWS_HEADER) || headers.contains_key(CONSOLE_HEADER)
+}
 
 /// Determines the format of timestamps. `time_format=rfc3339` selects RFC 3339 text in every response format;
 /// otherwise the `epoch` parameter decides.
@@ -46,6 +54,7 @@ pub async fn handle(
     request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
+    max_row_limit: usize,
 ) -> Result<HttpResponse, HttpError> {
     let pretty = request.is_param_true("pretty");
     let is_post = request.method == Method::POST;
@@ -91,6 +100,9 @@ pub async fn handle(
     let started = Instant::now();
     let cost = query_cost::is_requested(&request.headers).then(Arc::default);
     let content_type = format.encoder(options).content_type();
+    let is_async = parameters.get("async") == Some("true");
+    let is_limited =
+        max_row_limit > 0 && !chunked && !is_async && !needs_all_rows(&request.headers);
     let request = QueryRequest {
         identity: request.identity.clone(),
         id: request.id.clone(),
@@ -99,11 +111,12 @@ pub async fn handle(
         policy: parameters.get("rp").map(str::to_string),
         new_encoder: Box::new(move || format.encoder(options)),
         chunked,
+        row_limit: is_limited.then_some(max_row_limit),
         read_only: !is_post,
         scan_stats: cost.clone(),
     };
     let mut chunks = service.ready().await?.call(request).await?;
-    if parameters.get("async") == Some("true") {
+    if is_async {
         // The query runs to its end, and its result is discarded.
         tokio::spawn(async move { while chunks.recv().await.is_some() {} });
         return Ok(no_content());

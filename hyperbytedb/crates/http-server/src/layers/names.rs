@@ -9,3 +9,4 @@ pub const HTTP_WAITING: &str = "hyperbytedb_http_requests_waiting";
 pub const HTTP_REJECTED: &str = "hyperbytedb_http_requests_refused_total";
 pub const BODY_BYTES: &str = "hyperbytedb_http_body_bytes";
 pub const BODY_LIMIT_BYTES: &str = "hyperbytedb_http_body_limit_bytes";
+pub const ACCESS_LOG_DROPPED: &str = "hyperbytedb_http_access_log_dropped_lines_total";

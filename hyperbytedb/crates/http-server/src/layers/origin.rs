@@ -11,7 +11,7 @@ use hyper::{Request, Response};
 use tower::{Layer, Service};
 
 use self::policy::OriginVerdict;
-pub use self::policy::{OriginError, OriginPolicy};
+pub use self::policy::{CONSOLE_HEADER, OriginError, OriginPolicy};
 
 /// A request extension for browser requests that do not reveal which page sent them. Such a request must be read-only.
 #[derive(Debug, Clone, Copy)]

@@ -26,13 +26,13 @@ use super::metrics;
 use super::request_head::{HeadLimits, MAX_TARGET_BYTES};
 use super::tls::{self, SharedTls};
 use super::unix::UnixSocket;
-use crate::layers::PeerCertificate;
+use crate::layers::{ClientAddress, PeerCertificate};
 
 /// The maximum number of concurrent requests on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
 /// The accept backlog; the system may allow less. The usual 128 is too small when thousands of agents reconnect at
 /// once.
-const BACKLOG: u32 = 4096;
+pub(super) const BACKLOG: u32 = 4096;
 /// The flow-control window of an HTTP/2 connection, in bytes.
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of headers in a request, as imposed by the HTTP library.
@@ -81,6 +81,10 @@ pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 pub enum ServerError {
     #[error("{0}")]
     Tls(#[from] TlsError),
+    #[error("logging.access_log_path: cannot open {path}: {error}")]
+    AccessLog { path: String, error: io::Error },
+    #[error("server.response_headers: {0}")]
+    ResponseHeaders(hyper::http::Error),
 }
 
 /// The HTTP server, ready to run.
@@ -90,6 +94,7 @@ pub struct Server {
     limit: Arc<ConnectionLimit>,
     handler: ConnectionHandler,
     stop: watch::Sender<bool>,
+    attaches_client_address: bool,
 }
 
 /// A server that accepts no more connections.
@@ -124,9 +129,16 @@ impl Server {
                     max_headers: MAX_HEADERS,
                 },
                 stopping,
+                client_address: None,
             },
             stop,
+            attaches_client_address: false,
         })
+    }
+
+    /// Gives every request over TCP a [`ClientAddress`]. This is optional, because it costs an allocation each time.
+    pub fn attach_client_addresses(&mut self) {
+        self.attaches_client_address = true;
     }
 
     /// The URL of the listener.
@@ -158,8 +170,8 @@ impl Server {
                 () = &mut stop => break,
             };
             let accepted = tokio::select! {
-                accepted = self.listeners.tcp.accept() => accepted.map(|(stream, _peer)| {
-                    tokio::spawn(self.serve_tcp(stream, permit.activate(), service.clone()));
+                accepted = self.listeners.tcp.accept() => accepted.map(|(stream, client)| {
+                    tokio::spawn(self.serve_tcp(stream, client, permit.activate(), service.clone()));
                 }),
                 accepted = UnixSocket::accept(self.listeners.unix.as_ref()) => accepted.map(|stream| {
                     tokio::spawn(self.serve_unix(stream, permit.activate(), service.clone()));
@@ -203,6 +215,7 @@ impl Server {
     fn serve_tcp<S, B>(
         &self,
         stream: TcpStream,
+        client: SocketAddr,
         permit: ConnectionPermit,
         service: S,
     ) -> impl Future<Output = ()> + Send + use<S, B>
@@ -213,7 +226,10 @@ impl Server {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let handler = self.handler.clone();
+        let mut handler = self.handler.clone();
+        if self.attaches_client_address {
+            handler.client_address = Some(ClientAddress(client.ip().to_canonical()));
+        }
         let config = self.tls.as_ref().map(|tls| tls.get().config);
         async move {
             let _ignored = stream.set_nodelay(true);

@@ -21,7 +21,7 @@ use tower::{BoxError, Service, ServiceExt};
 use super::activity::{CloseReason, ConnectionActivity, ConnectionTimeouts, TimeoutCheck};
 use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
 use crate::layers::{
-    AttachGuard, BusyGuard, FinishFuture, GuardedBody, LongQuery, PeerCertificate,
+    AttachGuard, BusyGuard, ClientAddress, FinishFuture, GuardedBody, LongQuery, PeerCertificate,
 };
 
 /// The time limit for a closing connection to send its remaining output.
@@ -31,7 +31,7 @@ const CLOSE_GRACE_PERIOD: Duration = Duration::from_secs(1);
 pub trait DuplexStream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> DuplexStream for S {}
 
-/// The settings shared by all connections.
+/// The settings of a connection.
 #[derive(Clone)]
 pub struct ConnectionHandler {
     pub protocol: auto::Builder<TokioExecutor>,
@@ -39,6 +39,8 @@ pub struct ConnectionHandler {
     pub head_limits: HeadLimits,
     /// True once the server is stopping.
     pub stopping: watch::Receiver<bool>,
+    /// Attached to each request, if set.
+    pub client_address: Option<ClientAddress>,
 }
 
 impl ConnectionHandler {
@@ -73,6 +75,7 @@ impl ConnectionHandler {
             activity: activity.clone(),
             annotations: annotations.clone(),
             certificate,
+            client_address: self.client_address,
         };
         let connection = self
             .protocol
@@ -131,6 +134,7 @@ struct TrackedService<S> {
     activity: Arc<ConnectionActivity>,
     annotations: Arc<AnnotationQueue>,
     certificate: Option<PeerCertificate>,
+    client_address: Option<ClientAddress>,
 }
 
 impl<S, B> hyper::service::Service<Request<Incoming>> for TrackedService<S>
@@ -164,6 +168,9 @@ where
         }
         if let Some(certificate) = &self.certificate {
             request.extensions_mut().insert(certificate.clone());
+        }
+        if let Some(address) = self.client_address {
+            request.extensions_mut().insert(address);
         }
         // If the service is ready, which it usually is, call it directly. Cloning the whole stack of layers for each
         // request would cost more than running some of those layers.

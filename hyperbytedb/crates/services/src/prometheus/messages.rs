@@ -2,11 +2,19 @@
 
 use prost::Message;
 
+use super::NAME_LABEL;
+
+/// The measurement of series without a name, as in InfluxDB.
+const UNNAMED_MEASUREMENT: &str = "prom_metric_not_specified";
+
 /// A remote write.
 #[derive(Clone, PartialEq, Message)]
 pub struct WriteRequest {
     #[prost(message, repeated, tag = "1")]
     pub timeseries: Vec<TimeSeries>,
+    /// Present if the message really is one of version 2, which has its series here.
+    #[prost(message, optional, tag = "5")]
+    pub v2_timeseries: Option<()>,
 }
 
 /// The samples of a series.
@@ -24,6 +32,13 @@ pub struct Label {
     pub name: String,
     #[prost(string, tag = "2")]
     pub value: String,
+}
+
+/// The name of the metric with these labels.
+pub fn metric_name(labels: &[Label]) -> &str {
+    let is_name = |label: &&Label| label.name == NAME_LABEL && !label.value.is_empty();
+    let name = labels.iter().find(is_name);
+    name.map_or(UNNAMED_MEASUREMENT, |label| &label.value)
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

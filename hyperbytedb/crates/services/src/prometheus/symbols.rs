@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use prost::Message;
 
-use super::messages::{Label, Sample, TimeSeries, WriteRequest};
-use super::{NAME_LABEL, PrometheusError, decompress};
+use super::messages::{Label, Sample, TimeSeries, metric_name};
+use super::skipped::{SkippedData, is_stale_marker};
+use super::{PrometheusError, decompress};
 
 /// The encoding overhead of a label in version 1: three field numbers and three lengths.
 const LABEL_OVERHEAD_BYTES: usize = 6;
@@ -14,9 +15,8 @@ const LABEL_OVERHEAD_BYTES: usize = 6;
 /// A remote write of version 2.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct SymbolRequest {
-    pub samples: WriteRequest,
-    /// The names of metrics with native histograms, which are not stored.
-    pub histograms: BTreeSet<String>,
+    pub timeseries: Vec<TimeSeries>,
+    pub skipped: SkippedData,
 }
 
 /// The messages, under the protocol's names because decoding errors quote them.
@@ -26,6 +26,9 @@ mod v2 {
     /// `io.prometheus.write.v2.Request`.
     #[derive(Message)]
     pub struct Request {
+        /// Present if the message really is one of version 1, which has its series here.
+        #[prost(message, optional, tag = "1")]
+        pub v1_timeseries: Option<()>,
         #[prost(string, repeated, tag = "4")]
         pub symbols: Vec<String>,
         /// Slices of the body. They are decoded one at a time, so that series without samples do not accumulate.
@@ -41,9 +44,18 @@ mod v2 {
         pub label_refs: Vec<u64>,
         #[prost(message, repeated, tag = "2")]
         pub samples: Vec<Sample>,
-        /// A repeated field in the protocol, but only its presence matters here.
-        #[prost(message, optional, tag = "3")]
-        pub histogram: Option<()>,
+        #[prost(message, repeated, tag = "3")]
+        pub histograms: Vec<Histogram>,
+        /// Only their number matters here.
+        #[prost(message, repeated, tag = "4")]
+        pub exemplars: Vec<()>,
+    }
+
+    /// `io.prometheus.write.v2.Histogram`, with the only field that can make it a stale marker.
+    #[derive(Message)]
+    pub struct Histogram {
+        #[prost(double, tag = "3")]
+        pub sum: f64,
     }
 }
 
@@ -55,6 +67,10 @@ impl SymbolRequest {
     /// When the body is invalid or too large.
     pub fn decode(body: &[u8], limit: usize) -> Result<Self, PrometheusError> {
         let wire = v2::Request::decode(Bytes::from(decompress(body, limit)?))?;
+        if wire.v1_timeseries.is_some() {
+            let message = "prometheus.WriteRequest";
+            return Err(PrometheusError::WrongVersion { message });
+        }
         let symbol = |reference: u64| {
             let symbol = usize::try_from(reference)
                 .ok()
@@ -87,16 +103,35 @@ impl SymbolRequest {
     }
 
     fn add(&mut self, series: v2::TimeSeries, labels: Vec<Label>) {
-        if series.histogram.is_some() {
-            let name = labels.iter().find(|label| label.name == NAME_LABEL);
-            self.histograms
-                .insert(name.map(|label| label.value.clone()).unwrap_or_default());
+        let skipped = &mut self.skipped;
+        skipped.exemplars += series.exemplars.len();
+        for histogram in &series.histograms {
+            if is_stale_marker(histogram.sum) {
+                skipped.stale_histograms += 1;
+            } else {
+                skipped.histograms.add(1, metric_name(&labels));
+            }
         }
         let samples = series.samples;
-        if !samples.is_empty() {
-            self.samples.timeseries.push(TimeSeries { labels, samples });
+        if samples.is_empty() {
+            return;
+        }
+        if are_valid(&labels) {
+            self.timeseries.push(TimeSeries { labels, samples });
+        } else {
+            let metric = metric_name(&labels);
+            skipped.invalid_labels.add(samples.len(), metric);
         }
     }
+}
+
+/// Returns false for labels that identify no series, or that would lose a label on their way to tags. The specification
+/// also demands sorted names and non-empty values, but nothing depends on that here.
+fn are_valid(labels: &[Label]) -> bool {
+    let names = labels.iter().map(|label| label.name.as_str());
+    let are_distinct = names.clone().is_sorted_by(|left, right| left < right)
+        || names.clone().collect::<BTreeSet<_>>().len() == labels.len();
+    are_distinct && !labels.is_empty() && !names.clone().any(str::is_empty)
 }
 
 #[cfg(test)]
@@ -117,7 +152,11 @@ mod tests {
         let sample = [&[0x09][..], &1.5_f64.to_le_bytes(), &[0x10, 7]].concat();
         let mut series = Vec::new();
         put_bytes(1, label_refs, &mut series);
-        put_bytes(if histogram { 3 } else { 2 }, &sample, &mut series);
+        if histogram {
+            put_bytes(3, &[], &mut series);
+        } else {
+            put_bytes(2, &sample, &mut series);
+        }
         let mut message = Vec::new();
         put_bytes(5, &series, &mut message);
         for symbol in ["", "__name__", "up", "job", "a", &"x".repeat(100)] {
@@ -130,14 +169,16 @@ mod tests {
     #[test]
     fn labels_resolve_through_symbol_table() {
         let request = decode(&[1, 2, 3, 4], false).unwrap();
-        let series = &request.samples.timeseries[0];
+        let series = &request.timeseries[0];
         let (label, sample) = (&series.labels[1], &series.samples[0]);
         assert_eq!((&*label.name, &*label.value), ("job", "a"));
         assert_eq!((sample.value, sample.timestamp), (1.5, 7));
-        assert!(request.histograms.is_empty());
+        assert_eq!(request.skipped, SkippedData::default());
         let request = decode(&[1, 2], true).unwrap();
-        assert_eq!(Vec::from_iter(request.histograms), ["up"]);
-        assert!(request.samples.timeseries.is_empty());
+        assert!(
+            request.skipped.rejections()[0].starts_with("1 native histogram(s), such as \"up\"")
+        );
+        assert!(request.timeseries.is_empty());
     }
 
     #[test]

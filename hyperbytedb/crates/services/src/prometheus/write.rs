@@ -4,23 +4,50 @@ use std::collections::BTreeMap;
 
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 
-use super::messages::{TimeSeries, WriteRequest};
-use super::{NAME_LABEL, VALUE_FIELD};
+use super::messages::{TimeSeries, WriteRequest, metric_name};
+use super::skipped::{SkippedData, is_stale_marker};
+use super::symbols::SymbolRequest;
+use super::{PrometheusError, VALUE_FIELD, decode};
 
-/// The measurement of series without a name, as in InfluxDB.
-const UNNAMED_MEASUREMENT: &str = "prom_metric_not_specified";
+/// The version of a remote write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RemoteWriteVersion {
+    V1,
+    V2,
+}
 
-/// Converts the samples to points with times in nanoseconds. Also returns the number of samples that were dropped
-/// because InfluxDB does not support them: NaN, infinity, and times after the year 2262.
-#[must_use]
-pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
+/// Decodes a remote write of at most `limit` bytes. Returns its points, and an account of what did not become a point.
+///
+/// # Errors
+/// When the body is invalid, too large, or of the other version.
+pub fn decode_write(
+    version: RemoteWriteVersion,
+    body: &[u8],
+    limit: usize,
+) -> Result<(Batch, SkippedData), PrometheusError> {
+    let (timeseries, mut skipped) = match version {
+        RemoteWriteVersion::V1 => {
+            let request: WriteRequest = decode(body, limit)?;
+            if request.v2_timeseries.is_some() && request.timeseries.is_empty() {
+                let message = "io.prometheus.write.v2.Request";
+                return Err(PrometheusError::WrongVersion { message });
+            }
+            (request.timeseries, SkippedData::default())
+        }
+        RemoteWriteVersion::V2 => {
+            let request = SymbolRequest::decode(body, limit)?;
+            (request.timeseries, request.skipped)
+        }
+    };
+    Ok((to_batch(timeseries, &mut skipped), skipped))
+}
+
+/// Converts the samples to points with times in nanoseconds.
+fn to_batch(timeseries: Vec<TimeSeries>, skipped: &mut SkippedData) -> Batch {
     let mut tables: BTreeMap<String, MeasurementRows> = BTreeMap::new();
-    let mut dropped = 0;
-    for series in request.timeseries {
-        let name = series.labels.iter().find(|label| label.name == NAME_LABEL);
-        let name = name.map_or(UNNAMED_MEASUREMENT, |label| label.value.as_str());
-        let rows = tables.entry(name.to_string()).or_default();
-        dropped += rows.add(series);
+    for series in timeseries {
+        let name = metric_name(&series.labels).to_string();
+        tables.entry(name).or_default().add(series, skipped);
     }
     let tables = tables.into_iter().map(|(measurement, rows)| Table {
         measurement,
@@ -34,7 +61,7 @@ pub fn to_batch(request: WriteRequest) -> (Batch, usize) {
         }],
     });
     let tables = tables.filter(|table| !table.times.is_empty()).collect();
-    (Batch { tables }, dropped)
+    Batch { tables }
 }
 
 /// The rows of one measurement.
@@ -47,32 +74,30 @@ struct MeasurementRows {
 }
 
 impl MeasurementRows {
-    /// Adds the samples of a series; returns the number of samples left out.
-    fn add(&mut self, series: TimeSeries) -> usize {
-        let labels: BTreeMap<String, String> = series
-            .labels
-            .into_iter()
-            .filter(|label| !label.value.is_empty())
-            .map(|label| (label.name, label.value))
-            .collect();
+    /// Adds those samples of a series that InfluxDB's data model can represent.
+    fn add(&mut self, series: TimeSeries, skipped: &mut SkippedData) {
         let series_index = u32::try_from(self.series.len()).unwrap_or(u32::MAX);
         let rows_before = self.times.len();
-        let sample_count = series.samples.len();
         for sample in series.samples {
-            let Some(time) = sample.timestamp.checked_mul(1_000_000) else {
-                continue;
-            };
-            if sample.value.is_finite() {
-                self.series_indexes.push(series_index);
-                self.times.push(time);
-                self.values.push(sample.value);
+            match sample.timestamp.checked_mul(1_000_000) {
+                _ if is_stale_marker(sample.value) => skipped.stale_samples += 1,
+                None => skipped.out_of_range.add(1, metric_name(&series.labels)),
+                Some(time) if sample.value.is_finite() => {
+                    self.series_indexes.push(series_index);
+                    self.times.push(time);
+                    self.values.push(sample.value);
+                }
+                Some(_) => skipped.non_finite.add(1, metric_name(&series.labels)),
             }
         }
-        let added = self.times.len() - rows_before;
-        if added > 0 {
-            self.series.push(TagSet(labels.into_iter().collect()));
+        if self.times.len() > rows_before {
+            let labels = series.labels.into_iter();
+            let tags: BTreeMap<String, String> = labels
+                .filter(|label| !label.value.is_empty())
+                .map(|label| (label.name, label.value))
+                .collect();
+            self.series.push(TagSet(tags.into_iter().collect()));
         }
-        sample_count - added
     }
 }
 
@@ -103,8 +128,9 @@ mod tests {
             series(&[("job", "b"), ("__name__", "up")], &[(0.0, 3), (1.0, 4)]),
             series(&[("job", "b")], &[(f64::NAN, 3), (5.0, i64::MAX)]),
         ];
-        let (batch, dropped) = to_batch(WriteRequest { timeseries });
-        assert_eq!(dropped, 2);
+        let mut skipped = SkippedData::default();
+        let batch = to_batch(timeseries, &mut skipped);
+        assert_eq!(skipped.rejections().len(), 2);
         assert_eq!(batch.tables.len(), 1);
         let table = &batch.tables[0];
         assert_eq!(table.measurement, "up");

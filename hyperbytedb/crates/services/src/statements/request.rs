@@ -28,6 +28,7 @@ use storage::long_work;
 
 use super::into;
 use super::names::{check_target, qualify_names};
+use super::row_limit::RowLimit;
 use super::running::RunningGuard;
 use super::service::{QueryRequest, QueryService};
 use super::stream::{CHUNK_BYTES, ResultStream};
@@ -86,8 +87,9 @@ struct RequestExecution<'a> {
     encoder: Box<dyn Encode>,
     stream: ResultStream,
     outcome: StatementOutcome,
-    /// The row limit while the request is tried inline; `None` for no limit.
+    /// The number of rows that may be read while the request is tried inline; `None` for no limit.
     max_rows: Option<u64>,
+    row_limit: RowLimit,
 }
 
 /// The outcome of a statement.
@@ -168,6 +170,7 @@ impl<'a> RequestExecution<'a> {
             stream,
             outcome: StatementOutcome::default(),
             max_rows,
+            row_limit: RowLimit::new(request.row_limit),
         }
     }
 
@@ -180,6 +183,9 @@ impl<'a> RequestExecution<'a> {
         }
         let mut failed = false;
         for (id, statement) in request.query.statements.iter().enumerate() {
+            if self.row_limit.is_reached() {
+                break;
+            }
             if failed {
                 self.begin_statement(id, None, &[]);
                 self.end_statement(Some("not executed"));
@@ -228,7 +234,7 @@ impl<'a> RequestExecution<'a> {
             if let (0, QueryError::Unavailable(reason)) = (id, error) {
                 self.stream.report_unavailable(reason);
             }
-            let error = error.to_string();
+            let error = self.error_message(error);
             self.begin_statement(id, None, &[]);
             self.end_statement(Some(&error));
             outcome.error = Some(error);
@@ -239,6 +245,11 @@ impl<'a> RequestExecution<'a> {
             outcome.error.as_deref(),
         );
         Ok(result.is_ok())
+    }
+
+    fn error_message(&self, error: &QueryError) -> String {
+        let running = &self.service.running;
+        running.error_message(error, &self.stream.cancelled)
     }
 
     /// Authorizes a statement that is about to run. Admins, and a client that creates the first admin, are checked only
@@ -316,18 +327,27 @@ impl<'a> RequestExecution<'a> {
             long_work::yield_if_due();
             match self.permit.verify(&self.service.engine).and(chunk) {
                 Ok(chunk) => {
-                    self.outcome.rows += chunk.rows() as u64;
-                    self.encode(&chunk);
+                    if let Some(chunk) = self.row_limit.admit(chunk) {
+                        self.outcome.rows += chunk.rows() as u64;
+                        self.encode(&chunk);
+                    }
                     budget.add_wait(self.stream.take_wait_time());
                     if self.stream.is_full() {
                         return budget.mark_exceeded();
                     }
+                    if self.row_limit.is_exceeded() {
+                        break;
+                    }
                 }
                 Err(failure) => {
-                    error = Some(failure.to_string());
+                    error = Some(self.error_message(&failure));
                     break;
                 }
             }
+        }
+        let is_last = id + 1 == self.request.query.statements.len();
+        if self.row_limit.is_exceeded() || (self.row_limit.is_reached() && !is_last) {
+            self.encoder.mark_partial();
         }
         self.end_statement(error.as_deref());
         self.outcome.error = error;

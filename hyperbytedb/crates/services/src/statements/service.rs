@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use auth::{Forbidden, Identity, Permit, authorize};
 use http_server::layers::{Authorizable, RequestId};
-use influxql::ast::{DeleteSeries, Query, SelectStatement, Statement};
+use influxql::ast::{CreateDatabase, DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::encode::Encode;
 use query::error::QueryError;
@@ -74,6 +74,8 @@ pub struct QueryRequest {
     pub new_encoder: EncoderFactory,
     /// Send every document at once instead of buffering (`chunked=true`).
     pub chunked: bool,
+    /// The number of rows after which the response ends, counted over all statements.
+    pub row_limit: Option<usize>,
     /// The request was a GET, so statements that change data get a warning, as in InfluxDB.
     pub read_only: bool,
     /// Collects scan statistics, if the client requested them.
@@ -142,6 +144,12 @@ impl QueryService {
     #[must_use]
     pub fn load(&self) -> QueryLoad {
         self.admission.load()
+    }
+
+    /// Frees memory by stopping the oldest read-only request, if it is at least `min_age` old. Returns its id.
+    #[must_use]
+    pub fn stop_oldest_read(&self, min_age: Duration) -> Option<u64> {
+        self.running.stop_oldest_read(min_age)
     }
 
     /// Runs a closure on a thread that may block. It counts towards the limit of concurrent queries.
@@ -236,6 +244,15 @@ impl QueryService {
         database: String,
     ) -> Result<(), QueryError> {
         self.execute_change(&Statement::Delete(delete.clone()), identity, database)
+    }
+
+    /// Executes a `CREATE DATABASE` on the calling thread.
+    ///
+    /// # Errors
+    /// When the statement fails.
+    pub fn create_database(&self, name: String, identity: &Identity) -> Result<(), QueryError> {
+        let statement = Statement::CreateDatabase(CreateDatabase { name, policy: None });
+        self.execute_change(&statement, identity, String::new())
     }
 
     fn execute_change(

@@ -24,7 +24,7 @@ use hyper::{HeaderMap, Method, Request};
 use url::Host;
 
 /// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
-const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
+pub const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
 const FETCH_SITE: &str = "sec-fetch-site";
 const FETCH_MODE: &str = "sec-fetch-mode";
 const FORWARDED_FOR: &str = "x-forwarded-for";

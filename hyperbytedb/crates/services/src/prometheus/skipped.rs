@@ -1,0 +1,76 @@
+//! Accounts for the parts of a remote write that do not become points.
+
+/// The NaN with which a sender marks the end of a series.
+const STALE_MARKER_BITS: u64 = 0x7ff0_0000_0000_0002;
+
+/// Prometheus logs only the beginning of an error, so a long name must not displace the other reasons.
+const MAX_QUOTED_NAME_BYTES: usize = 100;
+
+pub fn is_stale_marker(value: f64) -> bool {
+    value.to_bits() == STALE_MARKER_BITS
+}
+
+/// The parts of a remote write that did not become points.
+///
+/// A stale marker has no value to lose. It says that a series has ended, which the absence of later points says too.
+/// Markers are therefore accepted, and count as written. Everything else here is rejected.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct SkippedData {
+    pub stale_samples: usize,
+    pub stale_histograms: usize,
+    pub(super) non_finite: RejectionCount,
+    pub(super) out_of_range: RejectionCount,
+    pub(super) invalid_labels: RejectionCount,
+    pub(super) histograms: RejectionCount,
+    pub(super) exemplars: usize,
+}
+
+/// The number of elements that were rejected for one reason, and the metric of the first.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(super) struct RejectionCount {
+    count: usize,
+    first_metric: String,
+}
+
+impl RejectionCount {
+    pub fn add(&mut self, count: usize, metric: &str) {
+        if self.count == 0 {
+            let end = metric.floor_char_boundary(MAX_QUOTED_NAME_BYTES);
+            self.first_metric = metric[..end].to_string();
+        }
+        self.count += count;
+    }
+
+    fn describe(&self, elements: &str, reason: &str) -> Option<String> {
+        let (count, metric) = (self.count, &self.first_metric);
+        (count > 0).then(|| format!("{count} {elements}, such as {metric:?}: {reason}"))
+    }
+}
+
+impl SkippedData {
+    /// One text for each reason for rejection, with the number of elements and the remedy.
+    #[must_use]
+    pub fn rejections(&self) -> Vec<String> {
+        let exemplars = self.exemplars;
+        let texts = [
+            self.non_finite.describe(
+                "sample(s)",
+                "NaN and infinity cannot be stored (remote write 1.0 skips them without an error)",
+            ),
+            self.out_of_range
+                .describe("sample(s)", "the time is outside the years 1677 to 2262"),
+            self.invalid_labels.describe(
+                "sample(s)",
+                "the series has no labels, or a label name is empty or repeated",
+            ),
+            self.histograms.describe(
+                "native histogram(s)",
+                "not supported (scrape classic histograms instead)",
+            ),
+            (exemplars > 0).then(|| {
+                format!("{exemplars} exemplar(s): not supported (set send_exemplars: false)")
+            }),
+        ];
+        texts.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,389 @@
+//! The routes, each with its section of the manual.
+
+use http_server::layers::RequestClass;
+
+use super::{ClusterOperation, Route, RouteAccess, RouteAction};
+
+pub const REMOTE_WRITE_PATH: &str = "/api/v1/prom/write";
+
+/// The routes, in the order of docs/http.md.
+pub const ROUTES: &[Route] = &[
+    Route {
+        counter: Some(|statistics| &statistics.query_requests),
+        description: "Executes InfluxQL statements. Parameters can be sent in the URL or in a form-encoded body.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `q` | The statements. |\n\
+        | `db`, `rp` | The database and retention policy to use when a statement does not name them. |\n\
+        | `epoch` | The unit of timestamps: `ns`, `u`, `ms`, `s`, `m` or `h`. By default, timestamps are RFC 3339 \
+        text, except in CSV, where they are nanoseconds. |\n\
+        | `time_format=rfc3339` | Returns timestamps as text in every format, including CSV. |\n\
+        | `params` | A JSON object with values for the `$name` placeholders in `q`. |\n\
+        | `chunked=true` | Streams the result as separate documents of up to `chunk_size` rows each \
+        (default: 10,000). |\n\
+        | `pretty=true` | Indents the JSON. |\n\
+        | `async=true` | Returns 204 immediately and executes the statements in the background. |\n\
+        | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
+        The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
+        (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
+        the statement's error.\n\n\
+        If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
+        statements. The remaining statements are not executed. If anything is left out, the last series has \
+        `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \
+        the header `X-Hyperbytedb-All-Rows`.\n\n\
+        As in InfluxDB, `GET` also executes statements that make changes. `read_only=true` blocks such statements in \
+        both `GET` and `POST` requests. If any statement would make a change, none is executed, and the response is \
+        403 with an error that begins with `read-only request`. `SELECT … INTO` (even with `EXPLAIN`), `KILL` and \
+        `BACKFILL` all count as changes. If `read_only` is neither `true` nor `false`, the response is 400.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/query" --data-urlencode 'q=CREATE DATABASE home'
+curl --fail --get "$HYPERBYTEDB_URL/query?db=home&epoch=s" --data-urlencode 'q=SHOW MEASUREMENTS'
+curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE home' | grep 'read-only request'"#,
+        ..Route::new("/query", "OPTIONS, GET, POST", RouteAction::Query)
+    },
+    Route {
+        class: RequestClass::Write,
+        counter: Some(|statistics| &statistics.write_requests),
+        description: "Writes line protocol. The body can be compressed (`Content-Encoding: gzip`).\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `db` | The database. |\n\
+        | `rp` | The retention policy. Default: the database's default policy. |\n\
+        | `precision` | The unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. |\n\
+        | `consistency` | How many nodes of a cluster must store the points: `any`, `one`, `quorum` or `all`. |\n\
+        | `forward=false` | Rejects writes to the old name of a [renamed](alter.md#rename) database or measurement \
+        instead of forwarding them. For a renamed database, the status is 409. |\n\n\
+        Status 204 means that the points are on disk. If some lines are rejected, the others are still written: the \
+        status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
+        of rejected lines.\n\n\
+        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
+        header, the node rejects a point only if it has expired, and sends no points to subscriptions.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
+        ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
+    },
+    Route {
+        counter: Some(|statistics| &statistics.ping_requests),
+        description: "Returns 204. With `verbose=true`, it returns the version in the body instead. The version is \
+        always in the `X-Influxdb-Version` header.",
+        example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
+        ..Route::probe("/ping", "GET, HEAD", RouteAction::Ping)
+    },
+    Route {
+        counter: Some(|statistics| &statistics.status_requests),
+        description: "Returns 204 as long as the process is responsive.",
+        ..Route::probe("/status", "GET, HEAD", RouteAction::Status)
+    },
+    Route {
+        description: "Reports whether this node can store writes and has lost no data. A healthy node returns 200 with \
+        the status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause \
+        and the remedy.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
+        ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
+    },
+    Route {
+        description: "Returns the start time and uptime of this node. While the node cannot store writes, it returns \
+        503.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
+        ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
+    },
+    Route {
+        class: RequestClass::Write,
+        counter: Some(|statistics| &statistics.write_requests),
+        description: "Writes line protocol for InfluxDB 2.x clients. The `bucket` parameter has the form `database` or \
+        `database/policy`. `precision` is `ns`, `us`, `ms` or `s`. `org` is ignored.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
+        ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
+    },
+    Route {
+        description: "Flux is not supported: this route returns an error that clients display. Send InfluxQL to `/query`.",
+        ..Route::new("/api/v2/query", "POST, OPTIONS", RouteAction::QueryV2)
+    },
+    Route {
+        description: "Deletes points from `bucket`. A point is deleted if it matches `predicate` and its time is \
+        between `start` and `stop` (RFC 3339 timestamps). A predicate consists of equality conditions on tags and \
+        `_measurement`, joined by `AND`.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/delete?bucket=home" --data-binary \
+    '{"start": "2025-01-01T00:00:00Z", "stop": "2027-01-01T00:00:00Z", "predicate": "_measurement=\"weather\" AND city=\"Rome\""}'"#,
+        ..Route::new("/api/v2/delete", "POST", RouteAction::DeleteV2)
+    },
+    Route {
+        description: "`GET` lists the retention policies of all databases as buckets. The `name` parameter selects a \
+        single bucket. To paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the \
+        previous page). `POST` creates a retention policy, and also creates the database if it does not exist.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
+curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
+    '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
+        ..Route::new("/api/v2/buckets", "GET, POST", RouteAction::BucketsV2)
+    },
+    Route {
+        description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points.",
+        example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
+    '{"retentionRules": [{"everySeconds": 63072000}]}'
+curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
+        ..Route::new(
+            "/api/v2/buckets/{id}",
+            "GET, PATCH, DELETE",
+            RouteAction::BucketV2,
+        )
+    },
+    Route {
+        class: RequestClass::Write,
+        counter: Some(|statistics| &statistics.write_requests),
+        description: "Writes line protocol for InfluxDB 3 clients. The body can be compressed \
+        (`Content-Encoding: gzip`). Unsigned integers such as `42u` are always accepted.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `db` | `database` or `database/policy`. An admin's write creates a missing database, as does any write if \
+        authentication is off. Other users get 403. |\n\
+        | `precision` | `second`, `millisecond`, `microsecond`, `nanosecond` or `auto` (the default). `auto` reads each \
+        timestamp in the coarsest of these units that gives a time between the years 1811 and 2128. |\n\
+        | `accept_partial=false` | Writes nothing if any line is invalid. |\n\
+        | `no_sync` | No effect: the node's configuration decides when the WAL is synced. |\n\n\
+        If lines are rejected, the status is 400, and `data` in the body lists up to 1,000 of them with \
+        `line_number`, `error_message` and the first 20 bytes as `original_line`. `error` is `partial write of line \
+        protocol occurred` if the other lines were written. It is `line protocol parsing error` if \
+        `accept_partial=false` prevented that; `data` is then the first error alone.\n\n\
+        `accept_partial=false` covers only what is wrong with a line itself. A point that conflicts with the type of \
+        a field, is outside the retention policy or exceeds a limit is rejected alone, and the others are written. \
+        The response is then a partial write, and the entry for these points has `line_number` 0.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v3/write_lp?db=home" --data-binary 'weather,city=Bern temperature=1.5 1766361600'"#,
+        ..Route::new("/api/v3/write_lp", "POST, OPTIONS", RouteAction::WriteV3)
+    },
+    Route {
+        class: RequestClass::Write,
+        counter: Some(|statistics| &statistics.prometheus_writes),
+        description: "Accepts Prometheus remote write requests (versions 1.0 and 2.0) and stores the samples in the \
+        database named by `db`. See [clients.md](clients.md#prometheus) for what is stored and how it is reported.",
+        ..Route::new(REMOTE_WRITE_PATH, "POST", RouteAction::PrometheusWrite)
+    },
+    Route {
+        returns_points: true,
+        counter: Some(|statistics| &statistics.prometheus_reads),
+        description: "Answers Prometheus remote read requests from the database named by `db`. Example: `remote_read: \
+        [{url: \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
+        ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
+    },
+    Route {
+        description: "Executes one read-only [SQL](sql.md) statement. Parameters can be sent in the URL or in a \
+        form-encoded body. Unknown parameters are rejected.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `q` | The statement, at most 256 KiB. It can also be the whole body, with `Content-Type: text/plain`. |\n\
+        | `db` | The database of tables that the statement does not qualify: `database` or `database/policy`. |\n\
+        | `format` | `json` (the default), `jsonl`, `csv`, `arrow` or `parquet`. |\n\
+        | `param_NAME` | The value of the placeholder `{NAME:Type}`. |\n\
+        | `pushdown=false` | Sends every row to the engine, whatever the conditions are. The result is the same. |\n\n\
+        See [sql.md](sql.md#errors) for the status codes.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/sql?db=home&format=csv&param_city=Oslo" \
+    --data-urlencode 'q=SELECT max(temperature) FROM weather WHERE city = {city:String}'"#,
+        ..Route::new("/api/v1/sql", "OPTIONS, GET, POST", RouteAction::Sql)
+    },
+    Route {
+        access: RouteAccess::Statements,
+        description: "Lists statistics for each normalized statement: execution count, duration and errors. The \
+        parameters `db` and `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets the maximum \
+        number of entries. `DELETE` resets the statistics.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/statements?limit=5""#,
+        ..Route::new("/api/v1/statements", "GET, DELETE", RouteAction::Statements)
+    },
+    Route {
+        description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
+        failed.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
+        ..Route::for_admins(
+            "/api/v1/continuous_queries",
+            "GET",
+            RouteAction::ContinuousQueries,
+        )
+    },
+    Route {
+        description: "Lists the disk usage of each retention policy and its largest measurements.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/storage""#,
+        ..Route::for_admins("/api/v1/storage", "GET", RouteAction::Storage)
+    },
+    Route {
+        description: "Starts a compaction. To compact only part of the data, set `db`, `rp`, `measurement`, `from` or \
+        `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and returns \
+        202 if it is still running.\n\n\
+        This route has a second use. If the node suspects that its wall clock is wrong, send the body \
+        `{\"clock\": \"ok\"}` to confirm that the clock is correct.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/compact" --data-binary '{"db": "home", "wait_secs": 60}'"#,
+        ..Route::for_admins("/api/v1/compact", "POST", RouteAction::Compact)
+    },
+    Route {
+        returns_points: true,
+        description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` \
+        with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup.",
+        example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
+        ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
+    },
+    Route {
+        returns_points: true,
+        description: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `rp`, `measurement`, `start`, `end` | Select which points to export. `start` and `end` are RFC 3339 \
+        timestamps. |\n\
+        | `lponly=true` | Returns only line protocol, without the statements that create the database. |\n\
+        | `format=parquet` | Returns one measurement as a Parquet file. With `partitioned=true`, columns are named as \
+        in [a Parquet export](outgrow.md#column-names). |\n\
+        | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
+        | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
+        cutoff may have expired. |\n\n\
+        A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
+        ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
+    },
+    Route {
+        returns_points: true,
+        description: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one \
+        JSON line per measurement. With `by=field`, it has one line for each field of each series. Two databases with \
+        equal digests contain the same points. The parameters `rp`, `measurement`, `start` and `end` select which \
+        points to include. The hash is defined in `points/src/digest.rs`.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/digest?db=home&measurement=weather""#,
+        ..Route::for_admins("/api/v1/digest", "GET", RouteAction::Digest)
+    },
+    Route {
+        returns_points: true,
+        description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
+        last path segment is the operation. The `status` operation reports whether a migration is in progress and \
+        which databases it copies. The other operations may change between versions, so use a CLI of the same version \
+        as the node.",
+        example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/migration/status""#,
+        ..Route::for_admins("/api/v1/migration/{id}", "POST", RouteAction::Migration)
+    },
+    Route {
+        access: RouteAccess::Public,
+        description: "Serves the web console: see [console.md](console.md). The page itself contains no data. \
+        `console.enabled = false` disables it.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/console/""#,
+        ..Route::new("/console/", "GET", RouteAction::Console)
+    },
+    Route {
+        access: RouteAccess::Public,
+        description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB.",
+        example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,
+        ..Route::new("/", "GET", RouteAction::Root)
+    },
+    Route {
+        access: RouteAccess::Public,
+        description: "Same as `/`.",
+        example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/console""#,
+        ..Route::new("/console", "GET", RouteAction::Root)
+    },
+    Route {
+        class: RequestClass::Write,
+        description: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
+        parameters: `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, \
+        `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` \
+        and `csv=true`. If `measurement` is not set, the measurement name is derived from the `file_name` parameter. \
+        `dry_run=true` returns the first points and writes nothing. Unknown parameters are rejected.\n\n\
+        The response has these members:\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `written` | The number of lines written. |\n\
+        | `refused` | The number of lines rejected. |\n\
+        | `reasons` | Why those lines were rejected. |\n\
+        | `warnings` | Any warnings about the import. |\n\
+        | `csv.rows` | The number of CSV rows read. The `csv` object is present only for CSV files, and is omitted \
+        in a dry run. |\n\
+        | `csv.points`, `csv.values` | The number of points and field values stored. |\n\
+        | `csv.replaced` | The number of rows that overwrote a value from an earlier row of the file. |\n\
+        | `csv.conflicts` | The number of rows that overwrote an earlier value with a different one, so that the \
+        earlier value was lost. |",
+        example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
+  "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
+        ..Route::new("/api/v1/import", "POST", RouteAction::Import)
+    },
+    Route {
+        description: "Counts the series of `db` per measurement. If `measurement` is set, the response also gives the \
+        number of values of each tag, and lists the tag values that occur in the most series. `rp` selects a retention \
+        policy, and `top` sets the maximum number of entries in each list (default: 50). The request does not read any \
+        points.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/cardinality?db=home&measurement=weather""#,
+        ..Route::for_admins("/api/v1/cardinality", "GET", RouteAction::Cardinality)
+    },
+    Route {
+        returns_points: true,
+        description: "Lists the Parquet files that currently contain the points of `measurement` in `db`. `rp`, `start` and \
+        `end` filter the list.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/files?db=home&measurement=weather""#,
+        ..Route::for_admins("/api/v1/files", "GET", RouteAction::Files)
+    },
+    Route {
+        access: RouteAccess::Metrics,
+        description: "Returns [metrics](metrics.md) for Prometheus, or 404 if `metrics.enabled` is off.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/metrics" | grep hyperbytedb_"#,
+        ..Route::probe("/metrics", "GET, HEAD", RouteAction::Metrics)
+    },
+    Route {
+        description: "Returns InfluxDB-compatible runtime statistics.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/debug/vars""#,
+        ..Route::for_admins("/debug/vars", "GET", RouteAction::DebugVars)
+    },
+    Route {
+        description: "Returns the log level. `PUT` sets it to the value of the `level` parameter. The change lasts \
+        until the process exits.",
+        example: r#"curl --fail --request PUT "$HYPERBYTEDB_URL/debug/log-level?level=info""#,
+        ..Route::for_admins("/debug/log-level", "GET, PUT", RouteAction::LogLevel)
+    },
+    Route {
+        description: "Returns this node's view of its peers: the state of each peer and its replication lag, measured \
+        in WAL entries.",
+        ..Route::for_admins(
+            "/cluster/metrics",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Metrics),
+        )
+    },
+    Route {
+        description: "Lists the nodes of the cluster with their addresses and states.",
+        ..Route::for_admins(
+            "/cluster/nodes",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Nodes),
+        )
+    },
+    Route {
+        description: "Returns the Raft leader, which orders schema changes.",
+        ..Route::for_admins(
+            "/cluster/leader",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Leader),
+        )
+    },
+    Route {
+        description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
+        `flush=true` also compares points that have not been flushed yet.",
+        ..Route::for_admins(
+            "/cluster/replicas",
+            "GET",
+            RouteAction::Cluster(ClusterOperation::Replicas),
+        )
+    },
+    Route {
+        description: "Adds a node, or changes a node's address. Example body: `{\"node_id\": 4, \"addr\": \
+        \"10.0.0.4:8086\"}`.",
+        ..Route::for_admins(
+            "/cluster/membership/add-node",
+            "POST",
+            RouteAction::Cluster(ClusterOperation::AddNode),
+        )
+    },
+    Route {
+        description: "Removes a node permanently. Example body: `{\"node_id\": 4}`.",
+        ..Route::for_admins(
+            "/cluster/membership/remove-node",
+            "POST",
+            RouteAction::Cluster(ClusterOperation::RemoveNode),
+        )
+    },
+    Route {
+        description: "Prepares this node for shutdown. If the node is the Raft leader, it hands that role to another \
+        node. The response gives the number of WAL entries that have not been replicated yet.",
+        ..Route::for_admins(
+            "/internal/drain",
+            "POST",
+            RouteAction::Cluster(ClusterOperation::Drain),
+        )
+    },
+];

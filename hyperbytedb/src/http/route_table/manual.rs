@@ -1,0 +1,59 @@
+//! Generates `docs/http.md` from the routes.
+
+use super::ROUTES;
+
+const DOCUMENT_HEADER: &str = "\
+# HTTP API
+
+HyperbyteDB serves the InfluxDB 1.x API and the write routes of the 2.x and 3.x APIs.
+[compatibility.md](compatibility.md) lists the differences. Send credentials in the `Authorization` header (`Basic`,
+`Token user:password` or `Bearer user:password`) or in the parameters `u` and `p`. Errors are JSON objects with an
+`error` member.
+Browser requests from [other web origins](security.md#web-pages) get 403.
+
+This page is generated from `hyperbytedb/src/http/route_table/entries.rs`.
+
+| Path | Methods | Access |
+|---|---|---|
+";
+
+/// The text of `docs/http.md`.
+#[must_use]
+pub fn render_docs() -> String {
+    let mut text = String::from(DOCUMENT_HEADER);
+    for route in ROUTES {
+        // GitHub removes slashes and braces from the anchors of headings.
+        let (path, anchor) = (route.path, route.path.replace(['/', '{', '}'], ""));
+        let (methods, access) = (route.methods, route.access.description());
+        text.push_str(&format!(
+            "| [`{path}`](#{anchor}) | {methods} | {access} |\n"
+        ));
+    }
+    for route in ROUTES {
+        text.push_str(&format!("\n## {}\n\n{}\n", route.path, route.description));
+        if !route.example.is_empty() {
+            text.push_str(&format!("\n```sh run\n{}\n```\n", route.example));
+        }
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
+    #[test]
+    fn http_docs_match_route_table() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/http.md");
+        if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
+            std::fs::write(path, render_docs()).unwrap();
+        }
+        let actual = std::fs::read_to_string(path).unwrap();
+        assert_eq!(
+            actual,
+            render_docs(),
+            "HYPERBYTEDB_WRITE_DOCS=1 writes docs/http.md"
+        );
+    }
+}
