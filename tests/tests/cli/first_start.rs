@@ -1,5 +1,8 @@
 //! Starts a node with the environment variables and configuration file that InfluxDB's container image uses.
 
+mod influxdb_files;
+mod scripts;
+
 use std::fs;
 
 use process_tests::{Sandbox, tools};
@@ -169,21 +172,4 @@ fn image_does_not_widen_influxdb_bind_address() {
     };
     assert!(is_valid(":8086"));
     assert!(!is_valid("127.0.0.1:8086"));
-}
-
-#[test]
-fn influxdb_directory_is_left_untouched() {
-    let sandbox = Sandbox::new();
-    let meta = sandbox.path().join("meta");
-    fs::create_dir_all(&meta).expect("a directory");
-    fs::write(meta.join("meta.db"), "theirs").expect("a file");
-    let exit = sandbox.run_until_exit();
-    assert!(!exit.status.success());
-    assert!(
-        exit.output.contains("hyperbytedb migrate run --from"),
-        "{}",
-        exit.output
-    );
-    let entry_count = fs::read_dir(&meta).expect("the directory").count();
-    assert_eq!(entry_count, 1, "nothing is written there");
 }

@@ -1,38 +1,54 @@
-//! The setup of a new server from the environment variables of InfluxDB's container image: a database, users, and the
-//! statements of init scripts.
+//! The setup of a new server from the environment variables of InfluxDB's container image: a database, users, and init
+//! scripts.
 //!
-//! The variables have the same meaning as in the image of InfluxDB 1.8 (`init-influxdb.sh` in
-//! influxdata/influxdata-docker).
+//! Variables and scripts have the same meaning as in the image of InfluxDB 1.8 (`init-influxdb.sh` in
+//! influxdata/influxdata-docker). That image takes a failed setup for a complete one at its next start. Here, the
+//! catalog counts as new until the last step has succeeded, and a standalone node first removes what a failed attempt
+//! has created. That loses nothing, since such a node serves no clients until its first start is complete.
+//!
+//! The nodes of a cluster must serve each other before they can change the schema, and none of them knows whether it is
+//! the first. Each therefore runs the statements in the background, and scripts that need a process are refused.
 
-use std::fs;
+mod processes;
+mod scripts;
+mod variables;
+
+use std::fs::{self, File};
+use std::io;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Authenticator;
-use config::bootstrap::USERS;
 use influxql::ast::Statement;
-use influxql::{parse_query, quote_ident, quote_string};
 use observability::secrets::redact_urls_in;
 use query::error::QueryError;
+use query::kind::{StatementExecutor, statement_kind};
 use replication::Cluster;
 use storage::{Engine, StorageError};
 
 use crate::statements::QueryService;
+use processes::ScriptRunner;
+pub use scripts::SCRIPTS_VARIABLE;
+use variables::Credentials;
 
-/// The directory in which the image looks for init scripts.
-const SCRIPTS_DIRECTORY: &str = "/docker-entrypoint-initdb.d";
 /// The delay before a statement is retried while the cluster cannot make changes.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A file in the catalog's directory that exists while a standalone node is in its first start. A cluster node serves
+/// clients while its catalog is new, so the catalog alone does not prove that nothing else has written to it.
+const ATTEMPT_FILE: &str = "first-start-incomplete";
+const RETRY_ADVICE: &str =
+    "the first start is incomplete, and the next start will repeat all of it";
 
-/// An error in the variables or scripts of the first start.
+/// The reason why the first start failed.
 #[derive(Debug, thiserror::Error)]
 pub enum FirstStartError {
     #[error("{origin}: {} cannot be read: {error}", path.display())]
     Unreadable {
         origin: String,
         path: PathBuf,
-        error: std::io::Error,
+        error: io::Error,
     },
     #[error(
         "INFLUXDB_{0} must be set in a cluster, because each node would generate a different password"
@@ -40,18 +56,92 @@ pub enum FirstStartError {
     NoPassword(String),
     /// The statement itself is left out, since it may contain a password.
     #[error("{origin}: cannot parse the statement at {position}")]
-    Statement { origin: String, position: String },
+    Syntax { origin: String, position: String },
+    #[error("{origin}: {error}; {RETRY_ADVICE}")]
+    Statement { origin: String, error: QueryError },
+    #[error(
+        "{}: shell scripts, USE and INSERT are not supported on a cluster node, because every node would run them: \
+         remove the file, and run it once when the cluster is up",
+        .0.display()
+    )]
+    ScriptInCluster(PathBuf),
+    #[error(
+        "{}: cannot start bash: {error}. The slim image has no shell: use the full image, or rewrite the script as \
+         an .iql file",
+        path.display()
+    )]
+    NoShell { path: PathBuf, error: io::Error },
+    #[error("{} failed ({status}); {RETRY_ADVICE}", path.display())]
+    ScriptFailed { path: PathBuf, status: ExitStatus },
+    #[error("{}: {error}; {RETRY_ADVICE}", path.display())]
+    Io { path: PathBuf, error: io::Error },
+    #[error("stopped by a signal; {RETRY_ADVICE}")]
+    Interrupted,
+    #[error("cannot record the first start: {0}")]
+    Storage(#[from] StorageError),
 }
 type Result<T> = std::result::Result<T, FirstStartError>;
 
-/// The statements to run on a new server.
-#[derive(Debug, Default, PartialEq)]
-pub struct FirstStart {
-    statements: Vec<Statement>,
+impl FirstStartError {
+    fn unreadable(origin: &str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let (origin, path) = (origin.to_string(), path.to_path_buf());
+        |error| Self::Unreadable {
+            origin,
+            path,
+            error,
+        }
+    }
+
+    fn io(path: &Path) -> impl FnOnce(io::Error) -> Self {
+        let path = path.to_path_buf();
+        |error| Self::Io { path, error }
+    }
 }
 
-/// The origin of some statements (a variable or a script), and their text.
-type StatementSource = (String, String);
+/// One part of the first start.
+#[derive(Debug, PartialEq)]
+enum SetupStep {
+    /// Statements that the node runs itself. `origin` is a variable or a file.
+    Statements {
+        origin: String,
+        statements: Vec<Statement>,
+    },
+    /// A `*.sh` file.
+    ShellScript(PathBuf),
+    /// An `*.iql` file with commands of the `influx` program, such as `USE` and `INSERT`.
+    InfluxScript(PathBuf),
+}
+
+impl SetupStep {
+    fn parse(origin: String, text: &str) -> Result<Self> {
+        match influxql::parse_query(text) {
+            Ok(query) => Ok(Self::Statements {
+                origin,
+                statements: query.statements,
+            }),
+            Err(error) => Err(FirstStartError::Syntax {
+                origin,
+                position: error
+                    .position()
+                    .map_or_else(|| "its end".to_string(), |position| position.to_string()),
+            }),
+        }
+    }
+
+    /// The file of a step that runs as a separate process.
+    fn script(&self) -> Option<&Path> {
+        match self {
+            Self::Statements { .. } => None,
+            Self::ShellScript(path) | Self::InfluxScript(path) => Some(path),
+        }
+    }
+}
+
+/// The steps that set up a new server.
+pub struct FirstStart {
+    steps: Vec<SetupStep>,
+    credentials: Credentials,
+}
 
 /// Generates a password for a variable that is not set, and logs it.
 fn generate_password(variable: &str) -> Result<String> {
@@ -64,7 +154,7 @@ impl FirstStart {
     /// Reads the environment of this process. As in InfluxDB's image, users are created only if authentication is on.
     ///
     /// # Errors
-    /// When a file cannot be read, a statement cannot be parsed, or a cluster lacks a password.
+    /// When a file cannot be read, a statement cannot be parsed, or a cluster node lacks a password or has a script.
     pub fn from_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
         let get_variable = |name: &str| {
             let value = std::env::var(format!("INFLUXDB_{name}")).ok();
@@ -77,37 +167,78 @@ impl FirstStart {
                 generate_password(variable)
             }
         };
-        let mut sources = statements_from_variables(&get_variable, with_users, &missing_password)?;
-        sources.extend(read_scripts(Path::new(SCRIPTS_DIRECTORY))?);
-        let mut first_start = Self::default();
+        let (sources, credentials) = variables::read(&get_variable, with_users, &missing_password)?;
+        let mut steps = Vec::new();
         for (origin, text) in sources {
-            let query = parse_query(&text).map_err(|error| FirstStartError::Statement {
-                origin,
-                position: error
-                    .position()
-                    .map_or_else(|| "its end".to_string(), |position| position.to_string()),
-            })?;
-            first_start.statements.extend(query.statements);
+            steps.push(SetupStep::parse(origin, &text)?);
         }
-        Ok(first_start)
+        steps.extend(scripts::read_configured()?);
+        match steps.iter().find_map(SetupStep::script) {
+            Some(path) if in_cluster => Err(FirstStartError::ScriptInCluster(path.into())),
+            _ => Ok(Self { steps, credentials }),
+        }
     }
 
-    /// Runs the statements, but only on a server's first start. In a cluster, every node runs them in the background,
-    /// and it is not an error if an object already exists. Until the statements have finished, only an existing admin
-    /// can create another admin.
+    /// Returns true if a step runs as a separate process, and so needs a port to reach the node.
+    #[must_use]
+    pub fn has_scripts(&self) -> bool {
+        self.steps.iter().any(|step| step.script().is_some())
+    }
+
+    /// Sets up a standalone node that does not serve clients yet. Scripts reach it on `script_port` of 127.0.0.1.
+    /// Dropping the future kills a running script.
     ///
     /// # Errors
-    /// When the engine cannot record that the first start is complete.
-    pub async fn run(
+    /// When a step fails. The engine then still counts as new.
+    pub async fn run_standalone(
         self,
-        engine: &Arc<Engine>,
-        (service, authenticator): (QueryService, Arc<Authenticator>),
-        cluster: Option<Arc<Cluster>>,
-    ) -> std::result::Result<(), StorageError> {
-        let Some(cluster) = cluster.filter(|_| !self.statements.is_empty()) else {
-            self.run_all(&service, false).await;
-            return engine.finish_first_start();
-        };
+        engine: &Engine,
+        service: &QueryService,
+        meta_dir: &Path,
+        script_port: u16,
+    ) -> Result<()> {
+        let attempt_file = meta_dir.join(ATTEMPT_FILE);
+        if attempt_file.exists() {
+            tracing::warn!("the first start was not completed; removing what it created");
+            let origin = "undoing the incomplete first start";
+            run_statements(service, origin, &drop_everything(engine)).await?;
+        } else if self.steps.is_empty() {
+            return Ok(engine.finish_first_start()?);
+        }
+        File::create(&attempt_file)
+            .and_then(|_| File::open(meta_dir)?.sync_all())
+            .map_err(FirstStartError::io(&attempt_file))?;
+        let mut runner = ScriptRunner::new(&self.credentials, script_port);
+        for step in &self.steps {
+            match step {
+                SetupStep::Statements { origin, statements } => {
+                    run_statements(service, origin, statements).await?;
+                }
+                SetupStep::ShellScript(path) => runner.source(path).await?,
+                SetupStep::InfluxScript(path) => runner.run_influx(path).await?,
+            }
+        }
+        runner.finish().await;
+        engine.finish_first_start()?;
+        // The file has no meaning once the catalog is no longer new.
+        let _ignored = fs::remove_file(attempt_file);
+        Ok(())
+    }
+
+    /// Runs the statements on a cluster node, in the background. Other nodes run them too, so a failure is only logged.
+    /// Until the statements have finished, only an existing admin can create another admin.
+    ///
+    /// # Errors
+    /// When the engine cannot record that there is nothing to do.
+    pub fn spawn_in_cluster(
+        self,
+        service: QueryService,
+        authenticator: Arc<Authenticator>,
+        cluster: Arc<Cluster>,
+    ) -> Result<()> {
+        if self.steps.is_empty() {
+            return Ok(cluster.engine.finish_first_start()?);
+        }
         authenticator.expect_admin(true);
         tokio::spawn(async move {
             while cluster.catch_up().await.is_err() {
@@ -116,7 +247,7 @@ impl FirstStart {
             // By now, a node that joined an existing cluster no longer counts as new.
             let result = match cluster.engine.is_new() {
                 Ok(true) => {
-                    self.run_all(&service, true).await;
+                    self.run_with_retries(&service).await;
                     cluster.engine.finish_first_start()
                 }
                 other => other.map(|_| ()),
@@ -129,209 +260,72 @@ impl FirstStart {
         Ok(())
     }
 
-    async fn run_all(self, service: &QueryService, in_cluster: bool) {
-        for statement in self.statements {
-            let text = redact_urls_in(&statement.to_string());
-            loop {
-                let statement = statement.clone();
-                let result = service.run_blocking(move |service| service.run_internal(&statement));
-                match result.await {
-                    Ok(()) => tracing::info!("first start: {text}"),
-                    Err(QueryError::Unavailable(_)) if in_cluster => {
-                        tokio::time::sleep(RETRY_DELAY).await;
-                        continue;
+    async fn run_with_retries(&self, service: &QueryService) {
+        for step in &self.steps {
+            let SetupStep::Statements { statements, .. } = step else {
+                continue;
+            };
+            for statement in statements {
+                while let Err(error) = run_statement(service, statement).await {
+                    if !matches!(error, QueryError::Unavailable(_)) {
+                        tracing::error!(%error, "first start: {}", describe(statement));
+                        break;
                     }
-                    Err(error) => tracing::error!(%error, "first start: {text}"),
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
-                break;
             }
         }
     }
 }
 
-/// The statements that the variables specify.
-fn statements_from_variables(
-    get_variable: &dyn Fn(&str) -> Option<String>,
-    with_users: bool,
-    missing_password: &dyn Fn(&str) -> Result<String>,
-) -> Result<Vec<StatementSource>> {
-    let database = get_variable("DB").map(|name| quote_ident(&name));
-    let mut sources = Vec::new();
-    let mut push = |variable: &str, text: String| {
-        sources.push((format!("INFLUXDB_{variable}"), text));
-    };
-    if let Some(database) = &database {
-        let policy = get_variable("DB_RETENTION_POLICY").unwrap_or_default();
-        push(
-            "DB_RETENTION_POLICY",
-            format!("CREATE DATABASE {database} {policy}"),
-        );
-    }
-    let Some(admin) = get_variable("ADMIN_USER").filter(|_| with_users) else {
-        return Ok(sources);
-    };
-    let password = |variable: &str| {
-        let plaintext = match (
-            get_variable(variable),
-            get_variable(&format!("{variable}_FILE")),
-        ) {
-            (Some(plaintext), _) => plaintext,
-            (None, Some(path)) => fs::read_to_string(&path).map_err(|error| {
-                unreadable(
-                    &format!("INFLUXDB_{variable}_FILE"),
-                    Path::new(&path),
-                    error,
-                )
-            })?,
-            (None, None) => missing_password(variable)?,
-        };
-        Ok(quote_string(plaintext.trim_end_matches(['\r', '\n'])))
-    };
-    let (admin, secret) = (quote_ident(&admin), password("ADMIN_PASSWORD")?);
-    push(
-        "ADMIN_USER",
-        format!("CREATE USER {admin} WITH PASSWORD {secret} WITH ALL PRIVILEGES"),
-    );
-    for (variable, privilege) in USERS {
-        let Some(user) = get_variable(variable).map(|name| quote_ident(&name)) else {
-            continue;
-        };
-        let secret = password(&format!("{variable}_PASSWORD"))?;
-        push(
-            variable,
-            format!("CREATE USER {user} WITH PASSWORD {secret}"),
-        );
-        if let Some(database) = &database {
-            push(
-                variable,
-                format!("GRANT {privilege} ON {database} TO {user}"),
-            );
-        }
-    }
-    Ok(sources)
+/// The statements that remove all databases and users.
+fn drop_everything(engine: &Engine) -> Vec<Statement> {
+    engine.with_schema(|schema| {
+        let databases = schema.databases.keys().cloned();
+        let users = schema.users.iter().map(|user| user.name.clone());
+        databases
+            .map(|name| Statement::DropDatabase { name })
+            .chain(users.map(|name| Statement::DropUser { name }))
+            .collect()
+    })
 }
 
-fn unreadable(origin: &str, path: &Path, error: std::io::Error) -> FirstStartError {
-    FirstStartError::Unreadable {
-        origin: origin.to_string(),
-        path: path.into(),
-        error,
+async fn run_statements(
+    service: &QueryService,
+    origin: &str,
+    statements: &[Statement],
+) -> Result<()> {
+    for statement in statements {
+        let result = run_statement(service, statement).await;
+        result.map_err(|error| FirstStartError::Statement {
+            origin: format!("{origin}: {}", describe(statement)),
+            error,
+        })?;
     }
+    Ok(())
 }
 
-/// Reads the init scripts, in the order of their names.
-fn read_scripts(directory: &Path) -> Result<Vec<StatementSource>> {
-    let Ok(entries) = fs::read_dir(directory) else {
-        return Ok(Vec::new());
-    };
-    let mut paths: Vec<PathBuf> = entries
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .collect();
-    paths.sort();
-    let mut sources = Vec::new();
-    for path in paths {
-        let name = path.display().to_string();
-        if path.extension().is_none_or(|extension| extension != "iql") {
-            tracing::warn!("{name}: only files that end with .iql are run");
-            continue;
-        }
-        let text = fs::read_to_string(&path);
-        let text = text.map_err(|error| unreadable("init script", &path, error))?;
-        sources.push((name, text));
+async fn run_statement(
+    service: &QueryService,
+    statement: &Statement,
+) -> std::result::Result<(), QueryError> {
+    let writes_points = matches!(statement, Statement::Select(select) if select.target.is_some());
+    if !writes_points && statement_kind(statement).executor != StatementExecutor::Change {
+        tracing::info!(
+            "first start: skipped, because it changes nothing: {}",
+            describe(statement)
+        );
+        return Ok(());
     }
-    Ok(sources)
+    let copy = statement.clone();
+    service
+        .run_blocking(move |service| service.run_internal(&copy))
+        .await?;
+    tracing::info!("first start: {}", describe(statement));
+    Ok(())
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use config::bootstrap::is_first_start_variable;
-
-    fn statements_for(variables: &[(&str, &str)], with_users: bool) -> Vec<String> {
-        let get_variable = |name: &str| {
-            let entry = variables.iter().find(|(variable, _)| *variable == name);
-            entry.map(|(_, value)| (*value).to_string())
-        };
-        let missing_password = |variable: &str| Ok(format!("made for {variable}"));
-        let sources =
-            statements_from_variables(&get_variable, with_users, &missing_password).unwrap();
-        sources.into_iter().map(|(_, text)| text).collect()
-    }
-
-    #[test]
-    fn variables_create_database_and_users_like_influxdb() {
-        assert!(statements_for(&[], true).is_empty());
-        let variables = [("DB", "my-db"), ("ADMIN_USER", "root")];
-        assert_eq!(
-            statements_for(&variables, false),
-            ["CREATE DATABASE \"my-db\" "]
-        );
-        let variables = [
-            ("DB", "d"),
-            ("DB_RETENTION_POLICY", "WITH DURATION 7d"),
-            ("ADMIN_USER", "root"),
-            ("ADMIN_PASSWORD", "it's"),
-            ("USER", "u"),
-            ("READ_USER", "r"),
-            ("READ_USER_PASSWORD", "p"),
-        ];
-        let statements = statements_for(&variables, true);
-        assert_eq!(
-            statements,
-            [
-                "CREATE DATABASE d WITH DURATION 7d",
-                "CREATE USER root WITH PASSWORD 'it\\'s' WITH ALL PRIVILEGES",
-                "CREATE USER u WITH PASSWORD 'made for USER_PASSWORD'",
-                "GRANT ALL ON d TO u",
-                "CREATE USER r WITH PASSWORD 'p'",
-                "GRANT READ ON d TO r",
-            ]
-        );
-        for statement in statements {
-            parse_query(&statement).unwrap();
-        }
-    }
-
-    #[test]
-    fn passwords_and_scripts_are_read_from_files() {
-        let directory = tempfile::tempdir().unwrap();
-        let secret = directory.path().join("secret");
-        fs::write(&secret, "from a file\n").unwrap();
-        let secret = secret.display().to_string();
-        let variables = [
-            ("ADMIN_USER", "root"),
-            ("ADMIN_PASSWORD_FILE", secret.as_str()),
-        ];
-        assert!(statements_for(&variables, true)[0].contains("'from a file'"));
-        for (name, text) in [("2.iql", "second"), ("1.iql", "first"), ("3.sh", "no")] {
-            fs::write(directory.path().join(name), text).unwrap();
-        }
-        let texts = read_scripts(directory.path()).unwrap();
-        let texts: Vec<String> = texts.into_iter().map(|(_, text)| text).collect();
-        assert_eq!(texts, ["first", "second"]);
-    }
-
-    #[test]
-    fn missing_password_file_is_rejected() {
-        let get_variable = |name: &str| match name {
-            "ADMIN_USER" => Some("root".to_string()),
-            "ADMIN_PASSWORD_FILE" => Some("/no/such/secret".to_string()),
-            _ => None,
-        };
-        let missing_password = |variable: &str| Err(FirstStartError::NoPassword(variable.into()));
-        let message = statements_from_variables(&get_variable, true, &missing_password)
-            .unwrap_err()
-            .to_string();
-        assert!(message.contains("/no/such/secret"), "{message}");
-    }
-
-    #[test]
-    fn first_start_variables_are_not_config_keys() {
-        for name in ["DB", "USER", "READ_USER_PASSWORD_FILE", "ADMIN_PASSWORD"] {
-            assert!(is_first_start_variable(name), "{name}");
-        }
-        for name in ["HTTP_AUTH_ENABLED", "DATA_DIR"] {
-            assert!(!is_first_start_variable(name), "{name}");
-        }
-    }
+/// The text of a statement without its secrets.
+fn describe(statement: &Statement) -> String {
+    redact_urls_in(&statement.to_string())
 }

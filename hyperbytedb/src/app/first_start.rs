@@ -1,0 +1,128 @@
+//! Runs the first start of a node, and serves its init scripts in the meantime.
+//!
+//! Scripts written for InfluxDB's image expect plain HTTP on 127.0.0.1:8086, whatever the configuration says, and many
+//! begin by waiting for `/ping`. A container's health check asks for the same URL, and must not pass yet. So the node's
+//! own listeners are closed while scripts run, and that port accepts only connections from the node's child processes.
+
+mod peer_process;
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+use std::time::Duration;
+
+use config::Config;
+use http_server::server::{Listeners, Server, listen, raise_open_file_limit};
+use services::bootstrap::{FirstStart, FirstStartError};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+
+use super::listeners::HttpServers;
+use super::{AppError, NodeServices, settings};
+use crate::http::HttpService;
+
+/// The port on which scripts reach the node.
+const DEFAULT_SCRIPT_PORT: u16 = 8086;
+/// The variable that names another port; 0 picks a free one.
+const SCRIPT_PORT_VARIABLE: &str = "HYPERBYTEDB_INIT_PORT";
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// Sets up a new node, and does nothing on any other. No listener but `servers` may be open yet. Returns the servers,
+/// which are bound again if they had to make way for scripts.
+pub(super) async fn run(
+    config: &Config,
+    services: &NodeServices,
+    http: &HttpService,
+    servers: HttpServers,
+) -> Result<HttpServers, AppError> {
+    let engine = &services.components.engine;
+    if !engine.is_new()? {
+        return Ok(servers);
+    }
+    let cluster = services.components.cluster.clone();
+    let first_start = FirstStart::from_environment(config.auth.enabled, cluster.is_some())?;
+    if let Some(cluster) = cluster {
+        let authenticator = services.authenticator.clone();
+        first_start.spawn_in_cluster(services.query.clone(), authenticator, cluster)?;
+        return Ok(servers);
+    }
+    let meta_dir = Path::new(&config.storage.meta_dir);
+    if !first_start.has_scripts() {
+        first_start
+            .run_standalone(engine, &services.query, meta_dir, 0)
+            .await?;
+        return Ok(servers);
+    }
+    drop(servers);
+    let (listener, address) = listen_on_loopback(script_port()?)?;
+    let (server, server_address) = bind_plain_server(config)?;
+    let result = tokio::select! {
+        // The signal handler must be in place before a script starts.
+        biased;
+        () = daemon::shutdown::wait_for_signal() => Err(FirstStartError::Interrupted),
+        _ = server.run(http.clone(), forward_children(listener, server_address)) => Err(FirstStartError::Interrupted),
+        result = first_start.run_standalone(engine, &services.query, meta_dir, address.port()) => result,
+    };
+    result?;
+    HttpServers::bind(config)
+}
+
+fn script_port() -> Result<u16, AppError> {
+    let Ok(text) = std::env::var(SCRIPT_PORT_VARIABLE) else {
+        return Ok(DEFAULT_SCRIPT_PORT);
+    };
+    text.parse().map_err(|error| AppError::Listen {
+        address: format!("port {text:?} ({SCRIPT_PORT_VARIABLE})"),
+        error: std::io::Error::other(error),
+    })
+}
+
+fn listen_on_loopback(port: u16) -> Result<(TcpListener, SocketAddr), AppError> {
+    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
+    let bound = listen(address).and_then(|listener| Ok((listener.local_addr()?, listener)));
+    let (address, listener) = bound.map_err(|error| AppError::Listen {
+        address: format!("{address} for init scripts ({SCRIPT_PORT_VARIABLE})"),
+        error,
+    })?;
+    Ok((listener, address))
+}
+
+/// Binds a server without TLS to a free loopback port.
+fn bind_plain_server(config: &Config) -> Result<(Server, SocketAddr), AppError> {
+    let mut settings = settings::connections(&config.server, raise_open_file_limit());
+    settings.tls = None;
+    let (tcp, address) = listen_on_loopback(0)?;
+    let server = Server::new(Listeners { tcp, unix: None }, &settings)?;
+    Ok((server, address))
+}
+
+/// Forwards the connections of child processes to `server`, and closes all others. Never returns; dropping the future
+/// closes the connections.
+async fn forward_children(listener: TcpListener, server: SocketAddr) {
+    let mut connections = JoinSet::new();
+    loop {
+        while connections.try_join_next().is_some() {}
+        match listener.accept().await {
+            Ok((client, _)) => drop(connections.spawn(forward_if_child(client, server))),
+            Err(error) => {
+                tracing::warn!(%error, "cannot accept a connection from an init script");
+                // The process may be out of file descriptors.
+                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+            }
+        }
+    }
+}
+
+async fn forward_if_child(mut client: TcpStream, server: SocketAddr) -> std::io::Result<()> {
+    let (client_port, server_port) = (client.peer_addr()?.port(), client.local_addr()?.port());
+    let lookup = move || peer_process::is_descendant(client_port, server_port);
+    // Without `/proc`, every local process gets in, as in InfluxDB's image.
+    if !tokio::task::spawn_blocking(lookup).await?.unwrap_or(true) {
+        tracing::info!("refused a connection: only init scripts are served during the first start");
+        return Ok(());
+    }
+    let mut server = TcpStream::connect(server).await?;
+    client.set_nodelay(true)?;
+    server.set_nodelay(true)?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await?;
+    Ok(())
+}

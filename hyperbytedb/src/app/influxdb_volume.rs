@@ -1,0 +1,164 @@
+//! Keeps a new node from starting empty where an InfluxDB's container has run, or from missing that container's volume.
+//!
+//! Both would look like success: the node serves, but the old points are absent, or the new ones vanish with the
+//! container. The checks only read, and come before anything else touches the directories. They apply only to a node
+//! without a catalog, so they never stop one that has started before.
+
+mod layout;
+mod migrate;
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use config::Config;
+use rustix::process::{getegid, geteuid};
+
+use layout::{DirectoryKind, InfluxDbDirectories, InfluxDbLayout};
+pub use migrate::MigrateVolumeCommand;
+
+/// The variable that lets a new node start although an InfluxDB's files are nearby.
+const IGNORE_VARIABLE: &str = "HYPERBYTEDB_IGNORE_INFLUXDB_FILES";
+/// The directory under which our image keeps its data.
+const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
+/// The suggested name for the directory with the migrated data.
+const TARGET_NAME: &str = "migrated";
+
+/// The reason why a new node must not start with its configured directories.
+#[derive(Debug, thiserror::Error)]
+pub enum VolumeError {
+    #[error("{0}")]
+    InfluxDbFiles(String),
+    #[error(
+        "InfluxDB's directory {} is on a volume, but this node would use {}, which is lost with the container. Add \
+         these variables to keep the data on the volume:\n\n{variables}",
+        theirs.display(),
+        ours.display()
+    )]
+    UnusedVolume {
+        theirs: PathBuf,
+        ours: PathBuf,
+        variables: String,
+    },
+}
+
+/// Checks the directories of a node that is about to start. `influxdb_conf` is InfluxDB's configuration file, if any.
+///
+/// # Errors
+/// When the node is new, and would ignore an InfluxDB's files or its volume. The message says what to do.
+pub fn check(config: &Config, influxdb_conf: Option<&Path>) -> Result<(), VolumeError> {
+    let layout = InfluxDbLayout::read(config, influxdb_conf);
+    let meta_dir = Path::new(&config.storage.meta_dir);
+    // The two servers' files must never mix.
+    let shares_meta = DirectoryKind::Meta.is_at(meta_dir);
+    if !shares_meta && meta_dir.join("CURRENT").exists() {
+        return Ok(());
+    }
+    let shares_directory = shares_meta || layout.is_in_own_directories();
+    let is_ignored = std::env::var(IGNORE_VARIABLE).is_ok_and(|value| value == "true");
+    if let Some(found) = layout.find_files()
+        && (shares_directory || !is_ignored)
+    {
+        return Err(VolumeError::InfluxDbFiles(migration_advice(&found)));
+    }
+    check_volumes_are_used(&layout)
+}
+
+/// Finds a directory that our image would keep in the container, while InfluxDB's image kept it on a volume.
+fn check_volumes_are_used(layout: &InfluxDbLayout) -> Result<(), VolumeError> {
+    let is_in_container = |path: &Path| device(path) == device(Path::new("/"));
+    let mut unused = DirectoryKind::ALL
+        .into_iter()
+        .filter_map(|kind| {
+            let (theirs, ours) = (layout.configured(kind)?, layout.own(kind));
+            let is_image_default =
+                layout.variable(kind) == Some(ours) && ours.starts_with(IMAGE_DATA_ROOT);
+            (is_image_default && is_in_container(ours) && !is_in_container(&theirs))
+                .then_some((kind, theirs, ours))
+        })
+        .peekable();
+    let Some((_, theirs, ours)) = unused.peek().cloned() else {
+        return Ok(());
+    };
+    let lines =
+        unused.map(|(kind, theirs, _)| format!("    {}={}\n", kind.variable(), theirs.display()));
+    Err(VolumeError::UnusedVolume {
+        theirs,
+        ours: ours.into(),
+        variables: lines.collect(),
+    })
+}
+
+/// The file system that holds a path, or would hold it if it were created.
+fn device(path: &Path) -> Option<u64> {
+    let mut ancestors = path.ancestors();
+    ancestors.find_map(|path| Some(fs::metadata(path).ok()?.dev()))
+}
+
+fn migration_advice(found: &InfluxDbDirectories) -> String {
+    let InfluxDbDirectories { meta, data, wal } = found;
+    // The new files must be on a volume too. If the data directory is a volume of its own, its parent may not be.
+    let parent = data
+        .parent()
+        .filter(|parent| device(parent) == device(data));
+    let target = parent.unwrap_or(data).join(TARGET_NAME);
+    let arguments = format!(
+        "migrate-volume --meta-dir {} --data-dir {} --wal-dir {} --into {} --owner {}:{}",
+        shell_quote(meta),
+        shell_quote(data),
+        shell_quote(wal),
+        shell_quote(&target),
+        geteuid().as_raw(),
+        getegid().as_raw()
+    );
+    let missing_meta = if DirectoryKind::Meta.is_at(meta) {
+        String::new()
+    } else {
+        format!(
+            " InfluxDB's meta.db is missing from {}, or cannot be read. The migration needs it: mount it there, or \
+             change --meta-dir below.",
+            meta.display()
+        )
+    };
+    let first_step = if target.join("meta/CURRENT").exists() {
+        format!("They have been migrated into {} already.", target.display())
+    } else {
+        format!(
+            "Stop InfluxDB and migrate them, as a user who can read them. This does not change them.{missing_meta}\n\n\
+             \x20   hyperbytedb {arguments}\n\n\
+             With Compose, that is:\n\n\
+             \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}"
+        )
+    };
+    format!(
+        "found the files of an InfluxDB in {}, and will not start empty beside them. {first_step}\n\n\
+         Then start this node with these variables:\n\n{}\n\
+         To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
+         docs/from-influxdb.md",
+        found.with_files().join(", "),
+        storage_variables(&target)
+    )
+}
+
+/// The variables that make a node use the directories under `root`, one on each line.
+fn storage_variables(root: &Path) -> String {
+    let keys = [("DATA", "files"), ("WAL", "wal"), ("META", "meta")];
+    let lines = keys.map(|(key, name)| {
+        format!(
+            "    HYPERBYTEDB__STORAGE__{key}_DIR={}\n",
+            shell_quote(&root.join(name))
+        )
+    });
+    lines.concat()
+}
+
+fn shell_quote(path: &Path) -> String {
+    let text = path.to_string_lossy();
+    if text
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
+    {
+        return text.into_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}

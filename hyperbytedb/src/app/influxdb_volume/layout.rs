@@ -1,0 +1,208 @@
+//! Finds the directories of an InfluxDB that ran with the same variables, configuration file and volumes as this node.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use config::Config;
+
+/// One of the three directories that InfluxDB and this node both have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum DirectoryKind {
+    Meta,
+    Data,
+    Wal,
+}
+
+impl DirectoryKind {
+    pub const ALL: [Self; 3] = [Self::Meta, Self::Data, Self::Wal];
+
+    /// The variable that sets the directory in InfluxDB's image. Our image gives it a default.
+    pub fn variable(self) -> &'static str {
+        match self {
+            Self::Meta => "INFLUXDB_META_DIR",
+            Self::Data => "INFLUXDB_DATA_DIR",
+            Self::Wal => "INFLUXDB_DATA_WAL_DIR",
+        }
+    }
+
+    /// The name of the directory in the volume of InfluxDB's image.
+    fn usual_name(self) -> &'static str {
+        match self {
+            Self::Meta => "meta",
+            Self::Data => "data",
+            Self::Wal => "wal",
+        }
+    }
+
+    /// The section and key in `influxdb.conf`.
+    fn conf_key(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Meta => ("meta", "dir"),
+            Self::Data => ("data", "dir"),
+            Self::Wal => ("data", "wal-dir"),
+        }
+    }
+
+    /// Returns true if `path` is a directory of this kind with an InfluxDB's files in it.
+    pub fn is_at(self, path: &Path) -> bool {
+        // Shards are at DATABASE/POLICY/SHARD, and the series file at DATABASE/_series/PARTITION.
+        let has_shard_file = |extension: &str| {
+            let shards = entries(path)
+                .flat_map(|database| entries(&database))
+                .flat_map(|policy| entries(&policy));
+            let mut files = shards.flat_map(|shard| entries(&shard));
+            files.any(|file| file.extension().is_some_and(|found| found == extension))
+        };
+        let has_series_file =
+            || entries(path).any(|database| database.join("_series/00/0000").is_file());
+        match self {
+            Self::Meta => path.join("meta.db").exists(),
+            Self::Data => has_series_file() || has_shard_file("tsm"),
+            Self::Wal => has_shard_file("wal"),
+        }
+    }
+}
+
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let entries = fs::read_dir(directory).into_iter().flatten();
+    entries.filter_map(|entry| Some(entry.ok()?.path()))
+}
+
+/// Returns true if a directory has a subdirectory that this user may not read. InfluxDB's image runs as root and makes
+/// the directory of each database private, so that is all that we can see of them.
+fn has_private_subdirectory(directory: &Path) -> bool {
+    let is_private = |path: PathBuf| {
+        path.is_dir()
+            && fs::read_dir(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    };
+    entries(directory)
+        .filter(|path| !path.ends_with("lost+found"))
+        .any(is_private)
+}
+
+/// The directories of an InfluxDB. At least one has its files; the others are where they should be.
+pub(super) struct InfluxDbDirectories {
+    pub meta: PathBuf,
+    pub data: PathBuf,
+    pub wal: PathBuf,
+}
+
+impl InfluxDbDirectories {
+    /// The paths of the directories that exist.
+    pub fn with_files(&self) -> Vec<String> {
+        let paths = [&self.meta, &self.data, &self.wal].into_iter();
+        paths
+            .filter(|path| path.exists())
+            .map(|path| path.display().to_string())
+            .collect()
+    }
+}
+
+/// The places where each of InfluxDB's directories may be, indexed by [`DirectoryKind`].
+pub(super) struct InfluxDbLayout {
+    own: [PathBuf; 3],
+    variables: [Option<PathBuf>; 3],
+    in_conf: [Option<PathBuf>; 3],
+}
+
+impl InfluxDbLayout {
+    pub fn read(config: &Config, influxdb_conf: Option<&Path>) -> Self {
+        // The configuration has been loaded, so a file that cannot be read here is one that may be missing.
+        let text = influxdb_conf
+            .and_then(|path| fs::read_to_string(path).ok())
+            .unwrap_or_default();
+        let conf: toml::Table = text
+            .trim_start_matches('\u{feff}')
+            .parse()
+            .unwrap_or_default();
+        let in_conf = |kind: DirectoryKind| {
+            let (section, key) = kind.conf_key();
+            let directory = find_key(find_key(&conf, section)?.as_table()?, key)?;
+            std::path::absolute(directory.as_str()?).ok()
+        };
+        let storage = &config.storage;
+        Self {
+            own: [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
+                .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.into())),
+            variables: DirectoryKind::ALL
+                .map(|kind| std::path::absolute(std::env::var_os(kind.variable())?).ok()),
+            in_conf: DirectoryKind::ALL.map(in_conf),
+        }
+    }
+
+    /// This node's directory.
+    pub fn own(&self, kind: DirectoryKind) -> &Path {
+        &self.own[kind as usize]
+    }
+
+    pub fn variable(&self, kind: DirectoryKind) -> Option<&Path> {
+        self.variables[kind as usize].as_deref()
+    }
+
+    /// InfluxDB's directory if the variable is only our image's default: the one in its configuration file, or else the
+    /// usual one in the same volume.
+    pub fn configured(&self, kind: DirectoryKind) -> Option<PathBuf> {
+        let usual = || Some(self.variable(kind)?.with_file_name(kind.usual_name()));
+        self.in_conf[kind as usize].clone().or_else(usual)
+    }
+
+    /// Returns true if one of this node's directories has an InfluxDB's files.
+    pub fn is_in_own_directories(&self) -> bool {
+        DirectoryKind::ALL
+            .into_iter()
+            .any(|kind| kind.is_at(self.own(kind)))
+    }
+
+    /// The places of one directory, in the order in which InfluxDB prefers them.
+    fn candidates(&self, kind: DirectoryKind) -> Vec<PathBuf> {
+        let variable = self.variable(kind).map(PathBuf::from);
+        let beside_variables = self
+            .variables
+            .iter()
+            .flatten()
+            .map(|path| path.with_file_name(kind.usual_name()));
+        let configured = variable.into_iter().chain(self.configured(kind));
+        configured
+            .chain(beside_variables)
+            .chain([self.own(kind).into()])
+            .collect()
+    }
+
+    fn find(&self, kind: DirectoryKind) -> Option<PathBuf> {
+        self.candidates(kind).into_iter().find(|path| {
+            // If it is the node's own directory, the check of its permissions has the better advice.
+            let may_be_private = kind == DirectoryKind::Data && path != self.own(kind);
+            kind.is_at(path) || (may_be_private && has_private_subdirectory(path))
+        })
+    }
+
+    /// Finds an InfluxDB's files, even if only one of its directories has any.
+    pub fn find_files(&self) -> Option<InfluxDbDirectories> {
+        let found = DirectoryKind::ALL.map(|kind| self.find(kind));
+        let known = found.iter().flatten().next()?;
+        let [meta, data, wal] = DirectoryKind::ALL.map(|kind| {
+            if let Some(path) = &found[kind as usize] {
+                return path.clone();
+            }
+            // The directory is empty, private or missing.
+            let beside = known.with_file_name(kind.usual_name());
+            let mut candidates = self.candidates(kind).into_iter();
+            let existing = candidates.find(|path| path.exists());
+            existing
+                .or_else(|| self.in_conf[kind as usize].clone())
+                .unwrap_or(beside)
+        });
+        Some(InfluxDbDirectories { meta, data, wal })
+    }
+}
+
+/// Looks up a key as the converter of `influxdb.conf` does, ignoring case and taking `_` for `-`.
+fn find_key<'a>(table: &'a toml::Table, key: &str) -> Option<&'a toml::Value> {
+    let mut entries = table.iter();
+    entries.find_map(|(name, value)| {
+        name.replace('_', "-")
+            .eq_ignore_ascii_case(key)
+            .then_some(value)
+    })
+}

@@ -1,0 +1,277 @@
+//! `hyperbytedb migrate-volume`: migrates a stopped InfluxDB's directories into directories for a node, in one step.
+//!
+//! It runs `migrate run` and `migrate finish` against a temporary node on a loopback port. That node has no
+//! authentication, listeners or init scripts, so the result holds InfluxDB's state and nothing else. The directory
+//! gets its final name last, so a node never starts with half of the data.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::lchown;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
+use std::time::Duration;
+
+use clap::Args;
+use client::output::{EXIT_PARTIAL, fail, print};
+use config::Config;
+use rustix::process::{Pid, Signal, kill_process};
+use services::bootstrap::SCRIPTS_VARIABLE;
+
+use super::storage_variables;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The start of the log message with the node's address.
+const LISTEN_MESSAGE: &str = "listening on http://";
+
+/// Migrate a stopped InfluxDB's directories into new directories for a node, without a running node
+#[derive(Debug, Clone, Args)]
+pub struct MigrateVolumeCommand {
+    /// InfluxDB's directory with meta.db
+    #[arg(long)]
+    meta_dir: PathBuf,
+    /// InfluxDB's data directory
+    #[arg(long)]
+    data_dir: PathBuf,
+    /// InfluxDB's WAL directory
+    #[arg(long)]
+    wal_dir: PathBuf,
+    /// Directory to create for the node's files, wal and meta
+    #[arg(long)]
+    into: PathBuf,
+    /// Numeric user and group that the node runs as (default: those of this command)
+    #[arg(long, value_name = "UID:GID", value_parser = parse_owner)]
+    owner: Option<(u32, u32)>,
+    /// Treat shards without files as empty instead of lost
+    #[arg(long)]
+    missing_shards_are_empty: bool,
+    /// Keep the result even if some of InfluxDB's files cannot be read; the exit status is then 3
+    #[arg(long)]
+    force: bool,
+}
+
+fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
+    let ids = text.split_once(':');
+    ids.and_then(|(user, group)| Some((user.parse().ok()?, group.parse().ok()?)))
+        .ok_or("expected two numbers, such as 1500:1500")
+}
+
+#[derive(Debug, thiserror::Error)]
+enum MigrateVolumeError {
+    #[error("{} exists already: remove it, or give --into a new directory", .0.display())]
+    TargetExists(PathBuf),
+    #[error("{}: {error}", path.display())]
+    Io { path: PathBuf, error: io::Error },
+    #[error("the temporary node failed ({status}):\n{log}")]
+    Node { status: ExitStatus, log: String },
+    #[error(
+        "the migration is incomplete ({0}); fix the cause above and repeat the command, which continues it"
+    )]
+    Incomplete(ExitStatus),
+}
+
+fn io_error(path: &Path) -> impl FnOnce(io::Error) -> MigrateVolumeError {
+    let path = path.to_path_buf();
+    |error| MigrateVolumeError::Io { path, error }
+}
+
+impl MigrateVolumeCommand {
+    /// `config` is the configuration of the node that will use the result. Only its limits on points apply.
+    #[must_use]
+    pub fn run(&self, config: &Config) -> ExitCode {
+        let exit_code = |status: ExitStatus| {
+            let code = status.code().and_then(|code| u8::try_from(code).ok());
+            code.map_or(ExitCode::FAILURE, ExitCode::from)
+        };
+        match self.migrate(config) {
+            Ok(status) => exit_code(status),
+            Err(error @ MigrateVolumeError::Incomplete(status)) => {
+                let _failed = fail(&error);
+                exit_code(status)
+            }
+            Err(error) => fail(&error),
+        }
+    }
+
+    /// Returns the first failure that `--force` has overridden, or success.
+    fn migrate(&self, config: &Config) -> Result<ExitStatus, MigrateVolumeError> {
+        let target: PathBuf = std::path::absolute(&self.into)
+            .map_err(io_error(&self.into))?
+            .components()
+            .collect();
+        if target.exists() {
+            return Err(MigrateVolumeError::TargetExists(target));
+        }
+        let mut staging = target.clone().into_os_string();
+        staging.push(".incomplete");
+        let staging = PathBuf::from(staging);
+        let scratch = staging.join("scratch");
+        fs::create_dir_all(scratch.join("no-scripts")).map_err(io_error(&staging))?;
+        let source = scratch.join("influxdb.conf");
+        self.write_source(&source).map_err(io_error(&source))?;
+
+        let mut node =
+            TemporaryNode::start(config, &staging, &scratch).map_err(io_error(&scratch))?;
+        let url = node.wait_for_url()?;
+        let status = self.copy_and_finish(&source, &url, &staging)?;
+        node.stop()?;
+
+        fs::remove_dir_all(&scratch).map_err(io_error(&scratch))?;
+        if let Some(owner) = self.owner {
+            change_owner(&staging, owner).map_err(io_error(&staging))?;
+        }
+        let parent = target.parent().unwrap_or(&target);
+        fs::rename(&staging, &target)
+            .and_then(|()| File::open(parent)?.sync_all())
+            .map_err(io_error(&target))?;
+        print(&format!(
+            "\nStart the node with these variables:\n\n{}",
+            storage_variables(&target)
+        ));
+        Ok(status)
+    }
+
+    /// Writes an `influxdb.conf`, which is how `migrate run` takes three unrelated directories.
+    fn write_source(&self, path: &Path) -> io::Result<()> {
+        let quote = |directory: &Path| -> io::Result<toml::Value> {
+            Ok(std::path::absolute(directory)?
+                .to_string_lossy()
+                .as_ref()
+                .into())
+        };
+        let (meta, data, wal) = (
+            quote(&self.meta_dir)?,
+            quote(&self.data_dir)?,
+            quote(&self.wal_dir)?,
+        );
+        fs::write(
+            path,
+            format!("[meta]\ndir = {meta}\n[data]\ndir = {data}\nwal-dir = {wal}\n"),
+        )
+    }
+
+    fn copy_and_finish(
+        &self,
+        source: &Path,
+        url: &str,
+        staging: &Path,
+    ) -> Result<ExitStatus, MigrateVolumeError> {
+        let run_step = |step: &str, options: &[&str]| {
+            let status = own_program().and_then(|mut command| {
+                command.args(["migrate", step, "--to", url]).args(options);
+                command.current_dir(staging).status()
+            });
+            let status = status.map_err(io_error(staging))?;
+            let is_accepted = self.force && status.code() == Some(EXIT_PARTIAL.into());
+            if status.success() || is_accepted {
+                Ok(status)
+            } else {
+                Err(MigrateVolumeError::Incomplete(status))
+            }
+        };
+        let source = source.to_string_lossy();
+        // No client has written to the node, so the source is always right, even after an earlier attempt has finished.
+        let mut options = vec!["--from", &source, "--force"];
+        options.extend(
+            self.missing_shards_are_empty
+                .then_some("--missing-shards-are-empty"),
+        );
+        let copied = run_step("run", &options)?;
+        let finished = run_step("finish", self.force.then_some("--force").as_slice())?;
+        Ok(if copied.success() { finished } else { copied })
+    }
+}
+
+/// A command for this program that ignores the container's settings.
+fn own_program() -> io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.env_clear().stdin(Stdio::null());
+    Ok(command)
+}
+
+fn change_owner(path: &Path, (user, group): (u32, u32)) -> io::Result<()> {
+    if path.symlink_metadata()?.is_dir() {
+        for entry in fs::read_dir(path)? {
+            change_owner(&entry?.path(), (user, group))?;
+        }
+    }
+    lchown(path, Some(user), Some(group))
+}
+
+/// A node in a child process, which is killed on drop.
+struct TemporaryNode {
+    process: Child,
+    log_path: PathBuf,
+}
+
+impl TemporaryNode {
+    fn start(limits: &Config, root: &Path, scratch: &Path) -> io::Result<Self> {
+        let mut config = Config {
+            cardinality: limits.cardinality.clone(),
+            write: limits.write.clone(),
+            ..Config::default()
+        };
+        let directory = |name: &str| root.join(name).to_string_lossy().into_owned();
+        config.storage.data_dir = directory("files");
+        config.storage.wal_dir = directory("wal");
+        config.storage.meta_dir = directory("meta");
+        config.storage.disk_min_free_mb = limits.storage.disk_min_free_mb;
+        config.server.bind_address = "127.0.0.1".to_string();
+        config.server.port = 0;
+        let (config_path, log_path) = (scratch.join("node.toml"), scratch.join("node.log"));
+        fs::write(&config_path, config.changed_to_toml())?;
+        let log = File::create(&log_path)?;
+        let process = own_program()?
+            .arg("serve")
+            .arg("--config")
+            .arg(config_path)
+            .env(SCRIPTS_VARIABLE, scratch.join("no-scripts"))
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .spawn()?;
+        Ok(Self { process, log_path })
+    }
+
+    fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(&self.log_path).unwrap_or_default()).into_owned()
+    }
+
+    fn failure(&self, status: ExitStatus) -> MigrateVolumeError {
+        let log = self.log();
+        MigrateVolumeError::Node { status, log }
+    }
+
+    /// The node picks its port, so the data cannot reach another server that has taken a port in the meantime.
+    fn wait_for_url(&mut self) -> Result<String, MigrateVolumeError> {
+        loop {
+            if let Some(status) = self.process.try_wait().map_err(io_error(&self.log_path))? {
+                return Err(self.failure(status));
+            }
+            let log = self.log();
+            let rest = log.split_once(LISTEN_MESSAGE).map(|(_, rest)| rest);
+            let is_end = |c: char| !(c.is_ascii_digit() || c == '.' || c == ':');
+            if let Some((address, _)) = rest.and_then(|rest| rest.split_once(is_end)) {
+                return Ok(format!("http://{address}"));
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
+    fn stop(mut self) -> Result<(), MigrateVolumeError> {
+        let signalled = kill_process(Pid::from_child(&self.process), Signal::TERM);
+        let status = signalled
+            .map_err(io::Error::from)
+            .and_then(|()| self.process.wait());
+        match status.map_err(io_error(&self.log_path))? {
+            status if status.success() => Ok(()),
+            status => Err(self.failure(status)),
+        }
+    }
+}
+
+impl Drop for TemporaryNode {
+    fn drop(&mut self) {
+        // The process may have ended already.
+        let _ignored = self.process.kill();
+        let _ignored = self.process.wait();
+    }
+}

@@ -1,0 +1,217 @@
+//! The init scripts of the first start.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::Child;
+use std::time::Duration;
+
+use process_tests::node::{kill_and_reap, signal};
+use process_tests::{Client, Cluster, Sandbox, binary, tools, wait};
+use serde_json::json;
+
+use super::sandbox_with_env;
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+/// Tells the test that the script has come this far, and waits for its permission to go on.
+const PAUSE: &str = "echo $$ >\"$SANDBOX/pid\"; mv \"$SANDBOX/pid\" \"$SANDBOX/paused\"
+    until [ -e \"$SANDBOX/resume\" ] || [ ! -d \"$SANDBOX\" ]; do sleep 0.02; done";
+
+/// A sandbox with init scripts, in which `influx` is our program.
+fn sandbox_with_scripts(scripts: &[(&str, &str)], variables: &[&str]) -> Sandbox {
+    let mut sandbox = sandbox_with_env(&["HYPERBYTEDB_INIT_DIR=init", "HYPERBYTEDB_INIT_PORT=0"]);
+    let root = sandbox.path().to_path_buf();
+    for directory in ["init", "bin"] {
+        fs::create_dir(root.join(directory)).unwrap();
+    }
+    symlink(
+        binary::hyperbytedb().canonicalize().unwrap(),
+        root.join("bin/influx"),
+    )
+    .unwrap();
+    for (name, text) in scripts {
+        fs::write(root.join("init").join(name), text).unwrap();
+    }
+    let root = root.display();
+    sandbox.launcher.extend([
+        format!("PATH={root}/bin:/usr/bin:/bin"),
+        format!("SANDBOX={root}"),
+        "no_proxy=*".to_string(),
+    ]);
+    sandbox
+        .launcher
+        .extend(variables.iter().map(ToString::to_string));
+    sandbox
+}
+
+/// Starts the node and waits until a script reaches [`PAUSE`]. Returns the node and the process id of the shell.
+fn start_until_paused(sandbox: &Sandbox) -> (Child, String) {
+    let mut node = sandbox.spawn();
+    let shell = wait::until("the script pauses", TIMEOUT, || {
+        assert_eq!(node.try_wait().unwrap(), None, "{}", sandbox.log());
+        fs::read_to_string(sandbox.path().join("paused")).ok()
+    });
+    (node, shell.trim().to_string())
+}
+
+fn resume(sandbox: &Sandbox) {
+    fs::write(sandbox.path().join("resume"), "").unwrap();
+}
+
+#[test]
+fn scripts_run_once_in_name_order_with_credentials_and_shared_variables() {
+    let write = r#"
+        url="http://localhost:$INFLUXDB_INIT_PORT/write?db=$INFLUXDB_DB&rp=$policy"
+        [ "$(curl -s -o /dev/null -w '%{http_code}' "$url" -d 'm v=0 0')" = 401 ]
+        curl -fsS -u "$INFLUXDB_WRITE_USER:$INFLUXDB_WRITE_USER_PASSWORD" "$url" -d 'm v=1 1'
+        cat
+        exit 0"#;
+    let scripts = [
+        ("1.sh", "policy=week; $INFLUX_CMD \"CREATE DATABASE other\""),
+        (
+            "2.iql",
+            "SHOW DATABASES\nCREATE RETENTION POLICY week ON d DURATION INF REPLICATION 1 DEFAULT\n",
+        ),
+        ("3.sh", write),
+        ("4.iql", "USE d\nINSERT m v=2 2\n"),
+        ("5.iql", "SELECT sum(v) AS v\n  INTO other..m\n  FROM d..m;"),
+        ("6.sh", "echo ran >>\"$SANDBOX/runs\""),
+        (".hidden.sh", "false"),
+        ("README.md", "false"),
+    ];
+    let variables = [
+        "INFLUXDB_HTTP_AUTH_ENABLED=true",
+        "INFLUXDB_DB=d",
+        "INFLUXDB_ADMIN_USER=root",
+        "INFLUXDB_ADMIN_PASSWORD=two words*",
+        "INFLUXDB_WRITE_USER=w",
+    ];
+    let sandbox = sandbox_with_scripts(&scripts, &variables);
+    sandbox.start().stop();
+    let node = sandbox.start();
+    let reply = node
+        .client()
+        .get("/query?u=root&p=two+words*&db=other&epoch=ns&q=SELECT+v+FROM+m");
+    assert_eq!(
+        reply.json()["results"][0]["series"][0]["values"],
+        json!([[0, 3]]),
+        "{}",
+        reply.text()
+    );
+    assert_eq!(
+        fs::read_to_string(sandbox.path().join("runs")).unwrap(),
+        "ran\n"
+    );
+    assert!(!sandbox.log().contains("two words"), "{}", sandbox.log());
+}
+
+#[test]
+fn only_scripts_are_served_until_the_first_start_is_complete() {
+    let (address, graphite) = (tools::free_address(), tools::free_address());
+    let port = address.rsplit_once(':').unwrap().1;
+    let script = format!("timeout 60 curl -fsS http://{address}/ping\n{PAUSE}");
+    let variables = [
+        &format!("HYPERBYTEDB_INIT_PORT={port}"),
+        "INFLUXDB_GRAPHITE_0_ENABLED=true",
+        &format!("INFLUXDB_GRAPHITE_0_BIND_ADDRESS={graphite}"),
+    ];
+    let sandbox =
+        sandbox_with_scripts(&[("1.sh", &script)], &variables).with("server", "port", port);
+    let (mut node, _) = start_until_paused(&sandbox);
+    let client = Client::new(&format!("http://{address}"));
+    let is_served = |target: &str| {
+        client
+            .send("GET", target, &[], ())
+            .is_ok_and(|reply| reply.status < 300)
+    };
+    let targets = ["/ping", "/health", "/ready", "/query?q=SHOW+DATABASES"];
+    let served_early = targets.map(is_served);
+    let has_graphite = std::net::TcpStream::connect(&graphite).is_ok();
+    resume(&sandbox);
+    let served_later = wait::within(TIMEOUT, || targets.into_iter().all(is_served).then_some(()));
+    kill_and_reap(&mut node);
+    assert_eq!((served_early, has_graphite), ([false; 4], false));
+    assert!(served_later.is_some(), "{}", sandbox.log());
+}
+
+/// Statements that fail if they are repeated, and a point that would be stored twice.
+const UNREPEATABLE: [(&str, &str); 2] = [
+    (
+        "1.iql",
+        "CREATE DATABASE d; CREATE RETENTION POLICY p ON d DURATION 1d REPLICATION 1;
+         ALTER RETENTION POLICY p ON d DURATION 2d; CREATE USER u WITH PASSWORD 'a' WITH ALL PRIVILEGES;
+         SET PASSWORD FOR u = 'b'",
+    ),
+    ("2.sh", "curl -fsS \"$HYPERBYTEDB_URL/write?db=d\" -d 'm v=1'"),
+];
+
+/// Replaces the last script of a failed first start, and checks that the next start gives the result of a single run.
+fn assert_next_start_repeats_everything(sandbox: &Sandbox, last_script: &str) {
+    fs::remove_file(sandbox.path().join("init").join(last_script)).unwrap();
+    fs::write(sandbox.path().join("init/4.iql"), "CREATE DATABASE last").unwrap();
+    let node = sandbox.start();
+    assert_eq!(node.client().rows("", "SHOW DATABASES"), [["d"], ["last"]]);
+    assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
+}
+
+#[test]
+fn failing_script_stops_the_node_and_the_next_start_repeats_everything() {
+    for (name, text) in [
+        ("3.sh", "$INFLUX_CMD 'GRANT ALL TO nobody'\ntrue"),
+        ("3.iql", "GRANT ALL TO nobody"),
+        ("3.iql", "USE d\nINSERT nonsense\nSHOW DATABASES"),
+    ] {
+        let sandbox = sandbox_with_scripts(&[&UNREPEATABLE[..], &[(name, text)]].concat(), &[]);
+        let exit = sandbox.run_until_exit();
+        assert_eq!(exit.status.code(), Some(1), "{}", exit.output);
+        let last_line = exit.output.lines().last().unwrap();
+        assert!(
+            last_line.contains(name) && last_line.contains("incomplete"),
+            "{last_line}"
+        );
+        assert!(
+            !exit.output.contains("listening on http"),
+            "{}",
+            exit.output
+        );
+        assert_next_start_repeats_everything(&sandbox, name);
+    }
+}
+
+#[test]
+fn first_start_ended_by_a_signal_is_repeated() {
+    for name in ["TERM", "KILL"] {
+        let sandbox = sandbox_with_scripts(&[&UNREPEATABLE[..], &[("3.sh", PAUSE)]].concat(), &[]);
+        let (mut node, shell) = start_until_paused(&sandbox);
+        signal(&node, name);
+        let status = wait::until("the node exits", TIMEOUT, || node.try_wait().unwrap());
+        assert!(!status.success());
+        if name == "KILL" {
+            resume(&sandbox);
+        }
+        wait::until("the script has ended", TIMEOUT, || {
+            // The command line of a zombie is empty.
+            let command_line = fs::read(format!("/proc/{shell}/cmdline"));
+            command_line.unwrap_or_default().is_empty().then_some(())
+        });
+        assert_next_start_repeats_everything(&sandbox, "3.sh");
+    }
+}
+
+#[test]
+fn shell_script_on_a_cluster_node_is_refused() {
+    let mut cluster = Cluster::new(3);
+    let scripts = sandbox_with_scripts(&[("1.sh", "true")], &[]);
+    let directory = format!(
+        "HYPERBYTEDB_INIT_DIR={}",
+        scripts.path().join("init").display()
+    );
+    let sandbox = &mut cluster.nodes[0].sandbox;
+    sandbox.launcher = vec!["env".to_string(), directory];
+    let exit = sandbox.run_until_exit();
+    assert!(!exit.status.success());
+    assert!(
+        exit.output.contains("1.sh") && exit.output.contains("every node"),
+        "{}",
+        exit.output
+    );
+}
