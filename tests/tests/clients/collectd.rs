@@ -14,7 +14,7 @@ const FILE_BYTES: usize = 1234;
 
 /// Starts collectd with the plugins load and memory, and with further configuration.
 fn start_collectd(sandbox: &Sandbox, host: &str, plugins: &str) -> ChildGuard {
-    let program = tools::find_program("collectd", "collectd-core").unwrap();
+    let program = tools::find_program("collectd", "collectd-core").expect("collectd");
     // collectd splits the path of its configuration at spaces.
     let stem = sandbox.path().join(host.replace(' ', "-"));
     let file = |extension: &str| stem.with_extension(extension);
@@ -24,7 +24,7 @@ fn start_collectd(sandbox: &Sandbox, host: &str, plugins: &str) -> ChildGuard {
         sandbox.path(),
         file("pid"),
     );
-    fs::write(file("conf"), text).unwrap();
+    fs::write(file("conf"), text).expect("collectd's configuration");
     let mut command = Command::new(program);
     tools::start(command.arg("-f").arg("-C").arg(file("conf")), &file("log"))
 }
@@ -43,10 +43,10 @@ impl Listener {
             .with("collectd", "batch_timeout", "\"20ms\"")
             .with("collectd", "auth_file", "\"auth_file\"")
             .with("collectd", "security_level", &format!("{security_level:?}"));
-        fs::write(sandbox.path().join("auth_file"), "alice: s3cret\n").unwrap();
+        fs::write(sandbox.path().join("auth_file"), "alice: s3cret\n").expect("the auth file");
         let measured = sandbox.path().join("measured");
-        fs::create_dir(&measured).unwrap();
-        fs::write(measured.join("file"), [0; FILE_BYTES]).unwrap();
+        fs::create_dir(&measured).expect("a directory");
+        fs::write(measured.join("file"), [0; FILE_BYTES]).expect("a file");
         let node = sandbox.start();
         Self { node, sandbox }
     }
@@ -79,9 +79,9 @@ impl Listener {
             "SELECT instance, value FROM filecount_value WHERE host = '{host}' AND type = 'bytes'"
         ));
         assert_eq!(row[1..], [json!("dir"), json!(FILE_BYTES)]);
-        let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(row[0].as_u64().unwrap());
+        let time = SystemTime::UNIX_EPOCH + Duration::from_nanos(row[0].as_u64().expect("a time"));
         assert!(
-            time.elapsed().unwrap() < Duration::from_secs(3600),
+            time.elapsed().expect("a time in the past") < Duration::from_secs(3600),
             "{row:?}"
         );
         self.first_row(&format!("SELECT * FROM load_midterm WHERE host = '{host}'"));

@@ -94,7 +94,6 @@ fn assert_same_as_influxdb(mode: &str, security_level: &str) {
         assert_eq!(actual, expected);
     }
     assert_eq!(actual.len(), expected.len());
-    println!("{} series are equal", actual.len());
 }
 
 #[test]
