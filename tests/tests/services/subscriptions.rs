@@ -1,5 +1,9 @@
 //! Deliveries to the destinations of subscriptions.
 
+mod lifecycle;
+mod model;
+mod receiver;
+
 use std::net::UdpSocket;
 use std::time::Duration;
 
@@ -16,20 +20,20 @@ fn subscriber_counter(client: &Client, name: &str) -> u64 {
     value.unwrap_or_else(|| panic!("{name}: {vars}"))
 }
 
+/// The number of points that the log reports as lost, over all runs of the node.
+fn logged_losses(sandbox: &Sandbox) -> u64 {
+    let log = sandbox.log();
+    let lines = log.lines().filter(|line| line.contains("not delivered"));
+    let words = lines.flat_map(str::split_whitespace);
+    let counts = words.filter_map(|word| word.strip_prefix("lost="));
+    counts.map(|count| count.parse::<u64>().unwrap()).sum()
+}
+
 fn subscribe(client: &Client, name: &str, mode: &str, destinations: &[&str]) {
     let destinations = destinations.join("', '");
     client.run(&format!(
         "CREATE SUBSCRIPTION {name} ON d.autogen DESTINATIONS {mode} '{destinations}'"
     ));
-}
-
-/// Writes until a new subscription is in effect.
-fn wait_for_delivery(client: &Client, probe: &str) {
-    let before = subscriber_counter(client, "pointsWritten");
-    wait::until("points are delivered", TIMEOUT, || {
-        client.write("d", probe);
-        (subscriber_counter(client, "pointsWritten") > before).then_some(())
-    });
 }
 
 #[test]
@@ -49,7 +53,7 @@ fn http_and_udp_destinations_receive_accepted_points() {
     let client = node.client();
     client.run("CREATE DATABASE d");
     subscribe(client, "s", "ALL", &[influxdb.client().url(), &udp_url]);
-    wait_for_delivery(client, "probe v=1 1");
+    client.write("d", "probe v=1 1");
     for value in 0..500 {
         client.write(
             "d",
@@ -134,31 +138,25 @@ fn mutual_subscriptions_deliver_each_point_once() {
     for (node, other) in [(0, 1), (1, 0)] {
         subscribe(nodes[node].client(), "s", "ALL", &[nodes[other].url()]);
     }
-    wait_for_delivery(nodes[0].client(), "probe v=1 1");
-    wait_for_delivery(nodes[1].client(), "probe v=1 1");
     let delivered_counts = || {
         nodes
             .each_ref()
             .map(|node| subscriber_counter(node.client(), "pointsWritten"))
     };
-    let before = delivered_counts();
     for round in 1..=2 {
         for value in 0..50 {
             nodes[round % 2]
                 .client()
                 .write("d", &format!("m v={value} {value}"));
         }
+        // Each point goes to the other node and comes back once.
         wait::until("the points have reached both nodes", TIMEOUT, || {
-            let are_delivered =
-                (0..2).all(|node| delivered_counts()[node] >= before[node] + 50 * round as u64);
-            are_delivered.then_some(())
+            let are_delivered = |count: &u64| *count >= 50 * round as u64;
+            delivered_counts().iter().all(are_delivered).then_some(())
         });
     }
-    // If the nodes forwarded points back and forth, each would have been delivered hundreds of times by now. The limit
-    // allows for earlier points that may still have been in transit when `before` was read.
-    for (after, before) in delivered_counts().iter().zip(before) {
-        assert!(*after < before + 150, "{after} after {before}");
-    }
+    // If the nodes forwarded points back and forth, each would have been delivered hundreds of times by now.
+    assert_eq!(delivered_counts(), [100, 100]);
     for node in &nodes {
         assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 50);
     }

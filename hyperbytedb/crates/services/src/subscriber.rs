@@ -2,22 +2,31 @@
 //! and secondary servers depend on it.
 //!
 //! Each subscribed retention policy has one backlog. Each destination of a subscription with mode `ALL` has its own
-//! cursor into it; the destinations of a subscription with mode `ANY` share one. A backlog is bounded and never slows
-//! down a write: points that do not fit or wait too long are counted as lost.
+//! delivery task with a cursor into it; the destinations of a subscription with mode `ANY` share one. A backlog is
+//! bounded and never slows down a write.
+//!
+//! The schema at the time of a write decides who receives it: before its points are appended, the tasks of its policy
+//! are brought in line with the schema. It therefore does not matter how a subscription came or went, be it through a
+//! statement, Raft or a dropped database. A dropped subscription still receives the points written before the drop.
+//!
+//! Every point that a task does not deliver is counted as lost and logged, once for each task that should have
+//! delivered it.
 
 mod backlog;
+mod balancer;
+mod delivery;
 mod destination;
+mod registry;
 mod worker;
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{RwLock, RwLockWriteGuard};
 use points::Batch;
 use storage::Engine;
 
-use self::backlog::Backlog;
+use self::registry::DeliveryRegistry;
 use crate::monitor::Statistics;
 
 pub use certificates::TlsError;
@@ -26,8 +35,13 @@ pub use worker::{DeliverySettings, DeliveryWorker};
 /// Lists the identities of the servers that have already delivered a write.
 pub const DELIVERED_BY_HEADER: &str = "x-hyperbytedb-passed";
 
-/// A database and a retention policy. Backlogs are keyed by the database's stored name, which a rename does not change.
-pub type SubscriptionTarget = (String, String);
+/// A retention policy that has subscriptions.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub struct SubscriptionTarget {
+    /// The database's stored name, which a rename does not change.
+    stored_database: String,
+    policy: String,
+}
 
 /// Accepts points for delivery. Cheap to clone.
 #[derive(Clone)]
@@ -36,10 +50,40 @@ pub struct Subscriber(Arc<SubscriberState>);
 struct SubscriberState {
     engine: Arc<Engine>,
     statistics: Arc<Statistics>,
-    /// Each backlog with the number of subscriptions that read it.
-    backlogs: RwLock<HashMap<SubscriptionTarget, (Arc<Backlog>, usize)>>,
-    /// `None` if subscriptions are off.
-    tasks: Mutex<Option<worker::DeliveryTasks>>,
+    /// `None` if subscriptions are off. Locked before the schema, and held from reading the schema until the points are
+    /// appended, so that no update based on an older schema can come in between.
+    registry: RwLock<Option<DeliveryRegistry>>,
+}
+
+/// The points of a write as line protocol.
+struct EncodedPoints {
+    lines: Vec<u8>,
+    count: u64,
+    /// Points that arrived in another format and have names that line protocol cannot express.
+    unprintable: u64,
+}
+
+impl EncodedPoints {
+    fn new(batch: &Batch) -> Self {
+        let (mut lines, mut count, mut unprintable) = (Vec::new(), 0, 0);
+        for table in &batch.tables {
+            for row in 0..table.times.len() {
+                let length = lines.len();
+                if table.write_row(row, &mut lines).is_ok() {
+                    lines.push(b'\n');
+                    count += 1;
+                } else {
+                    lines.truncate(length);
+                    unprintable += 1;
+                }
+            }
+        }
+        Self {
+            lines,
+            count,
+            unprintable,
+        }
+    }
 }
 
 impl Subscriber {
@@ -48,8 +92,7 @@ impl Subscriber {
         Self(Arc::new(SubscriberState {
             engine,
             statistics,
-            tasks: Mutex::default(),
-            backlogs: RwLock::default(),
+            registry: RwLock::default(),
         }))
     }
 
@@ -64,14 +107,15 @@ impl Subscriber {
         delivered_by: &str,
     ) -> Option<SubscriptionTarget> {
         let state = &self.0;
-        let (target, subscription_count) = state.engine.with_schema(|schema| {
+        let target = state.engine.with_schema(|schema| {
             let database = schema.write_target(database, state.engine.now_ns()).ok()?;
             let policy = &database.policy(policy).ok()?.name;
-            let subscriptions = database.subscriptions.iter();
-            let count = subscriptions
-                .filter(|subscription| subscription.policy == *policy)
-                .count();
-            (count > 0).then(|| ((database.stored_name().to_string(), policy.clone()), count))
+            let mut subscriptions = database.subscriptions.iter();
+            let is_subscribed = subscriptions.any(|subscription| subscription.policy == *policy);
+            is_subscribed.then(|| SubscriptionTarget {
+                stored_database: database.stored_name().to_string(),
+                policy: policy.clone(),
+            })
         })?;
         if !delivered_by.is_empty() {
             let local_id = self.identity();
@@ -82,46 +126,48 @@ impl Subscriber {
                 return None;
             }
         }
-        let active_count = || state.backlogs.read().get(&target).map(|(_, count)| *count);
-        if active_count() != Some(subscription_count) {
-            // A new subscription must receive this write, so do not wait for the worker's next poll.
-            self.update_tasks();
-        }
-        active_count().map(|_| target.clone())
+        state.registry.read().is_some().then_some(target)
     }
 
-    fn update_tasks(&self) {
-        if let Some(tasks) = self.0.tasks.lock().as_mut() {
-            tasks.update(&self.0);
-        }
-    }
-
-    /// Queues points for all destinations of a policy.
+    /// Queues points for the subscriptions that their policy has now.
     pub fn publish(&self, target: &SubscriptionTarget, batch: &Batch, delivered_by: &str) {
-        let backlog = self.0.backlogs.read().get(target).cloned();
-        let Some((backlog, _)) = backlog else { return };
-        let (mut lines, mut points) = (Vec::new(), 0);
-        for table in &batch.tables {
-            for row in 0..table.times.len() {
-                let length = lines.len();
-                // Skip rows that arrived in another format and have names that line protocol cannot express.
-                match table.write_row(row, &mut lines) {
-                    Ok(()) => {
-                        lines.push(b'\n');
-                        points += 1;
-                    }
-                    Err(_) => lines.truncate(length),
-                }
-            }
-        }
-        if points == 0 {
-            return;
-        }
+        let points = EncodedPoints::new(batch);
         let delivered_by = match delivered_by {
             "" => self.identity(),
             delivered_by => format!("{delivered_by},{}", self.identity()),
         };
-        backlog.append(lines, points, &delivered_by, Instant::now());
+        let engine = &self.0.engine;
+        let mut guard = self.0.registry.read();
+        if guard
+            .as_ref()
+            .is_some_and(|registry| !registry.is_current(engine, target))
+        {
+            drop(guard);
+            let mut exclusive = self.0.registry.write();
+            if let Some(registry) = exclusive.as_mut() {
+                registry.update(engine, target);
+            }
+            guard = RwLockWriteGuard::downgrade(exclusive);
+        }
+        if let Some(registry) = guard.as_ref() {
+            registry.append(target, points, &delivered_by);
+        }
+    }
+
+    /// Delivers the queued points, and returns when that is done or at `deadline`. Call it after the last write. Points
+    /// that are left over or written later are counted as lost and logged.
+    pub async fn shut_down(&self, deadline: Instant) {
+        let tasks = self.0.registry.write().as_mut().map(DeliveryRegistry::stop);
+        let Some(mut tasks) = tasks.filter(|tasks| !tasks.is_empty()) else {
+            return;
+        };
+        tracing::info!("stopping: delivering queued points to subscribers");
+        let drained = async { while tasks.join_next().await.is_some() {} };
+        let result = tokio::time::timeout_at(deadline.into(), drained).await;
+        if result.is_err() {
+            // Each task reports its own leftovers when it is aborted.
+            tasks.shutdown().await;
+        }
     }
 
     /// The identity of the cluster, or of this server if it is standalone.

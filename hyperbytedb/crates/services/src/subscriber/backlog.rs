@@ -6,6 +6,8 @@
 //!
 //! Each request carries the unsent part of one page. Sealed pages are shared without copying. The last page is still
 //! growing, so a cursor copies its unsent part. If that part exceeds [`MAX_COPY_BYTES`], the cursor seals the page.
+//!
+//! Closing a cursor fixes its end at the end of the backlog. That seals the last page, so no request crosses the end.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// The maximum size of a page, and thus of a request, unless a single write is larger.
 const MAX_PAGE_BYTES: usize = 1 << 20;
@@ -26,7 +28,7 @@ const PAGE_OVERHEAD_BYTES: usize = 256;
 const MAX_COPY_BYTES: usize = 32 << 10;
 
 /// A position in the backlog, as the number of bytes and points appended before it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct BacklogPosition {
     bytes: u64,
     points: u64,
@@ -100,7 +102,8 @@ impl BacklogState {
 pub struct Backlog {
     max_bytes: usize,
     state: Mutex<BacklogState>,
-    appended: Notify,
+    /// Notified when points are appended or a cursor is closed.
+    changed: Notify,
 }
 
 impl Backlog {
@@ -109,7 +112,7 @@ impl Backlog {
         Self {
             max_bytes,
             state: Mutex::default(),
-            appended: Notify::new(),
+            changed: Notify::new(),
         }
     }
 
@@ -148,22 +151,48 @@ impl Backlog {
             state.pages.pop_front();
         }
         drop(state);
-        self.appended.notify_waiters();
+        self.changed.notify_waiters();
     }
 
-    /// A cursor for the points that are appended from now on.
+    /// A cursor for the points that are appended from now until its guard is dropped.
     #[must_use]
-    pub fn cursor(self: &Arc<Self>) -> BacklogCursor {
+    pub fn cursor(self: &Arc<Self>) -> (BacklogCursor, CursorGuard) {
         let mut state = self.state.lock();
         let (id, position) = (state.next_cursor_id, state.end);
         state.next_cursor_id += 1;
         state.cursors.insert((position.bytes, id));
-        BacklogCursor {
+        let (end_sender, end) = watch::channel(None);
+        let cursor = BacklogCursor {
             backlog: self.clone(),
             id,
             position,
+            end,
             lost_points: 0,
+        };
+        let guard = CursorGuard {
+            backlog: self.clone(),
+            end: end_sender,
+        };
+        (cursor, guard)
+    }
+}
+
+/// Closes a cursor on drop. The cursor keeps the points that are in the backlog by then, and gets no later ones.
+#[derive(Debug)]
+pub struct CursorGuard {
+    backlog: Arc<Backlog>,
+    end: watch::Sender<Option<BacklogPosition>>,
+}
+
+impl Drop for CursorGuard {
+    fn drop(&mut self) {
+        let mut state = self.backlog.state.lock();
+        if let Some(page) = state.pages.back_mut() {
+            page.seal();
         }
+        self.end.send_replace(Some(state.end));
+        drop(state);
+        self.backlog.changed.notify_waiters();
     }
 }
 
@@ -184,17 +213,43 @@ pub struct BacklogCursor {
     backlog: Arc<Backlog>,
     id: u64,
     position: BacklogPosition,
+    /// `None` until the cursor is closed. Set under the lock of the backlog.
+    end: watch::Receiver<Option<BacklogPosition>>,
     lost_points: u64,
 }
 
 impl BacklogCursor {
-    /// Waits until points were appended after this cursor. They may have been dropped since.
-    pub async fn wait(&self) {
-        let appended = self.backlog.appended.notified();
-        let is_at_end = self.backlog.state.lock().end == self.position;
-        if is_at_end {
-            appended.await;
+    /// Waits until there are points after this cursor; they may have been dropped since. Returns false if the cursor is
+    /// closed and has reached its end.
+    pub async fn wait(&self) -> bool {
+        loop {
+            let changed = self.backlog.changed.notified();
+            {
+                let state = self.backlog.state.lock();
+                if self.position != self.end(&state) {
+                    return true;
+                }
+                if self.is_closed() {
+                    return false;
+                }
+            }
+            changed.await;
         }
+    }
+
+    /// Returns true if the cursor gets no new points.
+    pub fn is_closed(&self) -> bool {
+        self.end.borrow().is_some()
+    }
+
+    /// Waits until the cursor is closed.
+    pub async fn closed(&mut self) {
+        // The guard sets the end before its sender is dropped, so this cannot fail.
+        let _is_closed = self.end.wait_for(Option::is_some).await.is_ok();
+    }
+
+    fn end(&self, state: &BacklogState) -> BacklogPosition {
+        self.end.borrow().unwrap_or(state.end)
     }
 
     /// Skips dropped pages and returns the next points. They stay in the backlog until [`BacklogCursor::advance`].
@@ -204,6 +259,9 @@ impl BacklogCursor {
         let start = state.start();
         self.skip_to(start, &mut state);
         let position = self.position;
+        if position == self.end(&state) {
+            return None;
+        }
         let index = state
             .pages
             .partition_point(|page| page.end.bytes <= position.bytes);
@@ -233,13 +291,21 @@ impl BacklogCursor {
         self.skip_to(start, &mut state);
     }
 
+    /// Skips all remaining points.
+    pub fn skip_all(&mut self) {
+        let backlog = self.backlog.clone();
+        let mut state = backlog.state.lock();
+        self.skip_to(state.end, &mut state);
+    }
+
     /// The number of points that were skipped since the last call.
     pub fn take_lost_points(&mut self) -> u64 {
         std::mem::take(&mut self.lost_points)
     }
 
     fn skip_to(&mut self, position: BacklogPosition, state: &mut BacklogState) {
-        if position.bytes > self.position.bytes {
+        let position = position.min(self.end(state));
+        if position > self.position {
             self.lost_points += position.points - self.position.points;
             self.move_to(position, state);
         }
@@ -288,15 +354,19 @@ mod tests {
         /// Each step consists of an action, an index that selects the cursor or the header value, and a line length.
         #[test]
         fn every_point_is_delivered_in_order_or_counted_as_lost(
-            steps in prop::collection::vec((0..8, 0..3_usize, 0..40_000_usize), 0..200),
+            steps in prop::collection::vec((0..9, 0..3_usize, 0..40_000_usize), 0..200),
             bytes_max in prop::sample::select(vec![30_000, 500_000, usize::MAX]),
             expires in any::<bool>(),
         ) {
             let backlog = Arc::new(Backlog::new(bytes_max));
-            let mut cursors = [(); 3].map(|()| (backlog.cursor(), Vec::new()));
+            let mut cursors = [(); 3].map(|()| {
+                let (cursor, guard) = backlog.cursor();
+                (cursor, Some(guard), Vec::new())
+            });
+            let mut closed_at = [None; 3];
             let (mut now, mut written) = (Instant::now(), 0);
             for (action, index, length) in steps {
-                let (cursor, delivered) = &mut cursors[index];
+                let (cursor, guard, delivered) = &mut cursors[index];
                 match action {
                     0..=3 => {
                         let delivered_by = if index == 0 { "a" } else { "b" };
@@ -306,17 +376,22 @@ mod tests {
                     }
                     4 | 5 => delivered.extend(deliver(cursor).unwrap_or_default()),
                     6 if expires => cursor.expire(MAX_AGE, now),
+                    7 if length < 4_000 && guard.take().is_some() => closed_at[index] = Some(written),
                     _ => now += Duration::from_millis(700),
                 }
                 prop_assert!(backlog.state.lock().memory_bytes() <= bytes_max);
             }
-            for (cursor, delivered) in &mut cursors {
+            for ((cursor, _, delivered), closed_at) in cursors.iter_mut().zip(closed_at) {
+                let expected = closed_at.unwrap_or(written);
                 delivered.extend(std::iter::from_fn(|| deliver(cursor)).flatten());
                 let lost = cursor.take_lost_points();
                 prop_assert!(delivered.is_sorted_by(|a, b| a < b));
-                prop_assert_eq!(delivered.len() as u64 + lost, written);
+                prop_assert!(delivered.iter().all(|number| *number < expected));
+                prop_assert_eq!(delivered.len() as u64 + lost, expected);
                 prop_assert!(lost == 0 || expires || bytes_max != usize::MAX);
             }
+            // A closed cursor holds its pages until its task ends.
+            let _open = cursors.map(|(cursor, guard, _)| guard.map(|guard| (cursor, guard)));
             prop_assert_eq!(backlog.state.lock().memory_bytes(), 0);
         }
     }
@@ -324,7 +399,8 @@ mod tests {
     #[test]
     fn expiry_skips_old_points_for_one_cursor_only() {
         let (backlog, start) = (Arc::new(Backlog::new(1 << 20)), Instant::now());
-        let (mut dead, mut slow) = (backlog.cursor(), backlog.cursor());
+        let (mut dead, _dead_guard) = backlog.cursor();
+        let (mut slow, _slow_guard) = backlog.cursor();
         backlog.append(b"0 a\n".to_vec(), 1, "a", start);
         backlog.append(b"1 a\n".to_vec(), 1, "a", start + MAX_AGE);
         dead.expire(MAX_AGE, start + MAX_AGE + PAGE_SPAN);
@@ -338,7 +414,7 @@ mod tests {
         let backlog = Arc::new(Backlog::new(64 << 20));
         let mut cursors = [backlog.cursor(), backlog.cursor()];
         backlog.append(vec![b'x'; MAX_COPY_BYTES + 1], 1, "a", Instant::now());
-        let [first, second] = cursors.each_mut().map(|cursor| cursor.peek().unwrap());
+        let [first, second] = cursors.each_mut().map(|(cursor, _)| cursor.peek().unwrap());
         assert_eq!(first.lines.as_ptr(), second.lines.as_ptr());
     }
 }

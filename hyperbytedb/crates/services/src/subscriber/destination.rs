@@ -16,18 +16,25 @@ use rustls::ClientConfig;
 use tokio::net::UdpSocket;
 use url::Url;
 
-use super::{DELIVERED_BY_HEADER, SubscriptionTarget};
+use super::DELIVERED_BY_HEADER;
 
 /// The largest datagram in bytes, chosen to fit into an Ethernet frame.
 const MAX_DATAGRAM_BYTES: usize = 1_400;
+/// The most bytes that UDP can carry in one datagram over IPv4.
+const MAX_UDP_PAYLOAD_BYTES: usize = 65_507;
 
 /// The reason why points were not delivered.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum DeliveryError {
     /// A retry may succeed.
+    #[error(transparent)]
     Temporary(DeliveryCause),
-    /// The destination refuses these points.
-    Rejected(DeliveryCause),
+    /// The destination refuses the request whatever its points are, for example with 401 or 404.
+    #[error(transparent)]
+    Refused(DeliveryCause),
+    /// The destination refuses these points, or some of them.
+    #[error(transparent)]
+    InvalidPoints(DeliveryCause),
 }
 
 /// What went wrong in a delivery.
@@ -37,6 +44,20 @@ pub enum DeliveryCause {
     Transport(#[from] HttpClientError),
     #[error("{0}")]
     Status(StatusCode),
+    #[error("the URL is invalid: drop the subscription and create it again")]
+    InvalidUrl,
+    #[error("the system has no CA certificates: set subscriptions.ca_path")]
+    NoCaCertificates,
+}
+
+/// Points for a destination.
+pub struct DeliveryRequest<'a> {
+    pub database: &'a str,
+    pub policy: &'a str,
+    /// Line protocol with times in nanoseconds.
+    pub lines: Bytes,
+    /// The [`DELIVERED_BY_HEADER`] header.
+    pub delivered_by: &'a str,
 }
 
 /// A destination of a subscription.
@@ -65,37 +86,23 @@ impl SubscriptionDestination {
         format!("{}://{host}:{port}", self.url.scheme())
     }
 
-    /// Sends line protocol.
+    /// Sends points. Returns the number of lines that were left out because they do not fit into a datagram.
     ///
     /// # Errors
     /// When the destination cannot be reached or refuses the points.
-    pub async fn send(
-        &mut self,
-        target: &SubscriptionTarget,
-        lines: Bytes,
-        delivered_by: &str,
-    ) -> Result<(), DeliveryError> {
+    pub async fn send(&mut self, request: &DeliveryRequest<'_>) -> Result<u64, DeliveryError> {
+        let timeout = self.timeout;
         if self.url.scheme() == "udp" {
-            return self
-                .send_datagrams(&lines)
-                .await
-                .map_err(|error| DeliveryError::Temporary(error.into()));
+            return with_timeout(timeout, self.send_datagrams(&request.lines)).await;
+        }
+        if self.url.scheme() == "https" && self.tls.is_none() {
+            return Err(DeliveryError::Refused(DeliveryCause::NoCaCertificates));
         }
         let request = self
-            .build_request(target, lines, delivered_by)
-            .map_err(|error| DeliveryError::Rejected(error.into()))?;
-        let timeout = self.timeout;
-        let status = tokio::time::timeout(timeout, self.send_request(request)).await;
-        let status = status
-            .unwrap_or(Err(HttpClientError::RequestTimeout))
-            .map_err(|error| DeliveryError::Temporary(error.into()))?;
-        match status {
-            status if status.is_success() => Ok(()),
-            status if status.is_server_error() || is_temporary(status) => {
-                Err(DeliveryError::Temporary(DeliveryCause::Status(status)))
-            }
-            status => Err(DeliveryError::Rejected(DeliveryCause::Status(status))),
-        }
+            .build_request(request)
+            .map_err(|error| DeliveryError::Refused(error.into()))?;
+        check_status(with_timeout(timeout, self.send_request(request)).await?)?;
+        Ok(0)
     }
 
     async fn send_request(
@@ -103,7 +110,12 @@ impl SubscriptionDestination {
         request: Request<Full<Bytes>>,
     ) -> Result<StatusCode, HttpClientError> {
         // Taken out of `self`, so that a failed connection is not reused.
-        let cached = self.connection.take().filter(|cached| !cached.is_closed());
+        let mut cached = self.connection.take();
+        if let Some(connection) = &mut cached
+            && connection.ready().await.is_err()
+        {
+            cached = None;
+        }
         let mut connection = match cached {
             Some(cached) => cached,
             None => http_client::connect(&self.url, self.tls.clone()).await?,
@@ -116,13 +128,23 @@ impl SubscriptionDestination {
 
     fn build_request(
         &self,
-        (database, policy): &SubscriptionTarget,
-        lines: Bytes,
-        delivered_by: &str,
+        points: &DeliveryRequest<'_>,
     ) -> Result<Request<Full<Bytes>>, HttpClientError> {
+        let parameters = [
+            ("consistency", "one"),
+            ("precision", "ns"),
+            ("db", points.database),
+            ("rp", points.policy),
+        ];
+        // As in InfluxDB, these replace parameters of the same name in the URL, and its other parameters are kept.
+        let is_replaced = |name: &str| parameters.iter().any(|(key, _)| *key == name);
         let mut query = url::form_urlencoded::Serializer::new(String::new());
-        query.extend_pairs([("consistency", "one"), ("precision", "ns")]);
-        query.extend_pairs([("db", database), ("rp", policy)]);
+        query.extend_pairs(parameters);
+        query.extend_pairs(
+            self.url
+                .query_pairs()
+                .filter(|(name, _)| !is_replaced(name)),
+        );
         let path = self.url.path().trim_end_matches('/');
         let (host, port) = http_client::host_and_port(&self.url)?;
         let mut request = Request::builder()
@@ -130,7 +152,7 @@ impl SubscriptionDestination {
             .uri(format!("{path}/write?{}", query.finish()))
             .header(HOST, format!("{host}:{port}"))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
-            .header(DELIVERED_BY_HEADER, delivered_by);
+            .header(DELIVERED_BY_HEADER, points.delivered_by);
         if !self.url.username().is_empty() {
             let percent_decode =
                 |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
@@ -139,36 +161,51 @@ impl SubscriptionDestination {
             let credentials = BASE64_STANDARD.encode(credentials);
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
         }
-        Ok(request.body(Full::new(lines))?)
+        Ok(request.body(Full::new(points.lines.clone()))?)
     }
 
-    /// Sends as many whole lines in each datagram as fit.
-    async fn send_datagrams(&self, lines: &[u8]) -> Result<(), HttpClientError> {
+    /// Sends as many whole lines in each datagram as fit. Returns the number of lines that fit into none.
+    async fn send_datagrams(&self, lines: &[u8]) -> Result<u64, HttpClientError> {
         let (host, port) = http_client::host_and_port(&self.url)?;
-        let sending = async {
-            let socket = if host.starts_with('[') {
-                UdpSocket::bind("[::]:0").await?
+        let socket = if host.starts_with('[') {
+            UdpSocket::bind("[::]:0").await?
+        } else {
+            UdpSocket::bind("0.0.0.0:0").await?
+        };
+        socket
+            .connect((host.trim_matches(['[', ']']), port))
+            .await?;
+        let mut oversized = 0;
+        for datagram in split_datagrams(lines) {
+            if datagram.len() > MAX_UDP_PAYLOAD_BYTES {
+                oversized += 1;
             } else {
-                UdpSocket::bind("0.0.0.0:0").await?
-            };
-            socket
-                .connect((host.trim_matches(['[', ']']), port))
-                .await?;
-            for datagram in split_datagrams(lines) {
                 socket.send(datagram).await?;
             }
-            Ok::<_, std::io::Error>(())
-        };
-        Ok(sending.await?)
+        }
+        Ok(oversized)
     }
 }
 
-/// Statuses 408 and 429 are retryable.
-fn is_temporary(status: StatusCode) -> bool {
-    matches!(
-        status,
-        StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS
-    )
+/// Waits for a transfer. All its failures are temporary.
+async fn with_timeout<T>(
+    timeout: Duration,
+    transfer: impl Future<Output = Result<T, HttpClientError>>,
+) -> Result<T, DeliveryError> {
+    let result = tokio::time::timeout(timeout, transfer).await;
+    result
+        .unwrap_or(Err(HttpClientError::RequestTimeout))
+        .map_err(|error| DeliveryError::Temporary(error.into()))
+}
+
+fn check_status(status: StatusCode) -> Result<(), DeliveryError> {
+    let cause = DeliveryCause::Status(status);
+    match status.as_u16() {
+        200..=299 => Ok(()),
+        408 | 429 | 500..=599 => Err(DeliveryError::Temporary(cause)),
+        400 | 413 | 422 => Err(DeliveryError::InvalidPoints(cause)),
+        _ => Err(DeliveryError::Refused(cause)),
+    }
 }
 
 /// Splits lines into datagrams of at most [`MAX_DATAGRAM_BYTES`]. A longer line gets a datagram of its own.
@@ -203,14 +240,18 @@ mod tests {
     }
 
     #[test]
-    fn request_uses_url_credentials_and_path() {
-        let url = "http://u:p%40ss@relay:9096/influx/".parse().unwrap();
-        let destination = SubscriptionDestination::new(url, None, Duration::from_secs(1));
-        let target = ("my db".to_string(), "autogen".to_string());
-        let request = destination
-            .build_request(&target, Bytes::new(), "a")
-            .unwrap();
-        let query = "consistency=one&precision=ns&db=my+db&rp=autogen";
+    fn request_uses_url_credentials_path_and_query() {
+        let url = "http://u:p%40ss@relay:9096/influx/?p=a%26b&db=other&precision=s#top";
+        let destination =
+            SubscriptionDestination::new(url.parse().unwrap(), None, Duration::from_secs(1));
+        let points = DeliveryRequest {
+            database: "my db",
+            policy: "autogen",
+            lines: Bytes::new(),
+            delivered_by: "a",
+        };
+        let request = destination.build_request(&points).unwrap();
+        let query = "consistency=one&precision=ns&db=my+db&rp=autogen&p=a%26b";
         assert_eq!(request.uri().to_string(), format!("/influx/write?{query}"));
         assert_eq!(request.headers()[AUTHORIZATION], "Basic dTpwQHNz");
         assert_eq!(destination.name(), "http://relay:9096");

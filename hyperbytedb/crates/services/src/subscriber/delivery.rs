@@ -1,0 +1,112 @@
+//! The task that delivers a backlog to one destination, or to one of several.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+
+use super::backlog::{BacklogChunk, BacklogCursor};
+use super::balancer::DestinationBalancer;
+use super::destination::{DeliveryError, DeliveryRequest};
+use crate::monitor::Statistics;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(100);
+const MAX_BACKOFF: Duration = Duration::from_secs(5);
+/// After a drop or at shutdown, a task gives up after this many failures in a row. A destination that is down must not
+/// hold up a shutdown for the whole grace period.
+const FINAL_ATTEMPTS: u32 = 3;
+
+/// Delivers the points after its cursor, in order. Points that are left when it is dropped are counted as lost.
+pub struct DeliveryTask {
+    /// The name of the subscription.
+    pub subscription: String,
+    pub database_name: Arc<Mutex<String>>,
+    pub policy: String,
+    pub cursor: BacklogCursor,
+    pub destinations: DestinationBalancer,
+    /// The maximum time that points wait for an unreachable destination.
+    pub max_age: Duration,
+    pub statistics: Arc<Statistics>,
+}
+
+impl DeliveryTask {
+    /// Runs until the cursor is closed and its points are delivered or given up.
+    pub async fn run(mut self) {
+        let (mut backoff, mut final_failures) = (MIN_BACKOFF, 0);
+        while self.cursor.wait().await {
+            let chunk = self.cursor.peek();
+            self.record_skipped("the backlog exceeds subscriptions.buffer_max_mb");
+            let Some(chunk) = chunk else { continue };
+            let is_final = self.cursor.is_closed();
+            let Err(error) = self.deliver(chunk).await else {
+                (backoff, final_failures) = (MIN_BACKOFF, 0);
+                continue;
+            };
+            self.cursor.expire(self.max_age, Instant::now());
+            self.record_skipped(&format!("unreachable for too long: {error}"));
+            if is_final {
+                final_failures += 1;
+                if final_failures == FINAL_ATTEMPTS {
+                    self.cursor.skip_all();
+                    return self.record_skipped(&format!(
+                        "unreachable when the subscription was dropped or the node stopped: {error}"
+                    ));
+                }
+                tokio::time::sleep(MIN_BACKOFF).await;
+            } else {
+                let _elapsed = tokio::time::timeout(backoff, self.cursor.closed()).await;
+                backoff = (backoff * 2).min(MAX_BACKOFF);
+            }
+        }
+    }
+
+    /// Sends a chunk and moves past it. Returns an error if it must be sent again.
+    async fn deliver(&mut self, chunk: BacklogChunk) -> Result<(), DeliveryError> {
+        let database = self.database_name.lock().clone();
+        let request = DeliveryRequest {
+            database: &database,
+            policy: &self.policy,
+            lines: chunk.lines.clone(),
+            delivered_by: &chunk.delivered_by,
+        };
+        let counters = &self.statistics.subscriptions;
+        match self.destinations.send(&request, &self.statistics).await {
+            Ok(oversized) => {
+                let oversized = oversized.min(chunk.points);
+                counters.points_written.add(chunk.points - oversized);
+                self.record_lost(oversized, "they are too long for a UDP datagram");
+            }
+            Err(error @ DeliveryError::Temporary(_)) => return Err(error),
+            Err(error) => self.record_lost(chunk.points, &format!("rejected: {error}")),
+        }
+        self.cursor.advance(&chunk);
+        Ok(())
+    }
+
+    fn record_skipped(&mut self, reason: &str) {
+        let lost = self.cursor.take_lost_points();
+        self.record_lost(lost, reason);
+    }
+
+    fn record_lost(&self, lost: u64, reason: &str) {
+        if lost == 0 {
+            return;
+        }
+        self.statistics.subscriptions.record_lost(lost);
+        let database = self.database_name.lock().clone();
+        tracing::warn!(
+            subscription = self.subscription,
+            database,
+            destination = self.destinations.names(),
+            lost,
+            "points not delivered to a subscriber: {reason}"
+        );
+    }
+}
+
+impl Drop for DeliveryTask {
+    fn drop(&mut self) {
+        self.cursor.skip_all();
+        self.record_skipped("still queued at the end of server.shutdown_grace_secs");
+    }
+}
