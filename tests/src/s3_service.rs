@@ -1,6 +1,7 @@
 //! Services with an S3 interface, each with the bucket `files`.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -13,19 +14,29 @@ use crate::wait;
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 const BUCKET: &str = "files";
+const ACCESS_KEY: &str = "key";
+/// MinIO requires at least eight characters.
+const SECRET_KEY: &str = "secret-key";
 /// moto requires credentials, but accepts any signature.
 const AUTH_HEADER: (&str, &str) = (
     "authorization",
     "AWS4-HMAC-SHA256 Credential=key/20260101/us-east-1/s3/aws4_request",
 );
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum S3Implementation {
+    Moto,
+    S3s,
+    Minio,
+}
+
 /// A running service, which stops on drop.
 pub struct S3Service {
     _process: ChildGuard,
+    implementation: S3Implementation,
     client: Client,
-    /// The bucket's directory, if the service stores it on disk.
-    root: Option<PathBuf>,
-    _directory: TempDir,
+    /// Holds the log, and in `root` the data of a service that stores it on disk.
+    directory: TempDir,
 }
 
 impl S3Service {
@@ -42,8 +53,16 @@ impl S3Service {
             .map_err(|reason| tools::cannot_run("moto", &reason))
             .ok()?;
         let mut command = Command::new(python);
-        command.args(["-m", "moto.server"]);
-        Some(Self::start(command, ["-H", "-p"], None))
+        let service = Self::start(
+            S3Implementation::Moto,
+            &mut command,
+            |command, address, _| {
+                let (host, port) = address.split_once(':').expect("host and port");
+                command.args(["-m", "moto.server", "-H", host, "-p", port]);
+            },
+        );
+        service.wait_for_ok("PUT", &format!("/{BUCKET}"));
+        Some(service)
     }
 
     /// s3s-fs, which verifies signatures and stores objects as files; `None` if it is not available.
@@ -52,35 +71,105 @@ impl S3Service {
         let program = tools::cargo_install("s3s-fs@0.14.1", "binary")
             .map_err(|reason| tools::cannot_run("s3s-fs", &reason))
             .ok()?;
-        let directory = tempfile::tempdir().expect("a directory");
-        std::fs::create_dir(directory.path().join(BUCKET)).expect("a bucket");
         let mut command = Command::new(program);
-        command.args(["--access-key", "key", "--secret-key", "secret"]);
-        command.arg(directory.path());
-        Some(Self::start(command, ["--host", "--port"], Some(directory)))
+        command.args(["--access-key", ACCESS_KEY, "--secret-key", SECRET_KEY]);
+        let service = Self::start(
+            S3Implementation::S3s,
+            &mut command,
+            |command, address, root| {
+                let (host, port) = address.split_once(':').expect("host and port");
+                command.args(["--host", host, "--port", port]).arg(root);
+            },
+        );
+        service.create_bucket_directory();
+        wait::until("s3s-fs responds", START_TIMEOUT, || {
+            service.client.send("GET", "/", &[], "").ok()
+        });
+        Some(service)
     }
 
-    fn start(mut command: Command, address_flags: [&str; 2], root: Option<TempDir>) -> Self {
+    /// A real MinIO; panics unless `minio` is on the `PATH`. It is not part of [`S3Service::all`], since only
+    /// `make minio` requires it.
+    #[must_use]
+    pub fn minio() -> Self {
+        let mut command = Command::new("minio");
+        // Settings from the environment could connect it to other services.
+        command
+            .env_clear()
+            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
+            .env("MINIO_ROOT_USER", ACCESS_KEY)
+            .env("MINIO_ROOT_PASSWORD", SECRET_KEY)
+            .env("MINIO_UPDATE", "off")
+            .env("MINIO_BROWSER", "off");
+        let service = Self::start(
+            S3Implementation::Minio,
+            &mut command,
+            |command, address, root| {
+                command.env("HOME", root.with_file_name("home"));
+                command.args(["server", "--address", address]).arg(root);
+            },
+        );
+        service.wait_for_ok("GET", "/minio/health/cluster");
+        service.create_bucket_directory();
+        service
+    }
+
+    /// Starts a program. `configure` gets its address and an empty directory for its data.
+    fn start(
+        implementation: S3Implementation,
+        command: &mut Command,
+        configure: impl FnOnce(&mut Command, &str, &Path),
+    ) -> Self {
         let address = tools::free_address();
-        let (host, port) = address.split_once(':').expect("host and port");
-        command.args([address_flags[0], host, address_flags[1], port]);
-        let bucket = root.as_ref().map(|root| root.path().join(BUCKET));
-        let directory = root.unwrap_or_else(|| tempfile::tempdir().expect("a directory"));
-        let process = tools::start(&mut command, &directory.path().join("service.log"));
-        let client = Client::new(&format!("http://{address}"));
-        wait::until("the bucket", START_TIMEOUT, || {
-            let reply = client.send("PUT", &format!("/{BUCKET}"), &[AUTH_HEADER], "");
-            // If the bucket is a directory, it was created before the service started, so any response will do.
-            reply
-                .ok()
-                .filter(|reply| reply.status == 200 || bucket.is_some())
-        });
+        let directory = tempfile::tempdir().expect("a directory");
+        let root = directory.path().join("root");
+        fs::create_dir(&root).expect("a directory for the data");
+        configure(command, &address, &root);
         Self {
-            _process: process,
-            client,
-            root: bucket,
-            _directory: directory,
+            _process: tools::start(command, &directory.path().join("service.log")),
+            implementation,
+            client: Client::new(&format!("http://{address}")),
+            directory,
         }
+    }
+
+    fn root(&self) -> PathBuf {
+        self.directory.path().join("root")
+    }
+
+    fn create_bucket_directory(&self) {
+        fs::create_dir(self.root().join(BUCKET)).expect("a bucket");
+    }
+
+    fn wait_for_ok(&self, method: &str, target: &str) {
+        let is_moto = self.implementation == S3Implementation::Moto;
+        let headers: &[_] = if is_moto { &[AUTH_HEADER] } else { &[] };
+        wait::until("the service is ready", START_TIMEOUT, || {
+            let reply = self.client.send(method, target, headers, "").ok();
+            reply.filter(|reply| reply.status == 200)
+        });
+    }
+
+    /// The access key id and the secret key.
+    #[must_use]
+    pub fn credentials(&self) -> (&'static str, &'static str) {
+        (ACCESS_KEY, SECRET_KEY)
+    }
+
+    /// The number of incomplete multipart uploads in the bucket. Not available for s3s-fs.
+    #[must_use]
+    pub fn incomplete_uploads(&self) -> usize {
+        if self.implementation == S3Implementation::Minio {
+            // MinIO has a directory for each key, and in it one for each upload.
+            let entries = |path: PathBuf| fs::read_dir(path).into_iter().flatten().flatten();
+            let keys = entries(self.root().join(".minio.sys/multipart"));
+            return keys.flat_map(|key| entries(key.path())).count();
+        }
+        let target = format!("/{BUCKET}?uploads");
+        let reply = self.client.send("GET", &target, &[AUTH_HEADER], "");
+        let reply = reply.expect("a list of uploads");
+        assert_eq!(reply.status, 200, "{}", reply.text());
+        reply.text().matches("<Upload>").count()
     }
 
     /// The URL of the service.
@@ -94,15 +183,20 @@ impl S3Service {
     pub fn configure(&self, sandbox: Sandbox) -> Sandbox {
         sandbox
             .with("storage.s3", "endpoint", &format!("{:?}", self.url()))
-            .with("storage.s3", "access_key_id", "\"key\"")
-            .with("storage.s3", "secret_access_key", "\"secret\"")
+            .with("storage.s3", "access_key_id", &format!("{ACCESS_KEY:?}"))
+            .with(
+                "storage.s3",
+                "secret_access_key",
+                &format!("{SECRET_KEY:?}"),
+            )
     }
 
-    /// Reads an object; returns an empty vector if it does not exist.
+    /// Reads an object; returns an empty vector if it does not exist. Not available for MinIO.
     #[must_use]
     pub fn read(&self, key: &str) -> Vec<u8> {
-        if let Some(root) = &self.root {
-            return std::fs::read(root.join(key)).unwrap_or_default();
+        assert_ne!(self.implementation, S3Implementation::Minio);
+        if self.implementation == S3Implementation::S3s {
+            return fs::read(self.root().join(BUCKET).join(key)).unwrap_or_default();
         }
         let target = format!("/{BUCKET}/{key}");
         let reply = self.client.send("GET", &target, &[AUTH_HEADER], "");

@@ -10,19 +10,20 @@ use s3::{Bucket, BucketSettings};
 /// More objects than fit on one page of a listing.
 const OBJECT_COUNT: usize = 1_100;
 
-fn settings(service: &S3Service) -> BucketSettings {
+pub fn settings(service: &S3Service) -> BucketSettings {
+    let (access_key_id, secret_access_key) = service.credentials();
     BucketSettings {
         bucket: "files".into(),
         prefix: "a b/".into(),
         endpoint: service.url().into(),
-        access_key_id: "key".into(),
-        secret_access_key: "secret".into(),
+        access_key_id: access_key_id.into(),
+        secret_access_key: secret_access_key.into(),
         timeout: Duration::from_secs(30),
         ..BucketSettings::default()
     }
 }
 
-fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     runtime.enable_all().build().unwrap().block_on(future)
 }
@@ -79,44 +80,6 @@ fn multipart_upload_and_paginated_listing_work() {
             assert_eq!(bucket.list("many/").await.unwrap().len(), OBJECT_COUNT);
         });
     }
-}
-
-/// A retry must resume the upload, because on a bad connection a large file may never get through in one attempt.
-#[test]
-fn retried_upload_skips_uploaded_parts() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
-    block_on(async {
-        let encrypted = BucketSettings {
-            send_checksums: true,
-            encryption: "AES256".into(),
-            ..settings(&service)
-        };
-        let bucket = Bucket::open(&encrypted).await.unwrap();
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("large");
-        let content: Vec<u8> = (0..5_000_000_u32).flat_map(u32::to_le_bytes).collect();
-        // The file is too short: the first two parts arrive, and then the upload fails.
-        std::fs::write(&path, &content[..16 << 20]).unwrap();
-        let bytes = content.len() as u64;
-        for key in ["kept", "given up"] {
-            assert!(bucket.put_file(key, &path, bytes).await.is_err());
-        }
-        // Zero the parts that were already uploaded, to detect whether a retry reads them again.
-        let mut zeroed_prefix = vec![0; 16 << 20];
-        zeroed_prefix.extend_from_slice(&content[16 << 20..]);
-        std::fs::write(&path, &zeroed_prefix).unwrap();
-        bucket
-            .abort_stale_uploads("", &|key| key == "kept")
-            .await
-            .unwrap();
-        bucket.put_file("kept", &path, bytes).await.unwrap();
-        assert!(bucket.get("kept").await.unwrap().unwrap() == content);
-        bucket.put_file("given up", &path, bytes).await.unwrap();
-        assert!(bucket.get("given up").await.unwrap().unwrap() == zeroed_prefix);
-        assert!(!bucket.is_versioning_enabled().await.unwrap());
-    });
 }
 
 #[test]

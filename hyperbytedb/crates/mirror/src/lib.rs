@@ -10,6 +10,7 @@ mod contents;
 mod owner;
 mod recover;
 mod remote;
+mod uploads;
 mod worker;
 
 use std::fmt;

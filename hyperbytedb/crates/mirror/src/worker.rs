@@ -1,6 +1,6 @@
 //! The worker that keeps the bucket in sync with the node.
 
-use std::collections::HashSet;
+use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -10,12 +10,13 @@ use config::MirrorSettings;
 use daemon::worker::Worker;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
-use s3::Bucket;
+use s3::{Bucket, MAX_SINGLE_PUT_BYTES};
 use storage::backup::{Backup, Manifest};
 use storage::{Engine, FileEntry};
 use tokio::task::JoinSet;
 
 use super::contents::BucketContents;
+use super::uploads::UploadJournal;
 use super::{
     CONCURRENT_UPLOADS, FILES_PREFIX, MANIFEST_KEY, MirrorError, encode_manifest, object_key,
     owner, read_manifest,
@@ -79,6 +80,7 @@ pub struct MirrorWorker {
     status: MirrorStatus,
     /// `None` until the bucket has been listed.
     contents: Option<BucketContents>,
+    uploads: UploadJournal,
     /// The hash of the manifest in the bucket.
     manifest_hash: Option<u64>,
     /// The time that the last sync pass needed to list the node's files.
@@ -116,6 +118,7 @@ impl MirrorWorker {
             cache_bytes_max: settings.cache_bytes_max,
             status: status.clone(),
             contents: None,
+            uploads: UploadJournal::open(&settings.meta_dir),
             manifest_hash: None,
             scan_duration: Duration::ZERO,
         };
@@ -153,9 +156,23 @@ impl MirrorWorker {
         Ok(())
     }
 
+    /// Aborts the multipart uploads that are no longer needed, and records those that are about to start.
+    async fn prepare_uploads(&mut self, missing: &[FileEntry]) -> Result<(), MirrorError> {
+        let large = missing
+            .iter()
+            .filter(|file| file.bytes > MAX_SINGLE_PUT_BYTES);
+        let wanted: BTreeSet<String> = large.map(|file| object_key(&file.path)).collect();
+        if self.uploads.may_have_abandoned(&wanted) {
+            // If another node has taken over the bucket, the uploads are its own.
+            self.claim().await?;
+            self.uploads.abort_abandoned(&self.bucket, &wanted).await;
+        }
+        self.uploads.record(wanted);
+        Ok(())
+    }
+
     async fn update(&mut self) -> Result<(), MirrorError> {
-        let is_first_pass = self.contents.is_none();
-        if is_first_pass {
+        if self.contents.is_none() {
             self.load_contents().await?;
         }
         let started = Instant::now();
@@ -173,19 +190,11 @@ impl MirrorWorker {
         };
         let manifest = &contents.select_for_upload(&backup.manifest, cutoff);
         let hash = hash_manifest(manifest);
-        if is_first_pass {
-            // Abort the uploads left unfinished when this node last stopped, if their files have since been compacted
-            // or deleted.
-            let needed_keys: HashSet<String> = manifest
-                .files()
-                .map(|file| object_key(&file.path))
-                .collect();
-            let is_needed = |key: &str| needed_keys.contains(key);
-            self.bucket
-                .abort_stale_uploads(FILES_PREFIX, &is_needed)
-                .await?;
+        let missing = contents.missing(manifest);
+        self.prepare_uploads(&missing).await?;
+        if let Some(contents) = self.contents.as_mut() {
+            upload_files(&self.bucket, &backup, &missing, contents).await?;
         }
-        upload_files(&self.bucket, &backup, manifest, contents).await?;
         if self.manifest_hash != Some(hash) {
             // Check the owner again: another node may have been restored from this bucket and taken it over.
             self.claim().await?;
@@ -224,10 +233,9 @@ impl MirrorWorker {
 async fn upload_files(
     bucket: &Bucket,
     backup: &Arc<Backup>,
-    manifest: &Manifest,
+    missing: &[FileEntry],
     contents: &mut BucketContents,
 ) -> Result<(), MirrorError> {
-    let missing = contents.missing(manifest);
     let mut waiting = (missing.len(), missing.iter().map(|file| file.bytes).sum());
     let set_gauges = |(files, bytes): (usize, u64)| {
         gauge!(FILES_WAITING).set(files as f64);

@@ -43,6 +43,10 @@ impl BucketError {
         matches!(self, Self::Rejected { code, advice, .. }
             if !advice.is_empty() && code != CLOCK_SKEW_CODE)
     }
+
+    pub(crate) fn has_code(&self, codes: &[&str]) -> bool {
+        matches!(self, Self::Rejected { code, .. } if codes.contains(&code.as_str()))
+    }
 }
 
 /// The advice for a service's error code.

@@ -21,13 +21,14 @@ use aws_sdk_s3::config::{
 };
 use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_sdk_s3::primitives::ByteStream;
-use aws_sdk_s3::types::{BucketVersioningStatus, ServerSideEncryption};
+use aws_sdk_s3::types::{BucketVersioningStatus, ChecksumAlgorithm, ServerSideEncryption};
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
 use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use bytes::Bytes;
 
 pub use error::BucketError;
 use error::{file_error, request_error};
+pub use upload::MAX_SINGLE_PUT_BYTES;
 
 type Result<T> = std::result::Result<T, BucketError>;
 /// A pending call. It is boxed, so that the client library is compiled in this crate and not again in each crate that
@@ -89,6 +90,8 @@ pub struct Bucket {
     prefix: String,
     /// The maximum time without data during a response.
     idle_timeout: Duration,
+    /// The checksum of the parts of a multipart upload; `None` if optional checksums are off.
+    part_checksum: Option<ChecksumAlgorithm>,
     encryption: Option<ServerSideEncryption>,
     kms_key_id: Option<String>,
 }
@@ -147,6 +150,7 @@ impl Bucket {
                 bucket: settings.bucket.clone(),
                 prefix: settings.prefix.clone(),
                 idle_timeout: settings.timeout,
+                part_checksum: settings.send_checksums.then_some(ChecksumAlgorithm::Crc32),
                 encryption: non_empty(&settings.encryption).map(|name| name.as_str().into()),
                 kms_key_id: non_empty(&settings.kms_key_id),
             })

@@ -1,9 +1,13 @@
 //! Writes objects: small files as a whole, large ones in parts. A retry only sends the missing parts.
+//!
+//! With checksums on, AWS requires that `CreateMultipartUpload` names the algorithm, that every `UploadPart` uses the
+//! same one, and that `CompleteMultipartUpload` repeats the checksum of each part.
 
 use std::path::Path;
 use std::time::Duration;
 
 use aws_sdk_s3::config::timeout::TimeoutConfig;
+use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_sdk_s3::primitives::{ByteStream, Length};
 use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 
@@ -13,9 +17,16 @@ use crate::{Bucket, BucketFuture, Result};
 /// The size of every part of a large file except the last; some services require equal parts.
 const PART_BYTES: u64 = 8 << 20;
 /// Files up to this size are sent as a whole.
-const MAX_SINGLE_PUT_BYTES: u64 = 2 * PART_BYTES;
+pub const MAX_SINGLE_PUT_BYTES: u64 = 2 * PART_BYTES;
 /// The minimum throughput of each concurrent transfer; a slower connection is treated as broken.
 const MIN_BYTES_PER_SECOND: u64 = 16 << 10;
+/// The errors for an upload that can never be completed, for example because it began with other checksum settings.
+const UNUSABLE_UPLOAD_CODES: [&str; 4] = [
+    "InvalidArgument",
+    "InvalidPart",
+    "InvalidRequest",
+    "NoSuchUpload",
+];
 
 /// A large file whose upload has begun.
 struct MultipartUpload {
@@ -56,8 +67,8 @@ impl Bucket {
         aws_sdk_s3::Config::builder().timeout_config(timeouts.build())
     }
 
-    /// Uploads a file of `bytes` bytes as an object. A key always refers to the same content, so parts from an earlier
-    /// attempt can be reused.
+    /// Uploads a file of `bytes` bytes as an object. The key must always refer to the same content, because the parts
+    /// of a failed attempt are kept and the next attempt reuses them.
     ///
     /// # Errors
     /// When the file cannot be read, or the service refuses the request or cannot be reached.
@@ -68,33 +79,58 @@ impl Bucket {
         bytes: u64,
     ) -> BucketFuture<'a, ()> {
         Box::pin(async move {
-            if bytes > MAX_SINGLE_PUT_BYTES {
-                return self.put_multipart(key, path, bytes).await;
+            if bytes <= MAX_SINGLE_PUT_BYTES {
+                return self.replace_file(key, path, bytes).await;
             }
-            let body = ByteStream::from_path(path).await;
-            let body = body.map_err(|error| file_error(path, error))?;
-            self.put_single(key, body, bytes).await
+            let Ok(previous) = self.find_upload(key).await else {
+                // If the service cannot list uploads, none can be resumed.
+                return self.replace_file(key, path, bytes).await;
+            };
+            if let Some(mut upload) = previous {
+                match self.send_parts(key, path, bytes, &mut upload).await {
+                    Err(error) if error.has_code(&UNUSABLE_UPLOAD_CODES) => {
+                        // Starting again does not depend on this.
+                        let _result = self.abort_upload(key, &upload.id).await;
+                    }
+                    result => return result,
+                }
+            }
+            let mut upload = self.start_upload(key).await?;
+            self.send_parts(key, path, bytes, &mut upload).await
         })
     }
 
-    async fn put_multipart(&self, key: &str, path: &Path, bytes: u64) -> Result<()> {
-        // If the service cannot list uploads, the upload always restarts from the beginning.
-        let previous = self.find_upload(key).await;
-        let can_resume = previous.is_ok();
-        let mut upload = match previous.ok().flatten() {
-            Some(upload) => upload,
-            None => self.start_upload(key).await?,
-        };
-        let result = self.send_parts(key, path, bytes, &mut upload).await;
-        if result.is_err() && !can_resume {
-            self.abort_upload(key, &upload.id).await;
-        }
-        result
+    /// Like [`Bucket::put_file`], for a key whose content may change. It reuses no parts, and leaves none behind unless
+    /// the service is unreachable.
+    ///
+    /// # Errors
+    /// When the file cannot be read, or the service refuses the request or cannot be reached.
+    pub fn replace_file<'a>(
+        &'a self,
+        key: &'a str,
+        path: &'a Path,
+        bytes: u64,
+    ) -> BucketFuture<'a, ()> {
+        Box::pin(async move {
+            if bytes <= MAX_SINGLE_PUT_BYTES {
+                let body = ByteStream::from_path(path).await;
+                let body = body.map_err(|error| file_error(path, error))?;
+                return self.put_single(key, body, bytes).await;
+            }
+            let mut upload = self.start_upload(key).await?;
+            let result = self.send_parts(key, path, bytes, &mut upload).await;
+            if result.is_err() {
+                // The caller needs the first error.
+                let _result = self.abort_upload(key, &upload.id).await;
+            }
+            result
+        })
     }
 
     async fn start_upload(&self, key: &str) -> Result<MultipartUpload> {
         let request = self.client.create_multipart_upload().bucket(&self.bucket);
         let request = request
+            .set_checksum_algorithm(self.part_checksum.clone())
             .set_server_side_encryption(self.encryption.clone())
             .set_ssekms_key_id(self.kms_key_id.clone());
         let response = request.key(self.full_key(key)).send().await;
@@ -108,9 +144,7 @@ impl Bucket {
 
     /// The parts of a file that an earlier attempt has sent.
     async fn find_upload(&self, key: &str) -> Result<Option<MultipartUpload>> {
-        let uploads = self.list_uploads(key).await?.into_iter();
-        let mut uploads = uploads.filter(|(upload_key, _)| upload_key == key);
-        let Some((_, id)) = uploads.next() else {
+        let Some(id) = self.upload_ids(key).await?.pop() else {
             return Ok(None);
         };
         let (mut parts, mut marker) = (Vec::new(), None);
@@ -119,13 +153,17 @@ impl Bucket {
             let request = request.key(self.full_key(key)).upload_id(&id);
             let page = request.set_part_number_marker(marker).send().await;
             let page = page.map_err(|error| request_error("list", self.location(key), error))?;
+            // MinIO would reject a part without this checksum by closing the connection, which looks like an outage.
+            let algorithm = page.checksum_algorithm();
+            let algorithm = algorithm.filter(|algorithm| !algorithm.as_str().is_empty());
+            if algorithm.is_some() && algorithm != self.part_checksum.as_ref() {
+                self.abort_upload(key, &id).await?;
+                return Ok(None);
+            }
             let full_parts = page.parts().iter();
             let full_parts = full_parts.filter(|part| part.size() == Some(PART_BYTES as i64));
             parts.extend(full_parts.map(|part| {
-                CompletedPart::builder()
-                    .set_part_number(part.part_number())
-                    .set_e_tag(part.e_tag().map(str::to_string))
-                    .build()
+                self.completed_part(part.part_number(), part.e_tag(), part.checksum_crc32())
             }));
             marker = page.next_part_number_marker().map(str::to_string);
             if page.is_truncated() != Some(true) || marker.is_none() {
@@ -134,17 +172,42 @@ impl Bucket {
         }
     }
 
-    /// Incomplete uploads as keys and upload ids, for keys with this prefix.
-    async fn list_uploads(&self, prefix: &str) -> Result<Vec<(String, String)>> {
+    fn completed_part(
+        &self,
+        number: Option<i32>,
+        e_tag: Option<&str>,
+        crc32: Option<&str>,
+    ) -> CompletedPart {
+        let crc32 = crc32.filter(|crc32| self.part_checksum.is_some() && !crc32.is_empty());
+        CompletedPart::builder()
+            .set_part_number(number)
+            .set_e_tag(e_tag.map(str::to_string))
+            .set_checksum_crc32(crc32.map(str::to_string))
+            .build()
+    }
+
+    /// The ids of the incomplete uploads of a key, the oldest first.
+    async fn upload_ids(&self, key: &str) -> Result<Vec<String>> {
+        let uploads = self.list_uploads(Some(key)).await?.into_iter();
+        let uploads = uploads.filter(|(upload_key, _)| upload_key == key);
+        Ok(uploads.map(|(_, id)| id).collect())
+    }
+
+    /// Incomplete uploads below the bucket's prefix, as keys and upload ids. The service is asked for the keys that begin
+    /// with `prefix`, or else for the whole bucket.
+    async fn list_uploads(&self, prefix: Option<&str>) -> Result<Vec<(String, String)>> {
         let (mut uploads, mut markers) = (Vec::new(), (None, None));
         loop {
             let request = self.client.list_multipart_uploads().bucket(&self.bucket);
-            let request = request.prefix(self.full_key(prefix));
+            let request = request.set_prefix(prefix.map(|prefix| self.full_key(prefix)));
             let request = request
                 .set_key_marker(markers.0)
                 .set_upload_id_marker(markers.1);
             let page = request.send().await;
-            let page = page.map_err(|error| request_error("list", self.location(prefix), error))?;
+            let page = page.map_err(|error| {
+                let location = self.location(prefix.unwrap_or_default());
+                request_error("list the uploads of", location, error)
+            })?;
             for upload in page.uploads() {
                 let key = upload.key().and_then(|key| key.strip_prefix(&self.prefix));
                 let entry = key.zip(upload.upload_id());
@@ -181,6 +244,7 @@ impl Bucket {
             let body = body.map_err(|error| file_error(path, error))?;
             let request = self.client.upload_part().bucket(&self.bucket);
             let request = request.key(self.full_key(key)).upload_id(&upload.id);
+            let request = request.set_checksum_algorithm(self.part_checksum.clone());
             let request = request.part_number(number).body(body).customize();
             let response = request
                 .config_override(self.timeout_for_size(length))
@@ -188,8 +252,9 @@ impl Bucket {
                 .await;
             let response =
                 response.map_err(|error| request_error("write", self.location(key), error))?;
-            let part = CompletedPart::builder().part_number(number);
-            upload.parts.push(part.set_e_tag(response.e_tag).build());
+            let part =
+                self.completed_part(Some(number), response.e_tag(), response.checksum_crc32());
+            upload.parts.push(part);
         }
         upload.parts.sort_by_key(CompletedPart::part_number);
         let parts = CompletedMultipartUpload::builder().set_parts(Some(upload.parts.clone()));
@@ -201,24 +266,52 @@ impl Bucket {
             .map_err(|error| request_error("write", self.location(key), error))
     }
 
-    async fn abort_upload(&self, key: &str, id: &str) {
+    async fn abort_upload(&self, key: &str, id: &str) -> Result<()> {
         let request = self.client.abort_multipart_upload().bucket(&self.bucket);
-        let result = request.key(self.full_key(key)).upload_id(id).send().await;
-        // If this fails, a later call finds the upload again.
-        drop(result);
+        match request.key(self.full_key(key)).upload_id(id).send().await {
+            Ok(_) => Ok(()),
+            Err(error) if error.code() == Some("NoSuchUpload") => Ok(()),
+            Err(error) => Err(request_error(
+                "abort the upload of",
+                self.location(key),
+                error,
+            )),
+        }
     }
 
-    /// Aborts incomplete uploads that are no longer wanted. Their parts cannot be read but still incur storage costs.
-    /// If the service cannot list uploads, they remain until the bucket's lifecycle rules remove them.
+    /// Aborts the incomplete uploads of exactly this key.
+    ///
+    /// # Errors
+    /// When the service refuses a request or cannot be reached.
+    pub fn abort_uploads<'a>(&'a self, key: &'a str) -> BucketFuture<'a, ()> {
+        Box::pin(async move {
+            for id in self.upload_ids(key).await? {
+                self.abort_upload(key, &id).await?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Aborts the incomplete uploads of keys with this prefix that are no longer wanted. On MinIO this may miss some;
+    /// [`Bucket::abort_uploads`] does not.
+    ///
+    /// # Errors
+    /// When the service refuses a request or cannot be reached.
     pub fn abort_stale_uploads<'a>(
         &'a self,
         prefix: &'a str,
         should_keep: &'a (dyn Fn(&str) -> bool + Sync),
     ) -> BucketFuture<'a, ()> {
         Box::pin(async move {
-            for (key, id) in self.list_uploads(prefix).await.unwrap_or_default() {
-                if !should_keep(&key) {
-                    self.abort_upload(&key, &id).await;
+            let mut uploads = self.list_uploads(Some(prefix)).await?;
+            if uploads.is_empty() {
+                // MinIO takes a prefix for a whole key, but lists the uploads of a whole bucket. A bucket policy may
+                // forbid that, so a failure is not an error.
+                uploads = self.list_uploads(None).await.unwrap_or_default();
+            }
+            for (key, id) in uploads {
+                if key.starts_with(prefix) && !should_keep(&key) {
+                    self.abort_upload(&key, &id).await?;
                 }
             }
             Ok(())
