@@ -1,6 +1,5 @@
 {{- /*
 A generated value is reused by every upgrade and outlives the release, as the volumes that depend on it do.
-It consists of letters only, so that nothing can mistake it for a number.
 */}}
 {{- $secrets := dict }}
 {{- if and .Values.auth.enabled (not .Values.auth.existingSecret) }}

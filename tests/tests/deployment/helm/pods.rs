@@ -167,14 +167,22 @@ fn replace_first_node(kubelet: &Kubelet) {
             Some(&eviction),
         )
     };
+    // The finalizer holds back the new pod until the bucket is ready for it.
+    let set_finalizers = |finalizers: Value| {
+        let claim = format!("{NAMESPACE}/persistentvolumeclaims/data-{NAME}-1");
+        let patch = json!({"metadata": {"finalizers": finalizers}});
+        plane.request("PATCH", &claim, Some(&patch)).unwrap();
+    };
+    set_finalizers(json!(["example.test/hold"]));
     plane.kubectl(&format!("delete pvc data-{NAME}-1 --wait=false"));
-    fs::remove_file(plane.path().join("s3/files/first/node-1/owner")).unwrap();
-    let pod = || plane.get(&format!("{NAMESPACE}/pods/{NAME}-1"));
-    let old_uid = pod().unwrap()["metadata"]["uid"].clone();
     wait::until("an eviction", TIMEOUT, || evict(1));
     assert_eq!(evict(2), None);
+    plane.kubectl(&format!("wait --for=delete --timeout=5m pod/{NAME}-1"));
+    fs::remove_file(plane.path().join("s3/files/first/node-1/owner")).unwrap();
+    set_finalizers(json!([]));
     wait::until("a new pod", TIMEOUT, || {
-        pod().filter(|pod| pod["metadata"]["uid"] != old_uid && pod["status"]["phase"] == "Running")
+        let pod = plane.get(&format!("{NAMESPACE}/pods/{NAME}-1"));
+        pod.filter(|pod| pod["status"]["phase"] == "Running")
     });
 }
 
@@ -244,6 +252,7 @@ fn cluster_with_tls_and_s3_replicates_through_update_eviction_and_restore() {
         plane.kubectl(&format!(
             "wait --for=condition=complete --timeout=5m job/{NAME}-restore"
         ));
+        plane.release(&values, &["--wait", "--set=replicas=1,backup.node=1"]);
         plane.release(&values, &["--wait"]);
         assert_replicated(kubelet, "updated", "3.5");
         assert_replicated(kubelet, "datagram", "1.5");
