@@ -132,6 +132,9 @@ impl Default for RetentionConfig {
     }
 }
 
+/// The default of [`EngineConfig::wal_buffer_bytes`].
+pub const WAL_BUFFER_BYTES: usize = 16 << 20;
+
 /// Settings of the engine.
 #[derive(Debug, Clone)]
 pub struct EngineConfig {
@@ -141,6 +144,9 @@ pub struct EngineConfig {
     /// The node id that is part of versions.
     pub node_id: u64,
     pub sync: SyncPolicy,
+    /// The size of a write buffer of the WAL in bytes. One buffer stays in memory when the node is idle, and up to eight
+    /// while the disk is busy.
+    pub wal_buffer_bytes: usize,
     /// When unflushed points reach this many bytes, writes wait for a flush and are rejected if it takes too long.
     pub cache_bytes_max: usize,
     /// Bytes of unflushed points at which a flush begins.
@@ -189,6 +195,7 @@ impl EngineConfig {
             meta_dir: directory.join("meta"),
             node_id: 1,
             sync: SyncPolicy::Always,
+            wal_buffer_bytes: WAL_BUFFER_BYTES,
             cache_bytes_max: 512 << 20,
             flush_bytes: 64 << 20,
             flush_rows: 1 << 17,

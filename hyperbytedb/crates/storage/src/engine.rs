@@ -347,7 +347,8 @@ fn build_state(
     let store = LocalStore::open(&config.data_dir, faults.clone())?;
     let data = DataFiles::new(store, config.footer_cache_bytes, config.page_cache_bytes);
     let data = data.with_remote(environment.remote)?;
-    let wal = Arc::new(Wal::open(&config.wal_dir, faults.clone())?);
+    let wal = Wal::open(&config.wal_dir, faults.clone())?;
+    let wal = Arc::new(wal.with_buffer_bytes(config.wal_buffer_bytes));
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, faults.clone())?;
     let wal_position = catalog
         .flush_position()?

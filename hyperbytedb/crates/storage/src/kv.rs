@@ -9,6 +9,7 @@ use rocksdb::{
     Options, WriteBatch, WriteOptions,
 };
 
+use crate::config::WAL_BUFFER_BYTES;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
@@ -48,8 +49,7 @@ fn options(purpose: KvPurpose) -> Options {
         KvPurpose::Wal => {
             // Entries are truncated soon after they are written: compaction would only write everything once more.
             options.set_disable_auto_compactions(true);
-            // One write buffer stays in memory when the node is idle.
-            options.set_write_buffer_size(16 << 20);
+            options.set_write_buffer_size(WAL_BUFFER_BYTES);
             options.set_max_write_buffer_number(8);
             options.set_level_zero_slowdown_writes_trigger(10_000);
             options.set_level_zero_stop_writes_trigger(20_000);
@@ -279,13 +279,16 @@ impl KvStore {
         &self.families
     }
 
+    /// Creates a column family whose write buffers have `buffer_bytes` each.
+    ///
     /// # Errors
     /// When RocksDB cannot write.
-    pub fn create_family(&self, name: &str) -> Result<()> {
+    pub fn create_family(&self, name: &str, buffer_bytes: usize) -> Result<()> {
         self.faults
             .before("kv family create")
             .and_then(|()| {
-                let options = options(self.purpose);
+                let mut options = options(self.purpose);
+                options.set_write_buffer_size(buffer_bytes);
                 self.db
                     .create_cf(name, &options)
                     .map_err(std::io::Error::other)

@@ -7,15 +7,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use lru::LruCache;
 use parking_lot::Mutex;
 
-/// The maximum size of all cached dictionaries, in bytes.
-const MAX_BYTES: usize = 32 << 20;
-
 /// The id of the file, from [`DictionaryCache::allocate_file_id`], and the offset in it.
 type DictionaryKey = (u64, i64);
 
 /// The dictionaries of several files.
 pub struct DictionaryCache {
     state: Mutex<DictionaryLru>,
+    /// The maximum size of all cached dictionaries.
+    max_bytes: usize,
     next_file_id: AtomicU64,
 }
 
@@ -24,19 +23,18 @@ struct DictionaryLru {
     bytes: usize,
 }
 
-impl Default for DictionaryCache {
-    fn default() -> Self {
+impl DictionaryCache {
+    pub fn new(max_bytes: usize) -> Self {
         // The number of entries is limited, too, since even empty ones take memory.
-        let entries = NonZeroUsize::new(MAX_BYTES / 64).unwrap_or(NonZeroUsize::MIN);
+        let entries = NonZeroUsize::new(max_bytes / 64).unwrap_or(NonZeroUsize::MIN);
         let values = LruCache::new(entries);
         Self {
             state: Mutex::new(DictionaryLru { values, bytes: 0 }),
+            max_bytes,
             next_file_id: AtomicU64::new(0),
         }
     }
-}
 
-impl DictionaryCache {
     /// Returns a unique id for a file.
     pub fn allocate_file_id(&self) -> u64 {
         self.next_file_id.fetch_add(1, Ordering::Relaxed)
@@ -52,7 +50,7 @@ impl DictionaryCache {
         if let Some((_, replaced)) = state.values.push(key, values) {
             state.bytes -= size_of_val(&*replaced);
         }
-        while state.bytes > MAX_BYTES
+        while state.bytes > self.max_bytes
             && let Some((_, oldest)) = state.values.pop_lru()
         {
             state.bytes -= size_of_val(&*oldest);
@@ -71,7 +69,8 @@ mod tests {
 
     #[test]
     fn cache_evicts_least_recently_used_at_size_limit() {
-        let dictionaries = DictionaryCache::default();
+        const MAX_BYTES: usize = 1 << 20;
+        let dictionaries = DictionaryCache::new(MAX_BYTES);
         let values: Arc<[i64]> = vec![7; MAX_BYTES / 8 / 4].into();
         for offset in 0..4 {
             dictionaries.insert((1, offset), values.clone());

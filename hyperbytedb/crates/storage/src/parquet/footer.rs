@@ -192,14 +192,15 @@ pub struct FooterCache {
 }
 
 impl FooterCache {
-    /// Creates caches for footers and pages with the given sizes in bytes.
+    /// Creates caches for footers and pages with the given sizes in bytes. Dictionaries get an eighth of the size for
+    /// footers in addition, up to 32 MiB.
     #[must_use]
     pub fn new(max_bytes: usize, max_page_bytes: usize) -> Self {
         Self {
             footers: Mutex::new(LruCache::unbounded()),
             max_bytes,
             bytes: AtomicUsize::new(0),
-            dictionaries: Arc::default(),
+            dictionaries: Arc::new(DictionaryCache::new((max_bytes / 8).min(32 << 20))),
             page_cache: Arc::new(PageCache::new(max_page_bytes)),
         }
     }

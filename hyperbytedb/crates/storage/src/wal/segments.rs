@@ -15,6 +15,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::entry::{WalEntry, decode_entry, decode_header};
+use crate::config::WAL_BUFFER_BYTES;
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
 use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
@@ -38,6 +39,8 @@ const CATALOG_KEY: &[u8] = b"\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFFcatalog";
 /// The write-ahead log.
 pub struct Wal {
     kv: KvStore,
+    /// The size of a write buffer of new segments.
+    buffer_bytes: usize,
     segments: Mutex<Segments>,
 }
 
@@ -103,6 +106,13 @@ impl Wal {
         Self::from_kv(KvStore::open(path, KvPurpose::Wal, faults)?)
     }
 
+    /// Sets the size of a write buffer of new segments.
+    #[must_use]
+    pub fn with_buffer_bytes(mut self, buffer_bytes: usize) -> Self {
+        self.buffer_bytes = buffer_bytes;
+        self
+    }
+
     /// Opens the WAL of an engine that may be running, for reading. `scratch` is a directory for temporary files.
     ///
     /// # Errors
@@ -127,7 +137,11 @@ impl Wal {
             last,
             has_legacy_entries: last_legacy.is_some(),
         });
-        Ok(Self { kv, segments })
+        Ok(Self {
+            kv,
+            buffer_bytes: WAL_BUFFER_BYTES,
+            segments,
+        })
     }
 
     /// The highest sequence number that was appended, if the WAL still has that entry.
@@ -175,7 +189,8 @@ impl Wal {
         }
         // A segment with this number already exists if nothing could be appended to it.
         if current != Some(first) {
-            self.kv.create_family(&segment_name(first))?;
+            self.kv
+                .create_family(&segment_name(first), self.buffer_bytes)?;
             segments.starts.push(first);
         }
         segments.is_open = true;

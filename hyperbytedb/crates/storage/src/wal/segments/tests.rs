@@ -120,7 +120,7 @@ fn truncation_frees_disk_space() {
 fn empty_segment_left_by_crash_is_reused() {
     let directory = tempfile::tempdir().unwrap();
     let wal = open(directory.path());
-    wal.kv.create_family(&segment_name(1)).unwrap();
+    wal.kv.create_family(&segment_name(1), 1 << 20).unwrap();
     drop(wal);
     let wal = open(directory.path());
     wal.truncate(0).unwrap();
