@@ -34,6 +34,8 @@ const MB_PER_QUERY_THREAD: usize = 48;
 const MB_PER_SQL_PROCESS: usize = 1792;
 /// The budget for each concurrent password check. Argon2 takes 19 MiB.
 const MB_PER_PASSWORD_CHECK: usize = 192;
+/// The WAL may have eight buffers, which then take a sixteenth of the memory.
+const MB_PER_WAL_BUFFER_MB: usize = 128;
 const CONNECTIONS_PER_MB: usize = 8;
 
 /// The limits that depend on the machine, for the log.
@@ -79,6 +81,14 @@ impl MachineMemory {
     #[must_use]
     pub fn is_small(self) -> bool {
         self.mebibytes() < SMALL_MACHINE_MB
+    }
+
+    /// The most memory that one of the WAL's write buffers may take.
+    #[must_use]
+    pub fn wal_buffer_bytes_max(self) -> usize {
+        (self.mebibytes() / MB_PER_WAL_BUFFER_MB)
+            .max(2)
+            .saturating_mul(1 << 20)
     }
 
     /// The number of passwords that may be checked concurrently.

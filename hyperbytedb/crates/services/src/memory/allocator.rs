@@ -1,0 +1,67 @@
+//! Makes the allocators return free memory to the system.
+
+use std::env;
+use std::hint::black_box;
+use std::io;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+use std::time::Duration;
+
+use daemon::worker::Worker;
+
+/// Large enough that mimalloc gives the allocation a page of its own.
+const PAGE_BYTES: usize = 1 << 20;
+
+/// For how many milliseconds mimalloc keeps free memory for reuse.
+const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
+
+/// Together these more than halve the memory of a small, busy node, at the cost of more page faults.
+const LOW_MEMORY_VARIABLES: [(&str, &str); 3] = [
+    (PURGE_DELAY_VARIABLE, "0"),
+    // A transparent huge page takes 2 MiB as soon as one byte of it is used.
+    ("MIMALLOC_ALLOW_THP", "0"),
+    // RocksDB uses glibc's allocator, which otherwise keeps freed write buffers in the heap of each thread.
+    ("MALLOC_MMAP_THRESHOLD_", "131072"),
+];
+
+/// Replaces the process with the same program, run with allocators that keep no memory in reserve. The process id and
+/// the arguments stay the same. Call this before any thread starts or any file is opened.
+///
+/// The allocators read their settings from the environment before `main`, and have no safe interface to change them
+/// later. Returns `Ok` without doing anything if the purge delay is already set, by the user or by an earlier call.
+///
+/// # Errors
+/// When the program cannot be executed. The process can then continue as it is.
+pub fn restart_with_low_memory_allocator() -> io::Result<()> {
+    if env::var_os(PURGE_DELAY_VARIABLE).is_some() {
+        return Ok(());
+    }
+    let mut command = Command::new(env::current_exe()?);
+    let mut arguments = env::args_os();
+    if let Some(name) = arguments.next() {
+        command.arg0(name);
+    }
+    let variables = LOW_MEMORY_VARIABLES.into_iter();
+    let unset = variables.filter(|(name, _)| env::var_os(name).is_none());
+    Err(command.args(arguments).envs(unset).exec())
+}
+
+/// Triggers mimalloc to return free memory.
+///
+/// mimalloc purges memory that has been free for a while only when one of its pages becomes free. On an idle server
+/// this never happens, and the memory of the last flush or query would stay allocated.
+pub struct MemoryPurger;
+
+impl Worker for MemoryPurger {
+    const NAME: &'static str = "memory";
+
+    async fn run_once(&mut self) {
+        // The buffer is never touched, so it uses no physical memory.
+        drop(black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
+    }
+
+    async fn wait_until_due(&mut self) {
+        // The time for which mimalloc keeps free memory for reuse.
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
