@@ -14,7 +14,7 @@ use serde_json::json;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// More listeners than this are spread over several pairs of servers.
 const LISTENERS_PER_SERVER: usize = 32;
-/// Every input ends with a point of this name. Once it is stored, so are all the others.
+/// Every input ends with two points of this name: one among the old points, and one at the current time.
 const LAST_NAME: &str = "last";
 
 /// The settings of a listener, and what is sent to it.
@@ -54,7 +54,7 @@ impl ListenerCase {
     }
 
     fn send(&self, address: SocketAddr) {
-        let input = format!("{}\n{LAST_NAME} 1 1700000000\n", self.lines.join("\n"));
+        let input = self.lines.join("\n") + &format!("\n{LAST_NAME} 1 1700000000\n{LAST_NAME} 1\n");
         if self.uses_udp {
             let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
             socket.send_to(input.as_bytes(), address).unwrap();
@@ -69,11 +69,12 @@ fn database_name(index: usize) -> String {
     format!("case{index}")
 }
 
-/// Waits for the last point of an input, and returns all other values of its database, sorted.
+/// Waits for the last points of an input, and returns all other values of its database, sorted.
 fn stored_values(client: &Client, database: &str, started_ns: i64) -> Vec<StoredValue> {
-    wait::until("the last point is stored", TIMEOUT, || {
+    wait::until("the last points are stored", TIMEOUT, || {
         let reply = client.try_query(database, &format!("SELECT * FROM \"{LAST_NAME}\""));
-        reply.unwrap().json()["results"][0].get("series").map(drop)
+        let document = reply.unwrap().json();
+        document.pointer("/results/0/series/0/values/1").map(drop)
     });
     let document = client.query(database, "SELECT *::field FROM /./ GROUP BY *");
     let clock_range = started_ns..=now_ns();
@@ -136,12 +137,17 @@ fn compare_with_influxdb(cases: &[ListenerCase]) -> Vec<StoredValue> {
     let mut agreed = Vec::new();
     for (index, case) in cases.iter().enumerate() {
         let database = database_name(index);
-        let ours = stored_values(node.client(), &database, started_ns);
-        let theirs = stored_values(influxdb.client(), &database, started_ns);
+        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        // The points of a batch do not all become visible at the same moment.
+        let agreement = wait::within(TIMEOUT, || {
+            ours = stored_values(node.client(), &database, started_ns);
+            theirs = stored_values(influxdb.client(), &database, started_ns);
+            (ours == theirs).then_some(())
+        });
         let only_ours: Vec<_> = ours.iter().filter(|v| !theirs.contains(v)).collect();
         let only_theirs: Vec<_> = theirs.iter().filter(|v| !ours.contains(v)).collect();
         assert!(
-            ours == theirs,
+            agreement.is_some(),
             "{case:?}\nonly in the node: {only_ours:?}\nonly in InfluxDB: {only_theirs:?}"
         );
         agreed.extend(ours);
