@@ -19,6 +19,7 @@ fn config_keys() -> Vec<String> {
     for line in String::from_utf8_lossy(&output.stdout).lines() {
         if let Some(name) = line.strip_prefix('[') {
             section = name.trim_end_matches(']').to_string();
+            keys.push(section.clone());
         } else if let Some((key, _)) = line.split_once(" = ") {
             keys.push(format!("{section}.{key}"));
         }
@@ -135,11 +136,9 @@ fn mentioned_config_keys_exist() {
         };
         for key in find_keys(&text, &sections) {
             mention_count += 1;
-            let exists = keys.iter().any(|existing| existing == key)
-                || keys
-                    .iter()
-                    .any(|existing| existing.starts_with(&format!("{key}.")));
-            if !exists {
+            // The instances of a repeated section have the same keys.
+            let names = key.split('.').filter(|name| name.parse::<u32>().is_err());
+            if !keys.contains(&names.collect::<Vec<_>>().join(".")) {
                 missing.push(format!("{}: {key}", file.display()));
             }
         }

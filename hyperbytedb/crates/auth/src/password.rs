@@ -81,7 +81,7 @@ pub struct PasswordChecker {
     key: [u8; 32],
     /// The cached checks by user. A new hash invalidates the entry.
     cache: Mutex<HashMap<String, CachedCheck>>,
-    /// Allows one concurrent check per core.
+    /// Bounds the concurrent checks, each of which takes a core and 19 MiB.
     running_checks: Arc<Semaphore>,
     /// Bounds the pending checks.
     pending_checks: Semaphore,
@@ -96,22 +96,21 @@ struct CachedCheck {
     rehash_started: bool,
 }
 
-impl Default for PasswordChecker {
-    fn default() -> Self {
+impl PasswordChecker {
+    /// Allows `running_max` concurrent checks, at least one.
+    #[must_use]
+    pub fn new(running_max: usize) -> Self {
         let mut key = [0; 32];
         OsRng.fill_bytes(&mut key);
-        let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
             key,
             cache: Mutex::default(),
-            running_checks: Arc::new(Semaphore::new(cores)),
+            running_checks: Arc::new(Semaphore::new(running_max.max(1))),
             pending_checks: Semaphore::new(MAX_PENDING_CHECKS),
             dummy_hash: hash_password("").unwrap_or_default(),
         }
     }
-}
 
-impl PasswordChecker {
     /// Returns true if `password` matches the `hash` of `user`. For an unknown user, pass `None`: the check takes just
     /// as long and fails, so that timing does not reveal which users exist.
     ///
@@ -235,7 +234,7 @@ mod tests {
 
     #[tokio::test]
     async fn new_hash_invalidates_cached_password() {
-        let passwords = PasswordChecker::default();
+        let passwords = PasswordChecker::new(2);
         let old = hash_password("old").unwrap();
         assert_eq!(passwords.check("me", "old", Some(&old)).await, Ok(true));
         assert_eq!(passwords.cached_count(), 1);
@@ -248,7 +247,7 @@ mod tests {
 
     #[tokio::test]
     async fn password_is_rehashed_only_once_for_concurrent_logins() {
-        let passwords = PasswordChecker::default();
+        let passwords = PasswordChecker::new(2);
         let old = bcrypt::hash("secret", 4).unwrap();
         assert!(!passwords.try_begin_rehash("me", "secret", &old));
         let mut rehash_count = 0;
@@ -279,7 +278,7 @@ mod tests {
             ("secret", "secret\0secret".to_string(), false),
             (&longest_exact, longest_exact.clone(), true),
         ] {
-            let passwords = PasswordChecker::default();
+            let passwords = PasswordChecker::new(2);
             let hash = bcrypt::hash(password, 4).unwrap();
             assert_eq!(passwords.check("me", &attempt, Some(&hash)).await, Ok(true));
             let rehash_started = passwords.try_begin_rehash("me", &attempt, &hash);
@@ -289,7 +288,7 @@ mod tests {
 
     #[tokio::test]
     async fn password_check_fails_for_unknown_user() {
-        let passwords = PasswordChecker::default();
+        let passwords = PasswordChecker::new(2);
         assert_eq!(passwords.check("who", "", None).await, Ok(false));
         assert_eq!(passwords.cached_count(), 0);
     }

@@ -14,6 +14,8 @@ pub struct AuthSettings {
     pub enabled: bool,
     /// If empty, tokens are refused.
     pub jwt_secret: String,
+    /// The number of passwords that may be checked concurrently.
+    pub password_checks_max: usize,
 }
 
 /// A new hash of a user's password, which replaces a weaker one.
@@ -48,8 +50,8 @@ impl Authenticator {
         Self {
             engine,
             store_hash: Arc::new(store_hash),
+            passwords: PasswordChecker::new(settings.password_checks_max),
             settings,
-            passwords: PasswordChecker::default(),
             expects_admin: AtomicBool::new(false),
         }
     }

@@ -124,6 +124,8 @@ impl Config {
             "off" => SyncPolicy::Off,
             _ => SyncPolicy::Always,
         };
+        let wal_buffer_bytes_max = self.memory().wal_buffer_bytes_max();
+        engine.wal_buffer_bytes = engine.wal_buffer_bytes.min(wal_buffer_bytes_max);
         engine.cache_bytes_max = self.storage.cache_max_memory_mb << 20;
         engine.flush_bytes = self.flush.wal_size_threshold_mb << 20;
         engine.flush_age = Duration::from_secs(self.flush.interval_secs);

@@ -8,7 +8,7 @@ pub mod collectd;
 pub mod graphite;
 mod line_protocol;
 
-pub use builder::BatchBuilder;
+pub use builder::{BatchBuilder, PointError};
 pub use line_protocol::LineProtocolParser;
 
 /// The parser of one socket or connection.

@@ -92,6 +92,8 @@ pub trait Encode: Send {
     fn disable_chunking(&mut self) {}
     /// Appends rows.
     fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>);
+    /// Marks the last series as partial, because the response ends before the result does. No rows may follow.
+    fn mark_partial(&mut self) {}
     /// Ends the result of the statement, with its error message if it failed.
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>);
     /// Ends the response after the last statement.

@@ -226,6 +226,8 @@ impl Cluster {
             | SchemaChange::RenameDatabase(_)
             | SchemaChange::RenameMeasurement(_)
             | SchemaChange::Delete { .. } => true,
+            // Each node delivers the writes that it accepts, according to its own schema.
+            SchemaChange::CreateSubscription { .. } | SchemaChange::DropSubscription { .. } => true,
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }

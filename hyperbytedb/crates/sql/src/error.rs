@@ -9,7 +9,9 @@ use sql_syntax::SyntaxError;
 
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum SqlError {
-    #[error("SQL is turned off on this node (sql.enabled)")]
+    #[error(
+        "SQL is turned off on this node (sql.enabled); it is off by default with less than 768 MiB of memory"
+    )]
     Disabled,
     #[error(
         "SQL needs the program hyperbytedb-engine, which is neither next to this node's program nor on its PATH. The \

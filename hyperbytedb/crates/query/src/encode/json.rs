@@ -24,6 +24,8 @@ pub struct JsonEncoder {
     open_series: Option<SeriesChunk>,
     /// True if the open series has rows already.
     has_rows: bool,
+    /// True if the open series is cut short.
+    is_partial: bool,
     /// Chunked output only: rows held back until it is known whether more follow.
     pending: Vec<SeriesChunk>,
     pending_rows: usize,
@@ -43,6 +45,7 @@ impl JsonEncoder {
             statement_count: 0,
             open_series: None,
             has_rows: false,
+            is_partial: false,
             pending: Vec::new(),
             pending_rows: 0,
             single_document: false,
@@ -374,12 +377,17 @@ impl Encode for JsonEncoder {
         self.write_rows(chunk, out);
     }
 
+    fn mark_partial(&mut self) {
+        self.is_partial = true;
+    }
+
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>) {
         if self.options.chunk_rows.is_some() {
             return self.write_document(false, false, error, out);
         }
+        let is_partial = std::mem::take(&mut self.is_partial);
         if self.open_series.take().is_some() {
-            self.end_series(false, out);
+            self.end_series(is_partial, out);
             self.close_bracket(b']', out);
         }
         self.end_result(false, error, out);

@@ -226,6 +226,10 @@ impl Encode for MsgpackEncoder {
         }
     }
 
+    fn mark_partial(&mut self) {
+        self.close_series(true);
+    }
+
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>) {
         self.close_series(false);
         self.write_result(false, error);

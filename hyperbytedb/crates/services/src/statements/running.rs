@@ -8,9 +8,15 @@ use std::time::{Duration, Instant};
 use auth::{Identity, may_see_query};
 use influxql::ast::Query;
 use parking_lot::Mutex;
+use query::error::QueryError;
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell, text_cell};
+
+use super::request::may_run_inline;
+
+const LOW_MEMORY_MESSAGE: &str = "query stopped: the node is low on memory; narrow the time range or the select \
+    list, or try again when fewer queries are running";
 
 /// All running requests of a process.
 #[derive(Debug, Default)]
@@ -37,10 +43,21 @@ struct RunningEntry {
     user: String,
     started: Instant,
     cancelled: Arc<AtomicBool>,
-    killed: bool,
+    killed: Option<KillReason>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum KillReason {
+    Statement,
+    LowMemory,
 }
 
 impl RunningEntry {
+    fn kill(&mut self, reason: KillReason) {
+        self.killed = Some(reason);
+        self.cancelled.store(true, Ordering::Relaxed);
+    }
+
     /// Returns the text, if `identity` may see it. InfluxQL is shown to those who may read every database that it refers
     /// to. Only the engine knows what an SQL statement refers to, so it is shown to admins and to its own user.
     fn visible_text(&self, identity: &Identity) -> Option<String> {
@@ -90,7 +107,7 @@ impl RunningQueries {
             user: user.unwrap_or_default().to_string(),
             started: Instant::now(),
             cancelled,
-            killed: false,
+            killed: None,
         };
         registry.running.insert(id, entry);
         RunningGuard {
@@ -105,9 +122,33 @@ impl RunningQueries {
         let Some(entry) = registry.running.get_mut(&id) else {
             return false;
         };
-        entry.killed = true;
-        entry.cancelled.store(true, Ordering::Relaxed);
+        entry.kill(KillReason::Statement);
         true
+    }
+
+    /// Cancels the oldest InfluxQL request that changes nothing, if it is at least `min_age` old. Returns its id.
+    pub fn stop_oldest_read(&self, min_age: Duration) -> Option<u64> {
+        let mut registry = self.0.lock();
+        let (id, entry) = registry.running.iter_mut().find(|(_, entry)| {
+            matches!(&entry.query, RunningText::InfluxQl(query) if may_run_inline(query))
+                && !entry.cancelled.load(Ordering::Relaxed)
+                && entry.started.elapsed() >= min_age
+        })?;
+        entry.kill(KillReason::LowMemory);
+        Some(*id)
+    }
+
+    /// The message for an error of the request that has the flag `cancelled`. An executor sees only the flag, not why
+    /// it was set.
+    pub fn error_message(&self, error: &QueryError, cancelled: &Arc<AtomicBool>) -> String {
+        let is_cause = |entry: &RunningEntry| {
+            entry.killed == Some(KillReason::LowMemory) && Arc::ptr_eq(&entry.cancelled, cancelled)
+        };
+        if *error == QueryError::Killed && self.0.lock().running.values().any(is_cause) {
+            LOW_MEMORY_MESSAGE.to_string()
+        } else {
+            error.to_string()
+        }
     }
 
     /// Executes `SHOW QUERIES`.
@@ -123,7 +164,7 @@ impl RunningQueries {
                 text_cell(text),
                 Value::String(entry.database.clone()),
                 text_cell(format_elapsed(entry.started.elapsed())),
-                text_cell(if entry.killed { "killed" } else { "running" }),
+                text_cell(entry.killed.map_or("running", |_| "killed")),
                 text_cell(&entry.user),
             ]);
         }
@@ -196,6 +237,26 @@ mod tests {
         assert!(!queries.kill(id));
         drop(second);
         assert_eq!(queries.show(&Identity::Server)[0].rows(), 0);
+    }
+
+    #[test]
+    fn low_memory_stops_reads_oldest_first_and_spares_changes() {
+        let queries = Arc::new(RunningQueries::default());
+        let requests = ["SELECT v INTO n FROM m", "SELECT v FROM m", "SHOW SERIES"].map(|text| {
+            let query = RunningText::InfluxQl(Arc::new(influxql::parse_query(text).unwrap()));
+            let cancelled = Arc::<AtomicBool>::default();
+            let guard = queries.register(query, "db", None, cancelled.clone());
+            (guard, cancelled)
+        });
+        assert_eq!(queries.stop_oldest_read(Duration::MAX), None);
+        for (guard, cancelled) in &requests[1..] {
+            let message = || queries.error_message(&QueryError::Killed, cancelled);
+            assert_eq!(message(), "query interrupted");
+            assert_eq!(queries.stop_oldest_read(Duration::ZERO), Some(guard.id));
+            assert!(cancelled.load(Ordering::Relaxed));
+            assert_eq!(message(), LOW_MEMORY_MESSAGE);
+        }
+        assert_eq!(queries.stop_oldest_read(Duration::ZERO), None);
     }
 
     #[test]

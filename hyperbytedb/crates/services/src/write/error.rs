@@ -5,6 +5,8 @@ use points::line_protocol::InvalidPrecision;
 use replication::ReplicationError;
 use storage::StorageError;
 
+use super::v3::RejectedLines;
+
 /// The reason why a write was refused, fully or partially.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
@@ -32,6 +34,9 @@ pub enum WriteError {
         dropped: usize,
         rejected: usize,
     },
+    /// `/api/v3/write_lp` rejected some lines or all of them.
+    #[error("{0}")]
+    Lines(Box<RejectedLines>),
     #[error(
         "the request has more than {0} points (server.max_points_per_request); send smaller batches"
     )]

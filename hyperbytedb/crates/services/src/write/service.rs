@@ -19,6 +19,7 @@ use tracing::Instrument;
 
 use super::destination::WriteDestination;
 use super::error::WriteError;
+use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
 
@@ -51,6 +52,8 @@ pub struct WriteRequest {
 pub enum BodyFormat {
     #[default]
     LineProtocol,
+    /// Line protocol with the rules of InfluxDB 3, which include unsigned integers.
+    LineProtocolV3(V3Options),
     /// Columns in MessagePack.
     Columns,
     /// Points in MessagePack.
@@ -283,6 +286,17 @@ impl WriteState {
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
+            BodyFormat::LineProtocolV3(v3_options) => {
+                let options = DecodeOptions {
+                    precision: request.precision,
+                    default_time_ns,
+                    max_points: self.max_points,
+                    allow_unsigned: true,
+                };
+                let mut decoded = decode_with_aliases(&request.body, &options, &aliases);
+                v3_options.apply(&mut decoded, default_time_ns)?;
+                return Ok(decoded);
+            }
             BodyFormat::Columns => columnar::decode(&request.body, &columnar_options),
             BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar_options, &aliases),
         };
@@ -314,8 +328,10 @@ impl WriteState {
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
         }
+        let is_v3 = matches!(request.format, BodyFormat::LineProtocolV3(_));
         if decoded.points == 0 {
             return match decoded.failed_lines {
+                _ if is_v3 => v3::write_result(&mut decoded, None),
                 0 => write_result(&decoded, None),
                 rejected => Err(WriteError::Parse {
                     reason: decoded.error_text().unwrap_or_default(),
@@ -336,7 +352,11 @@ impl WriteState {
                 .wait_for_nodes(report.position, request.consistency)
                 .await?;
         }
-        write_result(&decoded, Some(&report))
+        if is_v3 {
+            v3::write_result(&mut decoded, Some(&report))
+        } else {
+            write_result(&decoded, Some(&report))
+        }
     }
 }
 
