@@ -33,10 +33,13 @@ FROM ${BASE_IMAGE} AS runtime
 RUN test -e /etc/ssl/certs/ca-certificates.crt \
     || (apt-get update && apt-get install -y --no-install-recommends ca-certificates \
         && rm -rf /var/lib/apt/lists/*)
-# The number that InfluxDB's own images have, and the place where those who come from them mount a
-# volume. Named volumes take the owner of these directories.
-RUN groupadd --gid 1500 hyperbytedb \
-    && useradd --uid 1500 --gid 1500 --home-dir /var/lib/hyperbytedb --shell /usr/sbin/nologin hyperbytedb \
+# The user has the number and, as a second name, the name that it has in InfluxDB's images, and their volume path leads
+# to ours. Named volumes take the owner of these directories.
+RUN for name in hyperbytedb influxdb; do \
+        groupadd --non-unique --gid 1500 $name \
+        && useradd --non-unique --uid 1500 --gid 1500 --home-dir /var/lib/hyperbytedb --shell /usr/sbin/nologin $name \
+        || exit; \
+    done \
     && install -d -o 1500 -g 1500 /var/lib/hyperbytedb /var/lib/hyperbytedb-replicator \
         /var/lib/hyperbytedb-tls /run/hyperbytedb \
     && ln -s hyperbytedb /var/lib/influxdb
@@ -96,18 +99,27 @@ ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
     INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \
     INFLUXDB_META_DIR=/var/lib/hyperbytedb/meta
-EXPOSE 8086 8089/udp
+EXPOSE 8086 8089/udp 2003 25826/udp
 HEALTHCHECK --interval=10s --timeout=5s --start-period=600s --retries=3 \
     CMD ["hyperbytedb", "health"]
 ENTRYPOINT ["hyperbytedb"]
 CMD ["serve"]
 
 FROM runtime AS hyperbytedb
+USER root
+# Health checks and init scripts written for InfluxDB's image call these.
+RUN (command -v curl && command -v wget) \
+    || (apt-get update && apt-get install -y --no-install-recommends curl wget && rm -rf /var/lib/apt/lists/*)
 # In a layer of its own: an upgrade moves the programs, not half a gigabyte.
 COPY --from=binaries /src/dist/libchdb.so /usr/lib/hyperbytedb/
 COPY --from=binaries /src/dist/hyperbytedb /src/dist/hyperbytedb-engine /usr/lib/hyperbytedb/
-USER root
-RUN ln -s /usr/lib/hyperbytedb/hyperbytedb /usr/bin/hyperbytedb
+COPY scripts/docker-entrypoint /entrypoint.sh
+# Custom entry points call /init-influxdb.sh before `influxd`, which here does that work itself. InfluxDB 1.8 runs as
+# root, so its users expect to write to the usual places for backups and logs, and to named volumes there.
+RUN for name in hyperbytedb influx influxd; do ln -s /usr/lib/hyperbytedb/hyperbytedb /usr/bin/$name || exit; done \
+    && chmod 755 /entrypoint.sh \
+    && ln -s /bin/true /init-influxdb.sh \
+    && install -d -o 1500 -g 1500 /backup /backups /var/log/influxdb
 USER 1500:1500
 # InfluxDB's names of these directories: who has set them for its image moves ours with them, and our own
 # names win over both.
@@ -116,9 +128,9 @@ ENV HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
     INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \
     INFLUXDB_META_DIR=/var/lib/hyperbytedb/meta
-EXPOSE 8086 8089/udp
+EXPOSE 8086 8089/udp 2003 25826/udp
 # A node that replays a long log is not ill.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=600s --retries=3 \
     CMD ["hyperbytedb", "health"]
-ENTRYPOINT ["hyperbytedb"]
+ENTRYPOINT ["/entrypoint.sh"]
 CMD ["serve"]

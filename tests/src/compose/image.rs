@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn target_inherits_from_base_stage() {
         let image = super::read("hyperbytedb");
-        assert_eq!(image.entrypoint, ["hyperbytedb"]);
+        assert_eq!(image.entrypoint, ["/entrypoint.sh"]);
         assert_eq!(image.command, ["serve"]);
         assert_eq!(image.working_dir, "/var/lib/hyperbytedb");
         let socket = &image.variables["HYPERBYTEDB__CLUSTER__SOCKET_DIR"];

@@ -158,9 +158,11 @@ impl ProcessRunner {
             |source: PathBuf, target: &str| [source.display().to_string(), target.to_string()];
         let hosts = self.directory.path().join("hosts");
         let programs = crate::tests_path("../dist").canonicalize().expect("dist/");
+        let entrypoint = crate::tests_path("../scripts/docker-entrypoint");
         let mut mounts = [
             mount(hosts, "/etc/hosts"),
             mount(programs, "/usr/lib/hyperbytedb"),
+            mount(entrypoint, "/entrypoint.sh"),
         ]
         .concat();
         // The directories that the image itself contains.

@@ -13,7 +13,7 @@ use process_tests::manual::page_blocks;
 use process_tests::{tools, wait};
 use serde_json::Value;
 
-use crate::sql;
+use crate::{drop_in, sql};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for which a node is disconnected.
@@ -218,7 +218,8 @@ fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(
         containers.shell("docker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb");
 }
 
-/// The slim image has another base than the full one, so the Dockerfile states their settings twice.
+/// The slim image has another base than the full one, so the Dockerfile states their settings twice. Only the entry
+/// point differs, since that of the full image needs a shell.
 fn check_slim_settings(containers: &DockerRunner) {
     let [full, slim] = ["hyperbytedb", "hyperbytedb-slim"].map(|name| {
         let inspect = format!("docker image inspect --format '{{{{json .Config}}}}' {name}");
@@ -226,7 +227,6 @@ fn check_slim_settings(containers: &DockerRunner) {
     });
     for key in [
         "Cmd",
-        "Entrypoint",
         "ExposedPorts",
         "Healthcheck",
         "Labels",
@@ -282,6 +282,7 @@ fn services_running_as_containers_survive_restarts() {
         sql::check_confined_engine(shell, &in_container, 1);
     });
     check_single_node(&containers, "hyperbytedb-slim", check_slim_node);
+    drop_in::check_in_place_of_influxdb(&containers);
     run_all(containers, |containers| {
         eprintln!("{}", containers.memory_usage());
         let node = containers.inspect("node1");

@@ -1,1 +1,256 @@
-//! To be written.
+//! Runs Compose files that were written for `influxdb:1.8`, with only the image changed. These checks are part of the
+//! container test in `compose`, whose Docker engine and images they share.
+
+use std::fs;
+use std::time::Duration;
+
+use process_tests::compose::docker::DockerRunner;
+use process_tests::{InfluxDb, wait};
+use tempfile::TempDir;
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+const COMPOSE_FILE: &str = r#"
+services:
+  influxdb:
+    image: influxdb:1.8
+    container_name: influxdb
+    command: influxd -config /etc/influxdb/custom.conf
+    ports: ["127.0.0.1:8086:8086", "127.0.0.1:8089:8089/udp", "127.0.0.1:2003:2003"]
+    environment:
+      INFLUXDB_DB: home
+      INFLUXDB_ADMIN_USER: admin
+      INFLUXDB_ADMIN_PASSWORD: secret
+    volumes:
+      - data:/var/lib/influxdb
+      - backups:/backup
+      - ./influxdb.conf:/etc/influxdb/custom.conf:ro
+      - ./init:/docker-entrypoint-initdb.d:ro
+    healthcheck:
+      test: curl -f http://localhost:8086/ping && wget -q -O /dev/null http://localhost:8086/health
+      interval: 1s
+      retries: 120
+volumes:
+  data:
+  backups:
+"#;
+
+const INFLUXDB_CONF: &str = r#"
+[meta]
+  dir = "/var/lib/influxdb/meta"
+[data]
+  dir = "/var/lib/influxdb/data"
+  engine = "tsm1"
+  wal-dir = "/var/lib/influxdb/wal"
+[http]
+  auth-enabled = true
+[[udp]]
+  enabled = true
+  bind-address = ":8089"
+  database = "proxmox"
+  batch-timeout = "100ms"
+[[graphite]]
+  enabled = true
+  database = "truenas"
+  batch-timeout = "100ms"
+  templates = ["servers.* .host.measurement"]
+"#;
+
+/// It pauses at its end, so that the test can look at a container in its first start.
+const INIT_SCRIPT: &str = r#"#!/bin/bash
+until curl -sf http://localhost:8086/ping; do sleep 1; done
+influx -username "$INFLUXDB_ADMIN_USER" -password "$INFLUXDB_ADMIN_PASSWORD" -database home -execute 'INSERT seed v=11.5'
+$INFLUX_CMD "CREATE DATABASE scripted"
+touch /tmp/paused
+until [ -e /tmp/resume ]; do sleep 0.1; done
+"#;
+
+/// A directory with a Compose file. Its containers and volumes are removed by [`Project::remove`].
+struct Project<'a> {
+    containers: &'a DockerRunner,
+    directory: TempDir,
+}
+
+impl<'a> Project<'a> {
+    fn new(containers: &'a DockerRunner, compose_file: &str) -> Self {
+        let directory = TempDir::with_prefix("project").unwrap();
+        let project = Self {
+            containers,
+            directory,
+        };
+        project.write(
+            "docker-compose.yml",
+            &compose_file.replace("influxdb:1.8", "hyperbytedb"),
+        );
+        project
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        let path = self.directory.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    fn run(&self, commands: &str) -> String {
+        let directory = self.directory.path().display();
+        self.containers
+            .shell(&format!("cd {directory}; export no_proxy='*'\n{commands}"))
+    }
+
+    /// Runs a command that must fail, and returns its output.
+    fn run_failing(&self, command: &str) -> String {
+        self.run(&format!("if {command}; then exit 1; fi"))
+    }
+
+    /// Repeats a command until its output contains `expected`.
+    fn wait_for(&self, command: &str, expected: &str) {
+        let found = wait::within(TIMEOUT, || {
+            self.run(&format!("{command} || true"))
+                .contains(expected)
+                .then_some(())
+        });
+        assert!(
+            found.is_some(),
+            "{expected} is not in {}",
+            self.run(&format!("{command} || true; docker-compose logs"))
+        );
+    }
+
+    fn remove(self) {
+        self.run("docker-compose down --volumes");
+    }
+}
+
+/// A `docker exec` command that runs a statement as the admin.
+fn influx(database: &str, statement: &str) -> String {
+    format!(
+        "docker exec influxdb influx -username admin -password secret -database {database} -execute '{statement}'"
+    )
+}
+
+fn check_typical_compose_file(containers: &DockerRunner) {
+    let project = Project::new(containers, COMPOSE_FILE);
+    project.write("influxdb.conf", INFLUXDB_CONF);
+    project.write(
+        "init/1.iql",
+        "CREATE RETENTION POLICY week ON home DURATION 7d REPLICATION 1 DEFAULT\n",
+    );
+    project.write("init/2.sh", INIT_SCRIPT);
+    project.run("docker-compose up -d");
+    project.wait_for("docker exec influxdb ls /tmp", "paused");
+    for probe in [
+        "curl -f http://127.0.0.1:8086/ping",
+        "docker exec influxdb curl -f http://localhost:8086/ping",
+        "docker exec influxdb hyperbytedb health",
+    ] {
+        project.run_failing(probe);
+    }
+    project.run("docker exec influxdb touch /tmp/resume");
+    project.wait_for(
+        "docker inspect --format '[{{.State.Health.Status}}]' influxdb",
+        "[healthy]",
+    );
+
+    let anonymous = project.run_failing("curl -fsS 'http://127.0.0.1:8086/query?q=SHOW+DATABASES'");
+    assert!(anonymous.contains("401"), "{anonymous}");
+    project.run("echo 'cpu v=22.5' >/dev/udp/127.0.0.1/8089; echo 'servers.nas.load 33.5 -1' >/dev/tcp/127.0.0.1/2003");
+    project.wait_for(&influx("proxmox", "SELECT * FROM cpu"), "22.5");
+    project.wait_for(
+        &influx("truenas", "SELECT host, value FROM load"),
+        "nas  33.5",
+    );
+    project.run("docker exec influxdb influxd backup -portable /backup/nightly");
+
+    // A new container finds the data and the backup on the volumes, and does not run the script again.
+    project.run("docker-compose up -d --force-recreate");
+    project.wait_for(&influx("home", "SELECT * FROM week.seed"), "11.5");
+    project.run(&influx("scripted", "SHOW MEASUREMENTS"));
+    let files = project.run("docker exec influxdb find /backup/nightly -type f");
+    assert!(files.contains(".parquet"), "{files}");
+    let other_program = project
+        .run("docker-compose run --rm -T influxdb bash -c '/init-influxdb.sh && id influxdb'");
+    assert!(other_program.contains("uid=1500"), "{other_program}");
+
+    let slim = project
+        .run_failing("docker run --rm -e INFLUXDB_DB=home -v $PWD/init:/docker-entrypoint-initdb.d hyperbytedb-slim");
+    assert!(slim.contains("2.sh") && slim.contains("no shell"), "{slim}");
+    project.remove();
+}
+
+/// Mounts that the node cannot use as they are stop it with advice that works.
+fn check_advice_on_mounts(containers: &DockerRunner) {
+    let project = Project::new(containers, "");
+    let root_owned =
+        project.run_failing("docker run --rm -v $PWD/new:/var/lib/influxdb hyperbytedb");
+    assert!(root_owned.contains("user: \"0:0\""), "{root_owned}");
+
+    project.write(
+        "influxdb.conf",
+        &INFLUXDB_CONF.replace("/var/lib/influxdb", "/data"),
+    );
+    let options = "--user 0:0 -v $PWD/new:/data -v $PWD/influxdb.conf:/etc/influxdb/influxdb.conf";
+    let unused = project.run_failing(&format!("docker run --rm {options} hyperbytedb"));
+    project.write(
+        "variables",
+        &indented_lines(&unused, "INFLUXDB_").join("\n"),
+    );
+    project.run(&format!(
+        "docker run -d --name influxdb --env-file variables {options} hyperbytedb"
+    ));
+    project.wait_for(
+        "docker exec influxdb hyperbytedb health",
+        "ready for queries",
+    );
+    project.run("docker rm --force influxdb; ls -d new/meta/CURRENT new/wal/CURRENT new/data");
+}
+
+fn indented_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
+    let lines = message.lines().filter_map(|line| line.strip_prefix("    "));
+    lines.filter(|line| line.starts_with(prefix)).collect()
+}
+
+/// The old volume belongs to root, and is partly unreadable for the node.
+fn check_migration_of_old_volume(containers: &DockerRunner) {
+    let influxdb = InfluxDb::start().expect("InfluxDB");
+    influxdb.client().run("CREATE DATABASE old");
+    influxdb.client().write("old", "m v=44.5 1");
+    let files = influxdb.stop();
+    let compose_file = "
+services:
+  influxdb:
+    image: influxdb:1.8
+    container_name: influxdb
+    volumes: [./volume:/var/lib/influxdb]
+    env_file: variables
+";
+    let project = Project::new(containers, compose_file);
+    let files = files.path().display();
+    project.run(&format!(
+        "touch variables; mkdir volume; cp -a {files}/{{meta,data,wal}} volume"
+    ));
+    let message = project.run_failing("docker-compose run --rm -T influxdb");
+    let [command] = indented_lines(&message, "docker compose run")[..] else {
+        panic!("{message}");
+    };
+    project.run(
+        &command
+            .replace("docker compose run", "docker-compose run -T")
+            .replace("SERVICE", "influxdb"),
+    );
+    project.write(
+        "variables",
+        &indented_lines(&message, "HYPERBYTEDB__").join("\n"),
+    );
+    project.run("docker-compose up -d");
+    project.wait_for(
+        "docker exec influxdb influx -database old -execute 'SELECT v FROM m'",
+        "44.5",
+    );
+    project.remove();
+}
+
+pub fn check_in_place_of_influxdb(containers: &DockerRunner) {
+    check_typical_compose_file(containers);
+    check_advice_on_mounts(containers);
+    check_migration_of_old_volume(containers);
+}
