@@ -217,6 +217,8 @@ impl TemporaryNode {
         config.storage.disk_min_free_mb = limits.storage.disk_min_free_mb;
         config.server.bind_address = "127.0.0.1".to_string();
         config.server.port = 0;
+        // `migrate finish` waits for backfills, which start at the next check.
+        config.continuous_queries.run_interval = "200ms".to_string();
         let (config_path, log_path) = (scratch.join("node.toml"), scratch.join("node.log"));
         fs::write(&config_path, config.changed_to_toml())?;
         let log = File::create(&log_path)?;
