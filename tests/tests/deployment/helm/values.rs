@@ -163,13 +163,14 @@ fn check_text_stays_text(plane: &ControlPlane) {
         .map(|(port, text)| json!({"port": port, "database": text}))
         .collect();
     let all = SPECIAL_TEXTS.concat();
+    // Helm cannot send control characters to the API server, except escaped in a TOML file.
     let printable = all.replace(char::is_control, "");
     plane.release(
         &json!({
             "listeners": {"udp": listeners},
             "config": {"subscriptions": {"ca_path": all}},
             "podAnnotations": {"note": printable},
-            "backup": {"enabled": true, "s3Url": format!("s3://bucket/{all}")},
+            "backup": {"enabled": true, "s3Url": format!("s3://bucket/{printable}")},
         }),
         &[],
     );
@@ -191,7 +192,7 @@ fn check_text_stays_text(plane: &ControlPlane) {
     );
     let job = get("batch", &format!("cronjobs/{NAME}-backup"));
     let pod = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
-    let destination = format!("--to=s3://bucket/{}", all.replace('$', "$$"));
+    let destination = format!("--to=s3://bucket/{}", printable.replace('$', "$$"));
     assert!(
         items(&pod["containers"][0]["args"]).any(|word| *word == destination),
         "{pod}"
