@@ -159,6 +159,7 @@ fn check_typical_compose_file(containers: &DockerRunner) {
         &influx("truenas", "SELECT host, value FROM load"),
         "nas  33.5",
     );
+    project.run("docker exec influxdb influxd config -config /etc/influxdb/influxdb.conf");
     project.run("docker exec influxdb influxd backup -portable /backup/nightly");
 
     // A new container finds the data and the backup on the volumes, and does not run the script again.
