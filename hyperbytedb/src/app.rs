@@ -9,6 +9,7 @@ pub mod influxdb_volume;
 mod ingest;
 mod listeners;
 mod node_services;
+pub mod preflight;
 pub mod settings;
 mod stack;
 
@@ -75,11 +76,9 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
-    #[error("{section}: {reason}")]
-    Listener {
-        section: String,
-        reason: Box<dyn std::error::Error + Send + Sync>,
-    },
+    /// `key` names a listener's section, or a key in it.
+    #[error("{key}: {reason}")]
+    Listener { key: String, reason: String },
     #[error("cannot listen on {address}: {error}")]
     Listen {
         address: String,
@@ -134,7 +133,7 @@ impl App {
         }
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
         let servers = first_start::run(&config, &services, &http, servers).await?;
-        let listeners = ingest::bind_listeners(&config, statistics).await?;
+        let listeners = ingest::bind_listeners(&config, engine, statistics).await?;
         let backend = WriteBackend {
             engine: engine.clone(),
             schema_changer: components.schema_changer(),

@@ -24,7 +24,7 @@ use http_server::layers::VERSION;
 use observability::secrets::redact_url;
 
 use self::aliases::InfluxProgram;
-use crate::app::{App, AppError, influxdb_volume};
+use crate::app::{App, AppError, influxdb_volume, preflight};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -257,7 +257,8 @@ fn run_subcommand() -> ExitCode {
                     for warning in &warnings {
                         print(&format!("note: {warning}\n"));
                     }
-                    let problems = check::find_problems(&config, offline);
+                    let mut problems = check::find_problems(&config, offline);
+                    problems.extend(preflight::find_problems(&config));
                     if !problems.is_empty() {
                         let _failed = fail(&problems.join("\n"));
                         return ExitCode::from(EXIT_MISCONFIGURED);

@@ -1,5 +1,7 @@
 //! Binds the configured UDP, Graphite and collectd listeners.
 
+use std::fmt::Display;
+
 use config::{Config, ListenerKeys, ListenerSection};
 use http_server::server::raise_open_file_limit;
 use listener_formats::collectd::CollectdParser;
@@ -7,6 +9,8 @@ use listener_formats::{LineProtocolParser, Parser};
 use listeners::{Destination, Listener, ListenerSettings, TcpLimits};
 use points::Precision;
 use services::monitor::{ListenerProtocol, Statistics};
+use services::statements::check_name;
+use storage::Engine;
 
 use super::AppError;
 
@@ -17,6 +21,7 @@ const OPEN_FILES_DIVISOR: usize = 12;
 /// Binds every enabled listener.
 pub async fn bind_listeners(
     config: &Config,
+    engine: &Engine,
     statistics: &Statistics,
 ) -> Result<Vec<Listener>, AppError> {
     let graphite = config.graphite.iter();
@@ -24,10 +29,11 @@ pub async fn bind_listeners(
     let open_files = raise_open_file_limit() / OPEN_FILES_DIVISOR / tcp_listeners.count().max(1);
     let mut listeners = Vec::new();
     for (keys, section) in config.listeners() {
-        let parser = parser(config, section).map_err(|reason| AppError::Listener {
-            section: keys.path.clone(),
-            reason,
-        })?;
+        // Earlier releases let a listener create a database with any name.
+        if engine.write_target(keys.database).is_err() {
+            check_names(&keys)?;
+        }
+        let parser = parser(config, &keys, section)?;
         let settings = settings(&keys, section, open_files.max(1));
         let transport = settings.tcp.map_or("udp", |_| "tcp");
         let address = format!(
@@ -40,18 +46,44 @@ pub async fn bind_listeners(
     Ok(listeners)
 }
 
-fn parser(
+/// Rejects a database or policy that statements could not create, and a restore could therefore not bring back.
+pub(super) fn check_names(keys: &ListenerKeys<'_>) -> Result<(), AppError> {
+    for (key, name) in [
+        ("database", keys.database),
+        ("retention_policy", keys.retention_policy),
+    ] {
+        if !name.is_empty() && check_name(name).is_err() {
+            return Err(AppError::Listener {
+                key: format!("{}.{key}", keys.path),
+                reason: format!(
+                    "{name:?} is an invalid name; it must not contain a slash or a backslash"
+                ),
+            });
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn parser(
     config: &Config,
+    keys: &ListenerKeys<'_>,
     section: ListenerSection<'_>,
-) -> Result<Box<dyn Parser>, Box<dyn std::error::Error + Send + Sync>> {
+) -> Result<Box<dyn Parser>, AppError> {
+    let invalid = |reason: &dyn Display| AppError::Listener {
+        key: keys.path.clone(),
+        reason: reason.to_string(),
+    };
     Ok(match section {
         ListenerSection::Udp(udp) => Box::new(LineProtocolParser {
-            precision: Precision::parse(&udp.precision)?,
+            precision: Precision::parse(&udp.precision).map_err(|error| invalid(&error))?,
             allow_unsigned: config.write.unsigned_integers,
         }),
-        ListenerSection::Graphite(graphite) => Box::new(graphite.parser()?),
+        ListenerSection::Graphite(graphite) => {
+            Box::new(graphite.parser().map_err(|error| invalid(&error))?)
+        }
         ListenerSection::Collectd(collectd) => {
-            Box::new(CollectdParser::open(&collectd.options()?)?)
+            let options = collectd.options().map_err(|error| invalid(&error))?;
+            Box::new(CollectdParser::open(&options).map_err(|error| invalid(&error))?)
         }
     })
 }

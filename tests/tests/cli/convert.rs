@@ -67,3 +67,49 @@ fn text_in_a_variable_stays_text_whatever_it_looks_like() {
         }
     }
 }
+
+#[test]
+fn config_check_names_listener_settings_that_fail_or_have_no_effect() {
+    let listener = "enabled = true\nbind_address = '127.0.0.1:0'";
+    let same_address = "[[udp]]\nenabled = true\n[[udp]]\nenabled = true";
+    let socket = "[server]\nunix_socket_enabled = true\nunix_socket_group";
+    let log = "[logging]\naccess_log_path = 'missing/log'";
+    for (toml, is_valid, message) in [
+        (
+            format!("[udp]\n{listener}\ndatabase = 'a/b'"),
+            false,
+            "udp.database",
+        ),
+        (
+            format!("[graphite]\n{listener}\ntags = ['time=x']"),
+            false,
+            "graphite.tags",
+        ),
+        (
+            format!("[collectd]\n{listener}\ntypesdb = 'missing'"),
+            false,
+            "typesdb",
+        ),
+        (same_address.to_string(), false, "udp.1.bind_address"),
+        (
+            format!("{socket} = 'no such group'"),
+            false,
+            "does not exist",
+        ),
+        (format!("{socket} = 0"), true, "the group cannot connect"),
+        (
+            format!("{log}\naccess_log = true"),
+            false,
+            "logging.access_log_path",
+        ),
+        (log.to_string(), true, "has no effect"),
+    ] {
+        let sandbox = Sandbox::new();
+        fs::write(sandbox.path().join("check.toml"), &toml).unwrap();
+        let mut check = sandbox.command(&["config", "check", "--config", "check.toml"]);
+        let checked = check.output().unwrap();
+        let output = String::from_utf8([checked.stdout, checked.stderr].concat()).unwrap();
+        assert_eq!(checked.status.success(), is_valid, "{toml}: {output}");
+        assert!(output.contains(message), "{toml}: {output}");
+    }
+}

@@ -106,6 +106,18 @@ fn listener_of_influxdb_without_address_binds_where_http_does() {
     }
 }
 
+#[test]
+fn database_name_that_a_restore_would_reject_prevents_the_start() {
+    let sandbox = graphite_sandbox().with("graphite", "database", "'db/policy'");
+    let exit = sandbox.run_until_exit();
+    assert!(!exit.status.success());
+    assert!(
+        exit.output.contains("graphite.database: "),
+        "{}",
+        exit.output
+    );
+}
+
 /// Connections overwrite their own points in random pieces, while the node is stopped and started.
 #[test]
 fn last_value_of_every_line_sent_before_a_shutdown_is_stored() {

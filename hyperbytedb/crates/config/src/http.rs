@@ -75,3 +75,28 @@ pub fn check_http(config: &Config, check: &mut impl FnMut(bool, String)) {
         );
     }
 }
+
+/// A warning for each key that has no effect without another one.
+pub fn ineffective_key_warnings(config: &Config) -> Vec<String> {
+    const GROUP_MAY_WRITE: u32 = 0o020;
+    let (server, logging) = (&config.server, &config.logging);
+    let excludes_group = server
+        .unix_socket_mode()
+        .is_some_and(|mode| mode & GROUP_MAY_WRITE == 0);
+    let warnings = [
+        (
+            !logging.access_log && !logging.access_log_path.is_empty(),
+            "logging.access_log_path: has no effect without logging.access_log = true",
+        ),
+        (
+            !logging.access_log && !logging.access_log_status_filters.is_empty(),
+            "logging.access_log_status_filters: has no effect without logging.access_log = true",
+        ),
+        (
+            !server.unix_socket_group.is_empty() && excludes_group,
+            "server.unix_socket_group: the group cannot connect; set server.unix_socket_permissions = \"0660\"",
+        ),
+    ];
+    let applicable = warnings.into_iter().filter(|(applies, _)| *applies);
+    applicable.map(|(_, warning)| warning.to_string()).collect()
+}

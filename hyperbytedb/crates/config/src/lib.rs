@@ -101,6 +101,7 @@ pub fn load_with_warnings(
     let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
     let mut errors = Vec::new();
     warnings.extend(influxdb.warnings(&config));
+    warnings.extend(http::ineffective_key_warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));
     if errors.is_empty() {

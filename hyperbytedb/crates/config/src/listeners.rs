@@ -1,5 +1,6 @@
 //! The keys of the UDP, Graphite and collectd listeners.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -239,6 +240,10 @@ impl Graphite {
                 (1..=16 << 20).contains(&self.max_line_bytes),
                 "max_line_bytes: must be 1 to 16777216".into(),
             ),
+            (
+                !self.tags.iter().any(|tag| tag.starts_with("time=")),
+                "tags: a tag cannot be named time".into(),
+            ),
         ]);
         // Each list is checked alone, so that the error names the right key.
         for (key, tags, templates) in [
@@ -277,8 +282,17 @@ fn failed_checks<const N: usize>(checks: [(bool, String); N]) -> Vec<String> {
 
 /// Reports invalid values. Disabled sections are not checked, because InfluxDB's files often have unfinished ones.
 pub fn check_listeners(config: &Config, check: &mut impl FnMut(bool, String)) {
+    let mut sockets = BTreeMap::new();
     for (keys, section) in config.listeners() {
         let mut errors = keys.errors();
+        let uses_tcp =
+            matches!(section, ListenerSection::Graphite(graphite) if graphite.uses_tcp());
+        if let Ok(address) = keys.bind_address.parse::<SocketAddr>()
+            && address.port() != 0
+            && let Some(other) = sockets.insert((uses_tcp, address), keys.path.clone())
+        {
+            errors.push(format!("bind_address: is the same as {other}.bind_address"));
+        }
         match section {
             ListenerSection::Udp(udp) => {
                 let error = Precision::parse(&udp.precision).err();

@@ -100,7 +100,10 @@ fn repeated_sections_get_their_own_defaults_and_round_trip() {
         [("udp.1".into(), "udp"), ("graphite".into(), "graphite")]
     );
     assert_eq!(load_text(&config.to_toml()).unwrap(), config);
-    assert_eq!(load_text(&config.changed_to_toml()).unwrap().udp, config.udp);
+    assert_eq!(
+        load_text(&config.changed_to_toml()).unwrap().udp,
+        config.udp
+    );
 }
 
 #[test]

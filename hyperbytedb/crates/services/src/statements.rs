@@ -21,6 +21,7 @@ mod stream;
 mod subscriptions;
 mod users;
 
+pub use names::check_name;
 pub use self::sql::{EngineReaper, SqlRequest, SqlResponse, SqlService};
 pub use error::StatementError;
 pub use query_thread::spawn as spawn_query;

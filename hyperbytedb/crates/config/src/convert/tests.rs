@@ -1,4 +1,3 @@
-
 use super::rules::ValueConversion::*;
 use super::*;
 
@@ -75,6 +74,10 @@ fn parses_values_like_influxdb() {
         "cache_max_memory_mb = 1024"
     );
     assert_eq!(convert_one("data", "cache-max-memory-size", "0"), "");
+    for (duration, expected) in [("0s", ""), ("1m2.5s", "batch_timeout = \"62500ms\"")] {
+        let converted = convert_one("udp", "batch-timeout", &format!("{duration:?}"));
+        assert_eq!(converted, expected);
+    }
     assert_eq!(convert_one("data", "engine", "\"tsm1\""), "");
     assert_eq!(
         convert_one("coordinator", "query-timeout", "30000000000"),

@@ -54,14 +54,7 @@ pub fn convert_key(
         Value::String(_) if matches!(conversion, Unchanged | Limit | Negated) => coerce(key, value),
         _ => value.clone(),
     };
-    // Zero needs no unit.
-    let is_zero = value.as_integer() == Some(0) || value.as_str() == Some("0");
-    let duration = || {
-        // A bare number means nanoseconds.
-        let number = value.as_integer().or_else(|| value.as_str()?.parse().ok());
-        let nanoseconds = number.or_else(|| influxql::parse_duration(value.as_str()?).ok())?;
-        Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?))
-    };
+    let duration = || parse_duration(value);
     let in_units =
         |duration: Duration, unit: u128| i64::try_from(duration.as_nanos().div_ceil(unit)).ok();
     let converted: Option<Value> = match conversion {
@@ -75,7 +68,7 @@ pub fn convert_key(
             0 => UNLIMITED_BODY_BYTES.into(),
             bytes => bytes.into(),
         }),
-        DurationText if is_zero => return true,
+        DurationText if duration() == Some(Duration::ZERO) => return true,
         DurationText => duration().and_then(|duration| {
             let nanoseconds = i64::try_from(duration.as_nanos()).ok()?;
             Some(influxql::format_duration(nanoseconds).into())
@@ -128,6 +121,28 @@ pub fn convert_key(
         set_key(settings, key, converted);
     }
     is_valid
+}
+
+/// Parses a duration as Go does, such as `1m2.5s`. A bare number means nanoseconds.
+fn parse_duration(value: &Value) -> Option<Duration> {
+    if let Some(nanoseconds) = value.as_integer().or_else(|| value.as_str()?.parse().ok()) {
+        return Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?));
+    }
+    let is_numeric = |character: char| character.is_ascii_digit() || character == '.';
+    let mut rest = value.as_str().filter(|text| !text.is_empty())?;
+    let mut total = Duration::ZERO;
+    while !rest.is_empty() {
+        let (number, tail) = rest.split_at(rest.find(|character| !is_numeric(character))?);
+        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
+        let unit_ns = match unit {
+            "us" | "µs" => 1000,
+            unit => influxql::parse_duration(&format!("1{unit}")).ok()?,
+        };
+        let nanoseconds = number.parse::<f64>().ok()? * unit_ns as f64;
+        total = total.checked_add(Duration::from_nanos(nanoseconds.round() as u64))?;
+        rest = tail;
+    }
+    Some(total)
 }
 
 /// Accepts a list, or the comma-separated text of an environment variable.

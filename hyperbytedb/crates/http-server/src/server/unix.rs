@@ -83,8 +83,11 @@ impl Drop for SocketFile {
     }
 }
 
-/// A number needs no entry in the group database, since a container often shares a group only by its id.
-fn resolve_group(group: &str) -> io::Result<Option<u32>> {
+/// The id of a group that is given by its name or number; `None` for empty text.
+///
+/// # Errors
+/// When there is no such group.
+pub fn resolve_group(group: &str) -> io::Result<Option<u32>> {
     if group.is_empty() {
         return Ok(None);
     }

@@ -1,0 +1,44 @@
+//! The part of `hyperbytedb config check` that concerns listeners. It binds nothing, since the node may be running.
+
+use std::path::Path;
+
+use config::Config;
+use http_server::server::resolve_group;
+use rustix::fs::{Access, access};
+
+use super::ingest;
+
+/// One message for each problem that would prevent the start.
+#[must_use]
+pub fn find_problems(config: &Config) -> Vec<String> {
+    let mut problems = Vec::new();
+    for (keys, section) in config.listeners() {
+        let names = ingest::check_names(&keys);
+        let errors = [names.err(), ingest::parser(config, &keys, section).err()];
+        problems.extend(errors.iter().flatten().map(ToString::to_string));
+    }
+    let (server, logging) = (&config.server, &config.logging);
+    if server.unix_socket_enabled
+        && let Err(error) = resolve_group(&server.unix_socket_group)
+    {
+        problems.push(error.to_string());
+    }
+    let log_path = &logging.access_log_path;
+    if logging.access_log
+        && !log_path.is_empty()
+        && let Err(error) = check_writable(Path::new(log_path))
+    {
+        problems.push(format!("logging.access_log_path: {log_path}: {error}"));
+    }
+    problems
+}
+
+/// Checks that a file could be written or created, without creating it.
+fn check_writable(file: &Path) -> std::io::Result<()> {
+    let file = std::path::absolute(file)?;
+    if file.is_dir() {
+        return Err(std::io::ErrorKind::IsADirectory.into());
+    }
+    let directory = file.parent().filter(|_| !file.exists());
+    Ok(access(directory.unwrap_or(&file), Access::WRITE_OK)?)
+}
