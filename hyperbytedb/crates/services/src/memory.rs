@@ -3,5 +3,7 @@
 mod allocator;
 mod watchdog;
 
-pub use allocator::{MemoryPurger, restart_with_low_memory_allocator};
+pub use allocator::{
+    LOW_MEMORY_THREAD_KEEP_ALIVE, MemoryPurger, restart_with_low_memory_allocator,
+};
 pub use watchdog::MemoryWatchdog;

@@ -151,7 +151,13 @@ impl Load {
     fn query(&self, statement: &str) -> Vec<Value> {
         increment(&self.dashboard_queries);
         wait::until(statement, RETRY_TIMEOUT, || {
-            let mut response = self.client.try_query(DATABASE, statement).unwrap().json();
+            let Ok(reply) = self.client.try_query(DATABASE, statement) else {
+                // The node aborts the response of a stopped query if its client is behind. It must still be alive.
+                assert_eq!(self.client.get("/ping").status, 204);
+                increment(&self.retried_queries);
+                return None;
+            };
+            let mut response = reply.json();
             let result = response["results"][0].take();
             if let Some(error) = result["error"].as_str() {
                 assert!(error.contains(LOW_MEMORY), "{statement}: {error}");

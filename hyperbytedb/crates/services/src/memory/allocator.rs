@@ -24,6 +24,10 @@ const LOW_MEMORY_VARIABLES: [(&str, &str); 3] = [
     ("MALLOC_MMAP_THRESHOLD_", "131072"),
 ];
 
+/// How long an idle thread of the blocking pool lives on a small machine. mimalloc cannot release what a thread has
+/// allocated and another has freed until the first thread allocates again or ends, which ties up several MiB per thread.
+pub const LOW_MEMORY_THREAD_KEEP_ALIVE: Duration = Duration::from_millis(10);
+
 /// Replaces the process with the same program, run with allocators that keep no memory in reserve. The process id and
 /// the arguments stay the same. Call this before any thread starts or any file is opened.
 ///

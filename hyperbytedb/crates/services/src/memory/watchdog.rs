@@ -11,8 +11,8 @@ use daemon::worker::Worker;
 use crate::monitor::statistics::process_status_bytes;
 use crate::statements::QueryService;
 
-/// The least memory that is kept free for the program's code, the kernel and the time that a query needs to stop.
-const MIN_RESERVE_BYTES: u64 = 80 << 20;
+/// The least memory that is kept free for the program's code, a burst of writes and the time that a query needs to stop.
+const MIN_RESERVE_BYTES: u64 = 96 << 20;
 /// About the rate at which a process can take new memory from the system.
 const GROWTH_BYTES_PER_MS: u64 = 1 << 20;
 /// Long enough for a stopped query to free its memory, so that the next one is not stopped needlessly.
@@ -31,7 +31,7 @@ pub struct MemoryWatchdog {
 impl MemoryWatchdog {
     #[must_use]
     pub fn new(queries: QueryService, machine_bytes: u64) -> Self {
-        let reserve = (machine_bytes / 8).max(MIN_RESERVE_BYTES.min(machine_bytes / 3));
+        let reserve = (machine_bytes / 8).max(MIN_RESERVE_BYTES.min(machine_bytes / 8 * 3));
         Self {
             queries,
             threshold_bytes: machine_bytes - reserve,
