@@ -326,6 +326,10 @@ impl<'a> RequestExecution<'a> {
         for chunk in output.into_chunks() {
             long_work::yield_if_due();
             match self.permit.verify(&self.service.engine).and(chunk) {
+                Ok(_) if self.stream.is_abandoned() => {
+                    error = Some(self.error_message(&QueryError::Killed));
+                    break;
+                }
                 Ok(chunk) => {
                     if let Some(chunk) = self.row_limit.admit(chunk) {
                         self.outcome.rows += chunk.rows() as u64;

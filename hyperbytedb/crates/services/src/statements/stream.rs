@@ -32,6 +32,7 @@ pub struct ResultStream {
     pub cancelled: Arc<AtomicBool>,
     /// `None` if the whole response is buffered.
     sender: Option<mpsc::Sender<ResponseChunk>>,
+    is_abandoned: bool,
     /// The limit of a buffered response in bytes.
     max_bytes: usize,
     /// A client that reads nothing for this long is treated as disconnected.
@@ -55,6 +56,7 @@ impl ResultStream {
             buffer: Vec::with_capacity(4096),
             cancelled,
             sender: Some(sender),
+            is_abandoned: false,
             max_bytes: usize::MAX,
             client_timeout,
             wait_time: Duration::ZERO,
@@ -77,6 +79,7 @@ impl ResultStream {
             buffer: Vec::with_capacity(4096),
             cancelled,
             sender: None,
+            is_abandoned: false,
             max_bytes,
             client_timeout: Duration::MAX,
             wait_time: Duration::ZERO,
@@ -110,8 +113,14 @@ impl ResultStream {
         std::mem::take(&mut self.wait_time)
     }
 
+    /// Returns true if a chunk was lost, so that nothing more is sent.
+    #[must_use]
+    pub fn is_abandoned(&self) -> bool {
+        self.is_abandoned
+    }
+
     fn send(&mut self, chunk: ResponseChunk) {
-        let Some(sender) = self.sender.clone() else {
+        let Some(sender) = self.sender.clone().filter(|_| !self.is_abandoned) else {
             return;
         };
         let Err(mpsc::error::TrySendError::Full(chunk)) = sender.try_send(chunk) else {
@@ -132,7 +141,8 @@ impl ResultStream {
         started: Instant,
     ) {
         let runtime = Handle::current();
-        while !self.cancelled.load(Ordering::Relaxed) {
+        // Even a cancelled query waits once, so that a client that keeps reading gets the error message.
+        loop {
             let reservation =
                 async { tokio::time::timeout(CANCEL_POLL_INTERVAL, sender.reserve()).await };
             match runtime.block_on(reservation) {
@@ -143,6 +153,11 @@ impl ResultStream {
                 Ok(Err(_closed)) => self.cancel(),
                 Err(_elapsed) if started.elapsed() > self.client_timeout => self.cancel(),
                 Err(_elapsed) => self.permit.iter_mut().for_each(QueryPermit::pause),
+            }
+            if self.cancelled.load(Ordering::Relaxed) {
+                // The chunk is lost. If later ones were sent, the response would look complete.
+                self.is_abandoned = true;
+                return;
             }
         }
     }
@@ -237,6 +252,22 @@ mod tests {
         let send_task = tokio::spawn(send_twice(stream));
         cancelled.store(true, Ordering::Relaxed);
         assert!(send_task.await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn response_stays_incomplete_after_a_lost_chunk() {
+        let (mut stream, mut receiver) = new_stream(Duration::MAX);
+        stream.cancel();
+        let send_task = tokio::task::spawn_blocking(move || {
+            for _ in 0..2 {
+                stream.buffer.push(1);
+                stream.send_if(true);
+            }
+            assert!(receiver.try_recv().is_ok());
+            stream.finish();
+            assert!(receiver.try_recv().is_err());
+        });
+        send_task.await.unwrap();
     }
 
     #[tokio::test]
