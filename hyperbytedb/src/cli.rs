@@ -310,9 +310,11 @@ fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) ->
     for directory in [&storage.data_dir, &storage.wal_dir, &storage.meta_dir] {
         make_private(Path::new(directory));
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    if is_small {
+        runtime.thread_keep_alive(services::memory::LOW_MEMORY_THREAD_KEEP_ALIVE);
+    }
+    let runtime = runtime.enable_all().build();
     let runtime = match runtime {
         Ok(runtime) => runtime,
         Err(error) => return fail(&error),
