@@ -95,7 +95,9 @@ pub fn check_head(
             write::check(parameters, identity, engine).map(|_| ())
         }
         RouteAction::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
-        RouteAction::WriteV3 => v3::check(parameters, identity, engine).map(|_| ()),
+        RouteAction::WriteV3 => {
+            v3::check(parameters, &request.headers, identity, engine).map(|_| ())
+        }
         RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
         RouteAction::DeleteV2 => delete::check(parameters, identity, engine).map(|_| ()),
         RouteAction::PrometheusWrite => {

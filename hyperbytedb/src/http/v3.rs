@@ -2,15 +2,16 @@
 
 use auth::{AuthError, Identity};
 use http_server::layers::Authorize;
+use hyper::HeaderMap;
 use points::line_protocol::{LineError, Precision};
 use query::error::QueryError;
 use replication::ConsistencyLevel;
 use serde_json::{Value, json};
 use services::statements::QueryService;
 use services::write::{
-    BodyFormat, RejectedLines, V3Options, WriteError, WriteRequest, WriteService,
+    BodyFormat, Consistency, RejectedLines, V3Options, WriteError, WriteRequest, WriteService,
 };
-use storage::{Engine, OldNamePolicy, WriteOrigin};
+use storage::{Engine, OldNamePolicy, StorageError, WriteOrigin};
 use tower::ServiceExt;
 
 use super::common::error::HttpError;
@@ -18,6 +19,7 @@ use super::common::format::ResponseFormat;
 use super::common::request::{HttpRequest, RequestParameters};
 use super::common::response::{HttpResponse, no_content};
 use super::common::target::RequestTarget;
+use super::v1::write::{IMPORT_HEADER, authorize_target, delivered_by, parse_forward_param};
 
 /// How much of a rejected line an error quotes, as in InfluxDB 3.
 const QUOTED_LINE_BYTES: usize = 20;
@@ -27,6 +29,8 @@ pub struct WriteParameters {
     target: RequestTarget,
     creates_database: bool,
     precision: Precision,
+    consistency: ConsistencyLevel,
+    old_names: OldNamePolicy,
     options: V3Options,
 }
 
@@ -39,19 +43,25 @@ pub struct WriteParameters {
 /// When a parameter is invalid, or the user may not write to the database or create it.
 pub fn check(
     parameters: &RequestParameters,
+    headers: &HeaderMap,
     identity: &Identity,
     engine: &Engine,
 ) -> Result<WriteParameters, HttpError> {
-    // InfluxDB 3 has no retention policies. It knows `database/policy` as the name of a database.
-    let name = parameters.get("db").ok_or(WriteError::DatabaseRequired)?;
-    let requested = RequestTarget::from_bucket_name(name)?;
-    let (target, creates_database) = match requested.clone().authorize_write(identity, engine) {
-        Err(error) if error.is_database_not_found() => {
-            check_may_create(identity, &requested.database)?;
-            (requested, true)
-        }
-        target => (target?, false),
-    };
+    let requested = parse_target(parameters)?;
+    let (target, creates_database) =
+        match authorize_target(requested.clone(), parameters, identity, engine) {
+            Err(error) if error.is_database_not_found() => {
+                check_may_create(identity, &requested.database)?;
+                check_new_database_has_policy(&requested)?;
+                (requested, true)
+            }
+            target => (target?, false),
+        };
+    if headers.contains_key(IMPORT_HEADER) || parameters.get("migration_run").is_some() {
+        return Err(HttpError::Parameter(format!(
+            "this route supports neither the header {IMPORT_HEADER} nor migration_run: send imports to /write"
+        )));
+    }
     let precision = parse_precision(parameters.get("precision").unwrap_or("auto"))?;
     // Durability is the operator's choice (`wal.sync`), so a valid `no_sync` changes nothing.
     parameters.flag("no_sync")?;
@@ -60,11 +70,38 @@ pub fn check(
         target,
         creates_database,
         precision: precision.unwrap_or(Precision::Nanosecond),
+        consistency: Consistency::parse(parameters.get("consistency").unwrap_or_default())?,
+        old_names: parse_forward_param(parameters)?,
         options: V3Options {
             infer_precision: precision.is_none(),
             accept_partial: parameters.flag("accept_partial")? || is_partial_unset,
         },
     })
+}
+
+/// InfluxDB 3 has no retention policies. It knows `database/policy` as the name of a database. `rp` works too.
+fn parse_target(parameters: &RequestParameters) -> Result<RequestTarget, HttpError> {
+    let name = parameters.get("db").ok_or(WriteError::DatabaseRequired)?;
+    let mut target = RequestTarget::from_bucket_name(name)?;
+    if let Some(rp) = parameters.get("rp")
+        && *target.policy.get_or_insert_with(|| rp.to_string()) != rp
+    {
+        return Err(HttpError::Parameter(format!(
+            "db {name:?} and rp {rp:?} name different retention policies: remove one"
+        )));
+    }
+    Ok(target)
+}
+
+/// A write that is bound to fail must not leave a database behind. The error is the one for an existing database, on
+/// which clients keep their batch.
+fn check_new_database_has_policy(target: &RequestTarget) -> Result<(), WriteError> {
+    match &target.policy {
+        Some(policy) if policy != "autogen" => {
+            Err(StorageError::PolicyNotFound(policy.clone()).into())
+        }
+        _ => Ok(()),
+    }
 }
 
 fn check_may_create(identity: &Identity, database: &str) -> Result<(), HttpError> {
@@ -103,7 +140,12 @@ pub async fn write(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let parameters = check(&request.parameters, &request.identity, engine)?;
+    let parameters = check(
+        &request.parameters,
+        &request.headers,
+        &request.identity,
+        engine,
+    )?;
     let body = request.decompressed_body().await?;
     let RequestTarget { database, policy } = parameters.target;
     if parameters.creates_database {
@@ -111,14 +153,18 @@ pub async fn write(
     }
     let write = service.oneshot(WriteRequest {
         identity: request.identity.clone(),
-        origin: WriteOrigin::Local,
-        delivered_by: String::new(),
+        origin: if request.replicated {
+            WriteOrigin::Forwarded
+        } else {
+            WriteOrigin::Local
+        },
+        delivered_by: delivered_by(&request.headers),
         database,
         policy,
-        old_names: OldNamePolicy::Forward,
+        old_names: parameters.old_names,
         migrated: None,
         precision: parameters.precision,
-        consistency: ConsistencyLevel::Configured,
+        consistency: parameters.consistency,
         format: BodyFormat::LineProtocolV3(parameters.options),
         body: body.clone(),
     });

@@ -84,12 +84,27 @@ fn invalid_parameters_are_rejected_before_a_database_is_created() {
         ("db=db&precision=h", "invalid precision"),
         ("db=db&accept_partial=no", "accept_partial must be"),
         ("db=db&no_sync=1", "no_sync must be"),
+        ("db=db&consistency=most", "invalid consistency"),
+        ("db=db&forward=no", "for forward"),
+        ("db=db&migration_run=1", "migration_run"),
+        ("db=db/a&rp=b", "different retention policies"),
         ("db=a%0Ab", "invalid name"),
     ] {
         let reply = write(node.client(), parameters, "m v=1");
         assert_eq!(reply.status, 400, "{parameters}");
         assert!(reply.text().contains(cause), "{}", reply.text());
     }
+    for parameters in ["db=db/week", "db=db&rp=week"] {
+        let text = write(node.client(), parameters, "m v=1").text();
+        assert!(text.contains("retention policy not found: week"), "{text}");
+    }
+    let (target, import) = ("/api/v3/write_lp?db=db", [("X-Hyperbytedb-Import", "1")]);
+    let reply = node
+        .client()
+        .send("POST", target, &import, "m v=1")
+        .unwrap();
+    assert_eq!(reply.status, 400);
+    assert!(reply.text().contains("x-hyperbytedb-import"));
     assert!(node.client().rows("", "SHOW DATABASES").is_empty());
 }
 
@@ -188,4 +203,41 @@ fn only_an_admin_creates_a_database_and_others_get_a_status_that_keeps_their_bat
     assert!(run("SELECT v FROM db.week.m").contains("values"));
     run("DROP DATABASE db");
     assert_eq!(status("db", "agent:secret"), 403);
+}
+
+#[test]
+fn rp_and_forward_take_effect() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    assert_written(&write(client, "db=old/autogen", "m v=1"));
+    client.run("CREATE RETENTION POLICY week ON old DURATION 1w REPLICATION 1");
+    client.run("ALTER DATABASE old RENAME TO db");
+    assert_eq!(
+        write(client, "db=old&rp=week&forward=false", "m v=2").status,
+        409
+    );
+    assert_written(&write(client, "db=old&rp=week&consistency=all", "m v=3"));
+    let rows = client.rows("db", "SELECT v FROM week.m");
+    assert_eq!((rows.len(), &rows[0][1]), (1, &json!(3)));
+}
+
+#[test]
+fn partial_write_accounts_for_every_rejected_line() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db WITH DURATION 1h");
+    let lines = "c value=1i\nc value=1\nold v=1 5\nold v=1 6\n".to_string() + &"x\n".repeat(5000);
+    let body = write(client, "db=db", &lines).json();
+    let entries = body["data"].as_array().unwrap().iter();
+    let messages: Vec<_> = entries
+        .map(|entry| entry["error_message"].as_str().unwrap())
+        .collect();
+    assert!(messages.contains(&"points beyond retention policy dropped=2"));
+    let counts = messages.iter().map(|message| {
+        let count = message.rsplit_once("dropped=");
+        count.map_or(1, |(_, count)| count.parse::<usize>().unwrap())
+    });
+    assert_eq!(counts.sum::<usize>(), 5003);
 }

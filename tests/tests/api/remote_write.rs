@@ -19,9 +19,10 @@ const V2_HEADERS: [(&str, &str); 3] = [
 const STALE_MARKER: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
 /// The symbols of all version 2.0 requests, and labels that refer to them.
-const SYMBOLS: [&str; 7] = ["", "__name__", "up", "text", "job", "a", "b"];
+const SYMBOLS: [&str; 8] = ["", "__name__", "up", "text", "job", "a", "b", "time"];
 const UP: &[u8] = &[1, 2, 4, 5];
 const TEXT: &[u8] = &[1, 3];
+const WITH_TIME: &[u8] = &[1, 2, 7, 5];
 const INVALID_LABELS: [&[u8]; 3] = [&[1, 2, 4, 5, 4, 6], &[0, 5, 1, 2], &[]];
 
 fn varint(mut number: u64) -> Vec<u8> {
@@ -119,7 +120,7 @@ fn v2_status_and_counts_match_what_is_stored() {
                 0 => (UP, sample(f64::NAN, time_ms), "NaN"),
                 1 => (UP, sample(f64::NEG_INFINITY, time_ms), "infinity"),
                 2 => (UP, sample(1.0, u64::MAX / 4), "2262"),
-                3 => (UP, sample(1.0, 1), "partial write"),
+                3 => (UP, sample(1.0, 1), "beyond retention policy"),
                 4 => (TEXT, sample(1.0, now_ms), "field type conflict"),
                 5 => (UP, histogram(1.0), "native histogram"),
                 6 => (UP, exemplar(), "exemplar"),
@@ -128,6 +129,7 @@ fn v2_status_and_counts_match_what_is_stored() {
                     stale_samples += 1;
                     (UP, sample(STALE_MARKER, time_ms), "")
                 }
+                13 => (WITH_TIME, sample(1.0, time_ms), "named time"),
                 12 => {
                     stale_histograms += 1;
                     (UP, histogram(STALE_MARKER), "")
@@ -232,4 +234,55 @@ fn v1_accepts_careless_headers_and_skips_nan_as_influxdb_does() {
         assert_eq!(reply.status, 204, "{headers:?}: {}", reply.text());
         assert_eq!(stored_samples(client), number + 1);
     }
+}
+
+#[test]
+fn v2_error_counts_each_cause_separately() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db WITH DURATION 30d");
+    let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
+    client.write("db", &format!("text value=\"s\" {now_ms}000000"));
+    let body = v2_body(&[
+        (TEXT, sample(1.0, now_ms).repeat(2)),
+        (UP, sample(1.0, 1).repeat(3)),
+        (WITH_TIME, sample(1.0, now_ms).repeat(4)),
+    ]);
+    let text = post(client, &V2_HEADERS, &body).text();
+    for cause in [
+        "2 sample(s): field type",
+        "3 sample(s): points beyond",
+        "4 sample(s), such as",
+    ] {
+        assert!(text.contains(cause), "{text}");
+    }
+}
+
+#[test]
+fn v1_drops_samples_with_a_time_label_as_a_partial_write() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let label = |name: &[u8], value: &[u8]| {
+        bytes_field(1, &[bytes_field(1, name), bytes_field(2, value)].concat())
+    };
+    // A label with an empty value does not exist.
+    let series = [&b"a"[..], b""].map(|time| {
+        let fields = [
+            label(b"__name__", b"up"),
+            label(b"time", time),
+            sample(1.0, 1),
+            sample(1.0, 2),
+        ];
+        bytes_field(1, &fields.concat())
+    });
+    let reply = post(client, &[], &snappy(&series.concat()));
+    let error = r#"partial write: invalid tag key: input tag "time" on measurement "up" is invalid dropped=2"#;
+    assert_eq!(
+        (reply.status, reply.json()),
+        (400, json!({ "error": error }))
+    );
+    assert_eq!(stored_samples(client), 2);
 }

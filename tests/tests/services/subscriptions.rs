@@ -196,3 +196,32 @@ fn dead_destinations_share_queue_memory() {
     let growth = node.resident_bytes().saturating_sub(before);
     assert!(growth < 40 << 20, "{growth} bytes");
 }
+
+#[test]
+fn partial_write_at_a_destination_loses_only_the_rejected_points() {
+    let influxdb = match InfluxDb::start() {
+        Ok(influxdb) => influxdb,
+        Err(reason) => return tools::cannot_run("subscriptions", &reason),
+    };
+    let sandboxes = [Sandbox::new(), Sandbox::new()];
+    let (node, receiver) = (sandboxes[0].start(), sandboxes[1].start());
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    for destination in [influxdb.client(), receiver.client()] {
+        destination.run("CREATE DATABASE d");
+        destination.write("d", "conflict v=1i 1");
+    }
+    subscribe(
+        client,
+        "s",
+        "ALL",
+        &[influxdb.client().url(), receiver.url()],
+    );
+    let lines: Vec<_> = (0..99).map(|time| format!("m v=1 {time}")).collect();
+    client.write("d", &format!("conflict v=1.5 2\n{}", lines.join("\n")));
+    wait::until("both losses are logged", TIMEOUT, || {
+        (logged_losses(&sandboxes[0]) >= 2).then_some(())
+    });
+    assert_eq!(logged_losses(&sandboxes[0]), 2);
+    assert_eq!(subscriber_counter(client, "pointsWritten"), 198);
+}

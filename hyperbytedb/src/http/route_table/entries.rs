@@ -137,6 +137,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `precision` | `second`, `millisecond`, `microsecond`, `nanosecond` or `auto` (the default). `auto` reads each \
         timestamp in the coarsest of these units that gives a time between the years 1811 and 2128. |\n\
         | `accept_partial=false` | Writes nothing if any line is invalid. |\n\
+        | `rp`, `consistency`, `forward` | As for [`/write`](#write). A write that names a policy other than `autogen` \
+        does not create a database. Imports (`X-Hyperbytedb-Import`, `migration_run`) get 400. |\n\
         | `no_sync` | No effect: the node's configuration decides when the WAL is synced. |\n\n\
         If lines are rejected, the status is 400, and `data` in the body lists up to 1,000 of them with \
         `line_number`, `error_message` and the first 20 bytes as `original_line`. `error` is `partial write of line \
@@ -144,7 +146,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `accept_partial=false` prevented that; `data` is then the first error alone.\n\n\
         `accept_partial=false` covers only what is wrong with a line itself. A point that conflicts with the type of \
         a field, is outside the retention policy or exceeds a limit is rejected alone, and the others are written. \
-        The response is then a partial write, and the entry for these points has `line_number` 0.",
+        The response is then a partial write, and the entries for these points have `line_number` 0 and end in \
+        `dropped=N`. Expired points have their own entry, as do invalid lines beyond the first 1,000. Type conflicts, \
+        series limits and write limits share one, with the reason for the first of them.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v3/write_lp?db=home" --data-binary 'weather,city=Bern temperature=1.5 1766361600'"#,
         ..Route::new("/api/v3/write_lp", "POST, OPTIONS", RouteAction::WriteV3)
     },

@@ -1,7 +1,7 @@
 //! `POST /api/v1/prom/write`: Prometheus remote write 1.0 and 2.0.
 //!
-//! Version 1.0 behaves as in InfluxDB: whatever cannot be represented is skipped, and the response is 204. Version 2.0
-//! follows its specification: the response counts what was written, and is 400 if anything was not. Senders do not
+//! Version 1.0 behaves as in InfluxDB: values that cannot be represented are skipped, and the response is 204. Version
+//! 2.0 follows its specification: the response counts what was written, and is 400 if anything was not. Senders do not
 //! repeat a request after a 400, so the rest of its samples are stored exactly as in 1.0.
 
 use auth::Identity;
@@ -56,7 +56,7 @@ pub async fn handle(
     let result = service.store(identity.clone(), destination, batch).await;
     match version {
         RemoteWriteVersion::V1 => {
-            result?;
+            skipped.v1_result(result)?;
             tracing::debug!(?skipped, "stored a remote write");
             Ok(no_content())
         }
@@ -74,9 +74,12 @@ fn v2_response(
     let stored = match result {
         Ok(()) => rows,
         Err(WriteError::Partial {
-            reason, rejected, ..
+            causes, rejected, ..
         }) => {
-            rejections.insert(0, format!("{rejected} sample(s): {reason}"));
+            let texts = causes
+                .iter()
+                .map(|cause| format!("{} sample(s): {}", cause.points, cause.reason));
+            rejections.splice(0..0, texts);
             rows.saturating_sub(rejected)
         }
         Err(error) => return Err(error.into()),

@@ -20,7 +20,7 @@ use crate::http::common::response::{HttpResponse, no_content};
 use crate::http::common::target::RequestTarget;
 
 /// The header that marks an import of historical data from another database.
-const IMPORT_HEADER: &str = "x-hyperbytedb-import";
+pub const IMPORT_HEADER: &str = "x-hyperbytedb-import";
 
 /// Stores the points of an InfluxDB 1.x request.
 ///
@@ -121,7 +121,10 @@ fn migration_role(
 
 /// Authorizes a write. If it uses the old name of a renamed database, it is redirected to the current name, or rejected
 /// if `forward=false`.
-fn authorize_target(
+///
+/// # Errors
+/// When the user may not write there, the database does not exist, or its old name is rejected.
+pub fn authorize_target(
     requested: RequestTarget,
     parameters: &RequestParameters,
     identity: &Identity,
@@ -135,7 +138,11 @@ fn authorize_target(
     Ok(target)
 }
 
-fn parse_forward_param(parameters: &RequestParameters) -> Result<OldNamePolicy, HttpError> {
+/// Parses the parameter `forward`.
+///
+/// # Errors
+/// When it is neither `true` nor `false`.
+pub fn parse_forward_param(parameters: &RequestParameters) -> Result<OldNamePolicy, HttpError> {
     match parameters.get("forward") {
         None | Some("true") => Ok(OldNamePolicy::Forward),
         Some("false") => Ok(OldNamePolicy::Reject),
@@ -145,6 +152,13 @@ fn parse_forward_param(parameters: &RequestParameters) -> Result<OldNamePolicy, 
     }
 }
 
+/// The servers that have already delivered a write to subscribers.
+pub fn delivered_by(headers: &HeaderMap) -> String {
+    let servers = headers.get(DELIVERED_BY_HEADER);
+    let servers = servers.and_then(|value| value.to_str().ok());
+    servers.unwrap_or_default().to_string()
+}
+
 async fn store(
     mut service: Authorize<WriteService>,
     request: &mut HttpRequest,
@@ -152,9 +166,6 @@ async fn store(
 ) -> Result<HttpResponse, HttpError> {
     let format = body_format(&request.headers)?;
     let body = request.decompressed_body().await?;
-    let via = request.headers.get(DELIVERED_BY_HEADER);
-    let via = via.and_then(|value| value.to_str().ok());
-    let via = via.unwrap_or_default();
     let origin = match request.headers.contains_key(IMPORT_HEADER) {
         _ if request.replicated => WriteOrigin::Forwarded,
         true if request.identity.is_admin() => WriteOrigin::Imported,
@@ -182,7 +193,7 @@ async fn store(
             identity,
             migrated,
             origin,
-            delivered_by: via.to_string(),
+            delivered_by: delivered_by(&request.headers),
             database,
             policy: target.policy,
             old_names: parse_forward_param(&request.parameters)?,

@@ -95,6 +95,10 @@ fn passwords_are_never_logged() {
             "create user a with -- comment\n password 'hunter2'",
             "SHOW USERS; SET PASSWORD FOR \"a=b\" = 'it\\'s hunter2'",
             "CREATE USER a PASSWORD 'hunter2'",
+            "CREATE USER a WITH PASWORD 'hunter2'",
+            "CREATE USR a WITH PASSWD \"hunter2\"",
+            "CREATE USER a 'hunter2' WITH PASSWORD",
+            "SET PSSWORD FOR é = 'hunter2",
             "CREATE USER a WITH PASSWORD = hunter2",
             "CREATE SUBSCRIPTION s ON d.r DESTINATIONS ALL 'http://a:hunter2@127.0.0.1:1/?p=hunter2'",
         ]
@@ -103,6 +107,15 @@ fn passwords_are_never_logged() {
     let bound = url_encode(r#"{"x":"hunter2"}"#);
     targets.push(format!("/query?params={bound}"));
     targets.push("/nowhere?p=&%70=hunter2&P=hunter2&p=hunter2".to_string());
+    for query in [
+        "u=ad;p=hunter2",
+        "u=ad;%70=a;hunter2&p=x",
+        "p=a;hunter2;q=hunter2",
+        "q=SHOW+DATABASES;u=ad;p=hunter2",
+        "db=d;q=CREATE+USER+a+WITH+PASSWORD+%27a;hunter2%27",
+    ] {
+        targets.push(format!("/query?{query}"));
+    }
     let headers = [
         ("Authorization", "Bearer a:hunter2"),
         ("Referer", "http://127.0.0.1/query?u=a&p=hunter2"),

@@ -1,5 +1,7 @@
 //! Accounts for the parts of a remote write that do not become points.
 
+use crate::write::WriteError;
+
 /// The NaN with which a sender marks the end of a series.
 const STALE_MARKER_BITS: u64 = 0x7ff0_0000_0000_0002;
 
@@ -21,6 +23,7 @@ pub struct SkippedData {
     pub(super) non_finite: RejectionCount,
     pub(super) out_of_range: RejectionCount,
     pub(super) invalid_labels: RejectionCount,
+    pub(super) time_label: RejectionCount,
     pub(super) histograms: RejectionCount,
     pub(super) exemplars: usize,
 }
@@ -48,6 +51,33 @@ impl RejectionCount {
 }
 
 impl SkippedData {
+    /// Adds the samples with a label named `time` to the result of storing the others. They are the only skipped data
+    /// that InfluxDB reports for version 1.0.
+    ///
+    /// # Errors
+    /// When there are such samples, or `stored` is an error.
+    pub fn v1_result(&self, stored: Result<(), WriteError>) -> Result<(), WriteError> {
+        let (count, metric) = (self.time_label.count, &self.time_label.first_metric);
+        let (dropped, rejected, causes) = match stored {
+            Ok(()) if count > 0 => (0, 0, Vec::new()),
+            Err(WriteError::Partial {
+                dropped,
+                rejected,
+                causes,
+                ..
+            }) if count > 0 => (dropped, rejected, causes),
+            other => return other,
+        };
+        Err(WriteError::Partial {
+            reason: format!(
+                "invalid tag key: input tag \"time\" on measurement \"{metric}\" is invalid"
+            ),
+            dropped: dropped + count,
+            rejected: rejected + count,
+            causes,
+        })
+    }
+
     /// One text for each reason for rejection, with the number of elements and the remedy.
     #[must_use]
     pub fn rejections(&self) -> Vec<String> {
@@ -62,6 +92,10 @@ impl SkippedData {
             self.invalid_labels.describe(
                 "sample(s)",
                 "the series has no labels, or a label name is empty or repeated",
+            ),
+            self.time_label.describe(
+                "sample(s)",
+                "a label cannot be named time (rename it with write_relabel_configs)",
             ),
             self.histograms.describe(
                 "native histogram(s)",

@@ -78,16 +78,21 @@ impl MeasurementRows {
     fn add(&mut self, series: TimeSeries, skipped: &mut SkippedData) {
         let series_index = u32::try_from(self.series.len()).unwrap_or(u32::MAX);
         let rows_before = self.times.len();
+        let mut tags = series.labels.iter().filter(|label| !label.value.is_empty());
+        let has_time_tag = tags.any(|label| label.name == "time");
         for sample in series.samples {
             match sample.timestamp.checked_mul(1_000_000) {
                 _ if is_stale_marker(sample.value) => skipped.stale_samples += 1,
                 None => skipped.out_of_range.add(1, metric_name(&series.labels)),
-                Some(time) if sample.value.is_finite() => {
+                Some(_) if !sample.value.is_finite() => {
+                    skipped.non_finite.add(1, metric_name(&series.labels))
+                }
+                Some(_) if has_time_tag => skipped.time_label.add(1, metric_name(&series.labels)),
+                Some(time) => {
                     self.series_indexes.push(series_index);
                     self.times.push(time);
                     self.values.push(sample.value);
                 }
-                Some(_) => skipped.non_finite.add(1, metric_name(&series.labels)),
             }
         }
         if self.times.len() > rows_before {

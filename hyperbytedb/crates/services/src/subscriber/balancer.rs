@@ -4,6 +4,7 @@
 //! sent one at a time to keep their order, so a destination that times out on each of its turns would starve the
 //! others. A destination that has failed therefore goes last for a multiple of the time that its failure cost.
 
+use std::cmp::Reverse;
 use std::time::Instant;
 
 use super::destination::{DeliveryCause, DeliveryError, DeliveryRequest, SubscriptionDestination};
@@ -53,11 +54,12 @@ impl DestinationRotation {
 
 /// When all destinations fail, the error with the highest precedence decides what happens to the points. They wait for
 /// a destination that is down, unless another one finds them invalid: then they would only block the points after them.
-fn precedence(error: &DeliveryError) -> u8 {
+/// Among such destinations, the one that stored the most points counts.
+fn precedence(error: &DeliveryError) -> (u8, Option<Reverse<u64>>) {
     match error {
-        DeliveryError::Refused(_) => 0,
-        DeliveryError::Temporary(_) => 1,
-        DeliveryError::InvalidPoints(_) => 2,
+        DeliveryError::Refused(_) => (0, None),
+        DeliveryError::Temporary(_) => (1, None),
+        DeliveryError::InvalidPoints { rejected, .. } => (2, rejected.map(Reverse)),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The task that delivers a backlog to one destination, or to one of several.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -70,15 +71,18 @@ impl DeliveryTask {
             delivered_by: &chunk.delivered_by,
         };
         let counters = &self.statistics.subscriptions;
-        match self.destinations.send(&request, &self.statistics).await {
-            Ok(oversized) => {
-                let oversized = oversized.min(chunk.points);
-                counters.points_written.add(chunk.points - oversized);
-                self.record_lost(oversized, "they are too long for a UDP datagram");
-            }
+        let (lost, reason) = match self.destinations.send(&request, &self.statistics).await {
+            Ok(oversized) => (oversized, Cow::from("they are too long for a UDP datagram")),
             Err(error @ DeliveryError::Temporary(_)) => return Err(error),
-            Err(error) => self.record_lost(chunk.points, &format!("rejected: {error}")),
-        }
+            Err(DeliveryError::InvalidPoints {
+                cause,
+                rejected: Some(rejected),
+            }) => (rejected, format!("rejected: {cause}").into()),
+            Err(error) => (chunk.points, format!("rejected: {error}").into()),
+        };
+        let lost = lost.min(chunk.points);
+        counters.points_written.add(chunk.points - lost);
+        self.record_lost(lost, &reason);
         self.cursor.advance(&chunk);
         Ok(())
     }

@@ -6,11 +6,12 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use http_body_util::Full;
+use http_body_util::{BodyExt, Full, Limited};
 use http_client::HttpClientError;
+use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
-use hyper::{Method, Request, StatusCode};
+use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use tokio::net::UdpSocket;
@@ -22,6 +23,8 @@ use super::DELIVERED_BY_HEADER;
 const MAX_DATAGRAM_BYTES: usize = 1_400;
 /// The most bytes that UDP can carry in one datagram over IPv4.
 const MAX_UDP_PAYLOAD_BYTES: usize = 65_507;
+/// The longest error body that is searched for the number of rejected points.
+const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 
 /// The reason why points were not delivered.
 #[derive(Debug, thiserror::Error)]
@@ -33,8 +36,12 @@ pub enum DeliveryError {
     #[error(transparent)]
     Refused(DeliveryCause),
     /// The destination refuses these points, or some of them.
-    #[error(transparent)]
-    InvalidPoints(DeliveryCause),
+    #[error("{cause}")]
+    InvalidPoints {
+        cause: DeliveryCause,
+        /// How many it refuses, if it says so. It has stored the others.
+        rejected: Option<u64>,
+    },
 }
 
 /// What went wrong in a delivery.
@@ -101,14 +108,16 @@ impl SubscriptionDestination {
         let request = self
             .build_request(request)
             .map_err(|error| DeliveryError::Refused(error.into()))?;
-        check_status(with_timeout(timeout, self.send_request(request)).await?)?;
+        let (status, rejected) = with_timeout(timeout, self.send_request(request)).await?;
+        check_status(status, rejected)?;
         Ok(0)
     }
 
+    /// Returns the status, and the number of rejected points if the response has one.
     async fn send_request(
         &mut self,
         request: Request<Full<Bytes>>,
-    ) -> Result<StatusCode, HttpClientError> {
+    ) -> Result<(StatusCode, Option<u64>), HttpClientError> {
         // Taken out of `self`, so that a failed connection is not reused.
         let mut cached = self.connection.take();
         if let Some(connection) = &mut cached
@@ -121,9 +130,10 @@ impl SubscriptionDestination {
             None => http_client::connect(&self.url, self.tls.clone()).await?,
         };
         connection.ready().await?;
-        let status = connection.send_request(request).await?.status();
+        let response = connection.send_request(request).await?;
+        let outcome = (response.status(), rejected_points(response).await);
         self.connection = Some(connection);
-        Ok(status)
+        Ok(outcome)
     }
 
     fn build_request(
@@ -198,12 +208,30 @@ async fn with_timeout<T>(
         .map_err(|error| DeliveryError::Temporary(error.into()))
 }
 
-fn check_status(status: StatusCode) -> Result<(), DeliveryError> {
+/// The number of points that a partial write did not store, from HyperbyteDB's header or else InfluxDB's message.
+async fn rejected_points(response: Response<Incoming>) -> Option<u64> {
+    if response.status() != StatusCode::BAD_REQUEST {
+        return None;
+    }
+    let count = if let Some(count) = response.headers().get("x-hyperbytedb-refused") {
+        count.to_str().ok()?.parse().ok()?
+    } else {
+        let body = Limited::new(response.into_body(), MAX_ERROR_BODY_BYTES);
+        let body = body.collect().await.ok()?.to_bytes();
+        let body: serde_json::Value = serde_json::from_slice(&body).ok()?;
+        let message = body["error"].as_str()?.strip_prefix("partial write: ")?;
+        message.rsplit_once(" dropped=")?.1.parse().ok()?
+    };
+    // InfluxDB reports lines that it cannot parse as `dropped=0`.
+    (count > 0).then_some(count)
+}
+
+fn check_status(status: StatusCode, rejected: Option<u64>) -> Result<(), DeliveryError> {
     let cause = DeliveryCause::Status(status);
     match status.as_u16() {
         200..=299 => Ok(()),
         408 | 429 | 500..=599 => Err(DeliveryError::Temporary(cause)),
-        400 | 413 | 422 => Err(DeliveryError::InvalidPoints(cause)),
+        400 | 413 | 422 => Err(DeliveryError::InvalidPoints { cause, rejected }),
         _ => Err(DeliveryError::Refused(cause)),
     }
 }

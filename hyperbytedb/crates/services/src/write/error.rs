@@ -3,9 +3,30 @@
 use auth::Forbidden;
 use points::line_protocol::InvalidPrecision;
 use replication::ReplicationError;
-use storage::StorageError;
+use storage::{StorageError, WriteReport};
 
 use super::v3::RejectedLines;
+
+/// A number of points that were dropped, and the reason for the first of them.
+#[derive(Debug)]
+pub struct DropCause {
+    pub reason: String,
+    pub points: usize,
+}
+
+impl DropCause {
+    /// Accounts for all points that the engine dropped. InfluxDB's report omits expired points if there are others.
+    pub(super) fn from_report(report: &WriteReport) -> Vec<Self> {
+        let (mut unexpired, mut expired) = (report.rejected.clone(), report.rejected.clone());
+        (unexpired.expired, expired.points) = (0, 0);
+        let reports = [unexpired.client_report(), expired.client_report()];
+        let causes = reports.into_iter().flatten().map(|(reason, points)| Self {
+            reason: reason.to_string(),
+            points,
+        });
+        causes.collect()
+    }
+}
 
 /// The reason why a write was refused, fully or partially.
 #[derive(Debug, thiserror::Error)]
@@ -33,6 +54,8 @@ pub enum WriteError {
         reason: String,
         dropped: usize,
         rejected: usize,
+        /// The points that the engine dropped, including those that InfluxDB's message omits.
+        causes: Vec<DropCause>,
     },
     /// `/api/v3/write_lp` rejected some lines or all of them.
     #[error("{0}")]

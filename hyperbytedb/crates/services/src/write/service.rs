@@ -18,7 +18,7 @@ use tower::Service;
 use tracing::Instrument;
 
 use super::destination::WriteDestination;
-use super::error::WriteError;
+use super::error::{DropCause, WriteError};
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
@@ -333,9 +333,9 @@ impl WriteState {
             return match decoded.failed_lines {
                 _ if is_v3 => v3::write_result(&mut decoded, None),
                 0 => write_result(&decoded, None),
-                rejected => Err(WriteError::Parse {
+                failed_lines => Err(WriteError::Parse {
                     reason: decoded.error_text().unwrap_or_default(),
-                    rejected,
+                    rejected: failed_lines + decoded.dropped.points,
                 }),
             };
         }
@@ -376,6 +376,7 @@ fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<
             reason: decoded.dropped.reason.clone().unwrap_or_default(),
             dropped: decoded.dropped.points + dropped_by_engine,
             rejected,
+            causes: stored.map(DropCause::from_report).unwrap_or_default(),
         });
     }
     if let Some(report) = stored {
@@ -386,6 +387,7 @@ fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<
             reason: decoded.error_text().unwrap_or_default(),
             dropped: 0,
             rejected,
+            causes: Vec::new(),
         });
     }
     Ok(())
@@ -399,6 +401,7 @@ fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteErro
             reason: reason.to_string(),
             dropped,
             rejected: undecoded + report.rejected.total(),
+            causes: DropCause::from_report(report),
         }),
     }
 }

@@ -4,7 +4,7 @@ use points::Batch;
 use points::line_protocol::{DecodeResult, LineError};
 use storage::WriteReport;
 
-use super::error::WriteError;
+use super::error::{DropCause, WriteError};
 
 /// The options of a write through `/api/v3/write_lp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct V3Options {
 pub struct RejectedLines {
     /// The first lines that do not parse, in their order.
     pub invalid: Vec<LineError>,
-    /// Why points were dropped after parsing, when their lines are no longer known.
+    /// Why the other points were dropped. Their lines are no longer known.
     pub drop_reasons: Vec<String>,
     /// The number of all rejected lines.
     pub count: usize,
@@ -32,9 +32,11 @@ impl RejectedLines {
     fn new(decoded: &mut DecodeResult) -> Self {
         let reason = decoded.dropped.reason.as_deref();
         let reason = reason.map(|reason| drop_reason(reason, decoded.dropped.points));
+        let unlisted = decoded.failed_lines.saturating_sub(decoded.errors.len());
+        let unlisted = (unlisted > 0).then(|| drop_reason("unable to parse more lines", unlisted));
         Self {
             invalid: std::mem::take(&mut decoded.errors),
-            drop_reasons: reason.into_iter().collect(),
+            drop_reasons: unlisted.into_iter().chain(reason).collect(),
             count: decoded.failed_lines + decoded.dropped.points,
             is_whole_write: false,
         }
@@ -87,9 +89,9 @@ pub(super) fn write_result(
 ) -> Result<(), WriteError> {
     let mut lines = RejectedLines::new(decoded);
     if let Some(report) = stored {
-        let reason = report.rejected.client_report();
-        let reason = reason.map(|(reason, points)| drop_reason(reason, points));
-        lines.drop_reasons.extend(reason);
+        let causes = DropCause::from_report(report).into_iter();
+        let reasons = causes.map(|cause| drop_reason(&cause.reason, cause.points));
+        lines.drop_reasons.extend(reasons);
         lines.count += report.rejected.total();
     }
     if lines.count == 0 {

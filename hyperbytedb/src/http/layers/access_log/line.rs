@@ -11,7 +11,7 @@ use hyper::Response;
 use hyper::header::{HeaderValue, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
 
-use super::redact::redact_query_string;
+use super::redact::{redact_query_string, split_at_semicolon_secret};
 
 /// The fields that the head of a request determines, already escaped.
 pub struct RequestFields {
@@ -24,11 +24,13 @@ impl RequestFields {
     pub fn new(head: &Parts, received: DateTime<FixedOffset>) -> Self {
         let referer = head.headers.get(REFERER).map(redact_referer);
         let agent = head.headers.get(USER_AGENT).map(HeaderValue::as_bytes);
+        let user = user(head).unwrap_or_default();
+        let (user, _) = split_at_semicolon_secret(&user);
         Self {
             leading: format!(
                 "{} - {} [{}] {}",
                 Bare(&hosts(head)),
-                Bare(user(head).unwrap_or_default().as_bytes()),
+                Bare(user.as_bytes()),
                 received.format("%d/%b/%Y:%H:%M:%S %z"),
                 Quoted(request_line(head).as_bytes()),
             ),
