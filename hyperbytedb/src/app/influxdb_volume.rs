@@ -54,7 +54,7 @@ pub fn check(config: &Config, influxdb_conf: Option<&Path>) -> Result<(), Volume
     if !shares_meta && meta_dir.join("CURRENT").exists() {
         return Ok(());
     }
-    let shares_directory = shares_meta || layout.is_in_own_directories();
+    let shares_directory = shares_meta || layout.shares_directory();
     let is_ignored = std::env::var(IGNORE_VARIABLE).is_ok_and(|value| value == "true");
     if let Some(found) = layout.find_files()
         && (shares_directory || !is_ignored)

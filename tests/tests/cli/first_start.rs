@@ -58,6 +58,37 @@ fn influxdb_image_variables_create_database_and_users_once() {
     );
 }
 
+#[test]
+fn user_variables_without_effect_cause_a_warning() {
+    let (auth, admin) = (
+        "INFLUXDB_HTTP_AUTH_ENABLED=true",
+        "INFLUXDB_ADMIN_USER=root",
+    );
+    let users = [
+        "INFLUXDB_DB=d",
+        "INFLUXDB_WRITE_USER=u",
+        "INFLUXDB_WRITE_USER_PASSWORD=p",
+        "INFLUXDB_READ_USER=u",
+        "INFLUXDB_READ_USER_PASSWORD=p",
+    ];
+    let cases: [(&[&str], &str); 3] = [
+        (&[], "authentication is off"),
+        (
+            &[auth],
+            "INFLUXDB_ADMIN_USER is not set. Until an admin exists, anybody",
+        ),
+        (&[auth, admin], "name the same user"),
+    ];
+    for (variables, cause) in cases {
+        let sandbox = sandbox_with_env(&[variables, &users].concat());
+        sandbox.start().stop();
+        let log = sandbox.log();
+        let parts = ["INFLUXDB_WRITE_USER", "INFLUXDB_READ_USER", cause];
+        let is_warning = |line: &str| parts.iter().all(|part| line.contains(part));
+        assert!(log.lines().any(is_warning), "{cause} is not in {log}");
+    }
+}
+
 /// A sandbox with an `influxdb.conf` and these variables.
 fn sandbox_with_conf(text: &str, variables: &[&str]) -> Sandbox {
     let sandbox = sandbox_with_env(&[&["INFLUXDB_CONFIG_PATH=influxdb.conf"], variables].concat());

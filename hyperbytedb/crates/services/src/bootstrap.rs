@@ -108,8 +108,9 @@ enum SetupStep {
     },
     /// A `*.sh` file.
     ShellScript(PathBuf),
-    /// An `*.iql` file with commands of the `influx` program, such as `USE` and `INSERT`.
-    InfluxScript(PathBuf),
+    /// An `*.iql` file with commands of the `influx` program, such as `USE` and `INSERT`. `input` is its text in the
+    /// form that the program expects on standard input.
+    InfluxScript { path: PathBuf, input: String },
 }
 
 impl SetupStep {
@@ -132,7 +133,7 @@ impl SetupStep {
     fn script(&self) -> Option<&Path> {
         match self {
             Self::Statements { .. } => None,
-            Self::ShellScript(path) | Self::InfluxScript(path) => Some(path),
+            Self::ShellScript(path) | Self::InfluxScript { path, .. } => Some(path),
         }
     }
 }
@@ -167,6 +168,9 @@ impl FirstStart {
                 generate_password(variable)
             }
         };
+        for warning in variables::warnings(&get_variable, with_users) {
+            tracing::warn!("{warning}");
+        }
         let (sources, credentials) = variables::read(&get_variable, with_users, &missing_password)?;
         let mut steps = Vec::new();
         for (origin, text) in sources {
@@ -215,7 +219,7 @@ impl FirstStart {
                     run_statements(service, origin, statements).await?;
                 }
                 SetupStep::ShellScript(path) => runner.source(path).await?,
-                SetupStep::InfluxScript(path) => runner.run_influx(path).await?,
+                SetupStep::InfluxScript { path, input } => runner.run_influx(path, input).await?,
             }
         }
         runner.finish().await;

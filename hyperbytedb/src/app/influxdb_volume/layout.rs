@@ -81,6 +81,19 @@ fn has_private_subdirectory(directory: &Path) -> bool {
         .any(is_private)
 }
 
+/// Returns the parent of a node's directory if it is InfluxDB's data directory. By default, a node's directories are in
+/// `./data`, so that happens when it starts in InfluxDB's directory. A parent with another name is not searched, since
+/// it may be as large as `/var/lib`.
+fn find_enclosing_data(own: &Path) -> Option<PathBuf> {
+    let data_name = DirectoryKind::Data.usual_name();
+    let parent = own.parent().filter(|parent| parent.ends_with(data_name))?;
+    let has_files = |kind: DirectoryKind| kind.is_at(&parent.with_file_name(kind.usual_name()));
+    [DirectoryKind::Meta, DirectoryKind::Data]
+        .into_iter()
+        .any(has_files)
+        .then(|| parent.into())
+}
+
 /// The directories of an InfluxDB. At least one has its files; the others are where they should be.
 pub(super) struct InfluxDbDirectories {
     pub meta: PathBuf,
@@ -104,6 +117,8 @@ pub(super) struct InfluxDbLayout {
     own: [PathBuf; 3],
     variables: [Option<PathBuf>; 3],
     in_conf: [Option<PathBuf>; 3],
+    /// InfluxDB's data directory, if one of this node's directories would be among its databases.
+    enclosing_data: Option<PathBuf>,
 }
 
 impl InfluxDbLayout {
@@ -122,9 +137,11 @@ impl InfluxDbLayout {
             std::path::absolute(directory.as_str()?).ok()
         };
         let storage = &config.storage;
+        let own = [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
+            .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.into()));
         Self {
-            own: [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
-                .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.into())),
+            enclosing_data: own.iter().find_map(|path| find_enclosing_data(path)),
+            own,
             variables: DirectoryKind::ALL
                 .map(|kind| std::path::absolute(std::env::var_os(kind.variable())?).ok()),
             in_conf: DirectoryKind::ALL.map(in_conf),
@@ -147,11 +164,12 @@ impl InfluxDbLayout {
         self.in_conf[kind as usize].clone().or_else(usual)
     }
 
-    /// Returns true if one of this node's directories has an InfluxDB's files.
-    pub fn is_in_own_directories(&self) -> bool {
-        DirectoryKind::ALL
-            .into_iter()
-            .any(|kind| kind.is_at(self.own(kind)))
+    /// Returns true if one of this node's directories has an InfluxDB's files, or is among its databases.
+    pub fn shares_directory(&self) -> bool {
+        self.enclosing_data.is_some()
+            || DirectoryKind::ALL
+                .into_iter()
+                .any(|kind| kind.is_at(self.own(kind)))
     }
 
     /// The places of one directory, in the order in which InfluxDB prefers them.
@@ -161,6 +179,7 @@ impl InfluxDbLayout {
             .variables
             .iter()
             .flatten()
+            .chain(&self.enclosing_data)
             .map(|path| path.with_file_name(kind.usual_name()));
         let configured = variable.into_iter().chain(self.configured(kind));
         configured

@@ -170,7 +170,7 @@ impl MigrateVolumeCommand {
         };
         let source = source.to_string_lossy();
         // No client has written to the node, so the source is always right, even after an earlier attempt has finished.
-        let mut options = vec!["--from", &source, "--force"];
+        let mut options = vec!["--from", &source, "--force", "--no-finish-hint"];
         options.extend(
             self.missing_shards_are_empty
                 .then_some("--missing-shards-are-empty"),

@@ -171,6 +171,24 @@ fn data_or_wal_without_meta_is_recognized_and_not_migrated() {
 }
 
 #[test]
+fn node_with_default_directories_refuses_to_start_in_influxdbs_directory() {
+    let files = influxdb_files();
+    let places = ["meta", "data", "wal"];
+    let mut sandbox = container(files.path(), places, &[], "");
+    let before = listing(&sandbox, places);
+    for is_ignored in [true, false] {
+        let variable = format!("HYPERBYTEDB_IGNORE_INFLUXDB_FILES={is_ignored}");
+        sandbox.launcher = vec!["env".to_string(), variable];
+        let message = refusal(&sandbox);
+        for place in places {
+            let option = format!("--{place}-dir {} ", sandbox.path().join(place).display());
+            assert!(message.contains(&option), "{message}");
+        }
+    }
+    assert_eq!(listing(&sandbox, places), before);
+}
+
+#[test]
 fn influxdb_files_can_be_ignored_unless_they_are_in_the_nodes_directories() {
     let files = influxdb_files();
     let places = ["volume/meta", "volume/data", "volume/wal"];

@@ -16,18 +16,17 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: &str = "echo $$ >\"$SANDBOX/pid\"; mv \"$SANDBOX/pid\" \"$SANDBOX/paused\"
     until [ -e \"$SANDBOX/resume\" ] || [ ! -d \"$SANDBOX\" ]; do sleep 0.02; done";
 
-/// A sandbox with init scripts, in which `influx` is our program.
+/// A sandbox with init scripts, in which `influx` and `influxd` are our program.
 fn sandbox_with_scripts(scripts: &[(&str, &str)], variables: &[&str]) -> Sandbox {
     let mut sandbox = sandbox_with_env(&["HYPERBYTEDB_INIT_DIR=init", "HYPERBYTEDB_INIT_PORT=0"]);
     let root = sandbox.path().to_path_buf();
     for directory in ["init", "bin"] {
         fs::create_dir(root.join(directory)).unwrap();
     }
-    symlink(
-        binary::hyperbytedb().canonicalize().unwrap(),
-        root.join("bin/influx"),
-    )
-    .unwrap();
+    for link in ["bin/influx", "bin/influxd"] {
+        let program = binary::hyperbytedb().canonicalize().unwrap();
+        symlink(program, root.join(link)).unwrap();
+    }
     for (name, text) in scripts {
         fs::write(root.join("init").join(name), text).unwrap();
     }
@@ -102,6 +101,34 @@ fn scripts_run_once_in_name_order_with_credentials_and_shared_variables() {
         "ran\n"
     );
     assert!(!sandbox.log().contains("two words"), "{}", sandbox.log());
+}
+
+#[test]
+fn influx_and_influxd_without_an_address_reach_the_scripts_node() {
+    // The first line keeps a failing test away from whatever listens on port 8086.
+    let script = r#"
+        [ "$(bash -c 'type -t influx influxd' | xargs)" = "function function" ]
+        [ "$PWD" = / ]
+        influx -execute 'CREATE DATABASE d'
+        bash -c "influx -database d -execute 'INSERT m v=1 1'"
+        influxd version
+        influxd backup -portable -db d "$SANDBOX/a backup"
+        influxd restore -portable -db d -newdb copy "$SANDBOX/a backup""#;
+    let sandbox = sandbox_with_scripts(&[("1.sh", script)], &[]);
+    let node = sandbox.start();
+    for database in ["d", "copy"] {
+        assert_eq!(node.client().rows(database, "SELECT v FROM m").len(), 1);
+    }
+}
+
+#[test]
+fn iql_file_with_commands_needs_no_semicolons() {
+    let script = "CREATE DATABASE d\nCREATE DATABASE e -- a comment\r\n\nCREATE DATABASE f;\nUSE d\n\
+                  INSERT m v=1 1\n-- a comment\nINSERT m v=2 2\nSELECT v INTO e..m FROM m\nDROP DATABASE d";
+    let sandbox = sandbox_with_scripts(&[("1.iql", script)], &[]);
+    let node = sandbox.start();
+    assert_eq!(node.client().rows("", "SHOW DATABASES"), [["e"], ["f"]]);
+    assert_eq!(node.client().rows("e", "SELECT v FROM m").len(), 2);
 }
 
 #[test]

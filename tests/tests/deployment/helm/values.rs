@@ -11,7 +11,7 @@ use super::control_plane::{
 };
 
 /// Values for `helm --set`, and a part of the error that they must cause.
-const INVALID_VALUES: [(&str, &str); 23] = [
+const INVALID_VALUES: [(&str, &str); 32] = [
     ("replicaCount=3", "replicaCount"),
     ("backup.retention=3", "retention"),
     ("resources.limit.memory=1Gi", "limit"),
@@ -48,6 +48,21 @@ const INVALID_VALUES: [(&str, &str); 23] = [
         "extraEnv[0].name=HYPERBYTEDB__AUTH__ENABLED",
         "use auth.enabled",
     ),
+    (
+        "extraEnv[0].name=INFLUXDB_HTTP_AUTH_ENABLED",
+        "use auth.enabled",
+    ),
+    ("extraEnv[0].name=INFLUXDB_ADMIN_USER", "use auth.adminUser"),
+    (
+        "extraEnv[0].name=INFLUXDB_ADMIN_PASSWORD",
+        "use auth.existingSecret",
+    ),
+    ("extraEnv[0].name=INFLUXDB_HTTP_HTTPS_ENABLED", "use tls"),
+    ("extraEnv[0].name=INFLUXDB_DATA_DIR", "the pod's volume"),
+    ("extraEnv[0].name=INFLUXDB_UDP_0_ENABLED", "use listeners"),
+    ("restore.manifest=a", "without restore.enabled"),
+    ("backup.existingClaim=a", "without backup.enabled"),
+    ("backup.s3Url=s3://b", "without backup.enabled"),
     (
         "serviceMonitor.enabled=true,config.metrics.require_auth=true",
         "basicAuthSecret",

@@ -19,10 +19,23 @@ use super::{FirstStartError, Result};
 
 /// `INFLUX_CMD` has no credentials, since word splitting would break a password with spaces. `influx` finds them in the
 /// environment. The node's own umask would hide the files that a script writes for other containers.
+///
+/// Without the two functions, `influx` would reach whichever server has port 8086, and `influxd` the node's own port,
+/// which is still closed. The script's flags come last, so they win.
 const SHELL_PROGRAM: &str = r#"
 set -e
 umask 022
 INFLUX_CMD="influx -host 127.0.0.1 -port $INFLUXDB_INIT_PORT -execute "
+influx() {
+    command influx -host 127.0.0.1 -port "$INFLUXDB_INIT_PORT" "$@"
+}
+influxd() {
+    case ${1-} in
+        backup | restore) command influxd "$1" -host "http://127.0.0.1:$INFLUXDB_INIT_PORT" "${@:2}" ;;
+        *) command influxd "$@" ;;
+    esac
+}
+export -f influx influxd
 while IFS= read -r -d '' f; do
     . "$f" </dev/null
     printf . >&0
@@ -135,11 +148,10 @@ impl<'a> ScriptRunner<'a> {
         Ok(())
     }
 
-    /// Runs a file with this program's `influx` command, which needs no shell.
-    pub async fn run_influx(&self, path: &Path) -> Result<()> {
+    /// Runs the commands of a file with this program's `influx` command, which needs no shell.
+    pub async fn run_influx(&self, path: &Path, input: &str) -> Result<()> {
         tracing::info!("first start: running {}", path.display());
         let status = async {
-            let input = Stdio::from(std::fs::File::open(path)?);
             let mut command = self.command(&std::env::current_exe()?);
             command.args([
                 "influx",
@@ -148,7 +160,17 @@ impl<'a> ScriptRunner<'a> {
                 "-port",
                 &self.port.to_string(),
             ]);
-            command.stdin(input).kill_on_drop(true).status().await
+            let mut process = command.stdin(Stdio::piped()).kill_on_drop(true).spawn()?;
+            let written = match process.stdin.take() {
+                Some(mut pipe) => pipe.write_all(input.as_bytes()).await,
+                None => Err(io::ErrorKind::BrokenPipe.into()),
+            };
+            // If the program has failed, that is also the cause of a broken pipe.
+            let status = process.wait().await?;
+            if status.success() {
+                written?;
+            }
+            Ok(status)
         };
         check_status(path, status.await)
     }

@@ -70,18 +70,22 @@ fn parse_iql(path: PathBuf, text: &str) -> Result<SetupStep> {
     };
     let mut statements = Vec::new();
     let mut has_commands = false;
+    let mut input = String::new();
     for line in text.lines() {
+        input.extend([line, "\n"]);
         let word = line.split_whitespace().next().unwrap_or_default();
         if INFLUX_COMMANDS.contains(&word.to_ascii_lowercase().as_str()) {
             has_commands = true;
         } else if let Ok(query) = parse_query(line) {
             statements.extend(query.statements);
+            // On standard input, statements do need semicolons. The line may end with a comment.
+            input.push_str(";\n");
         } else {
             return Err(error);
         }
     }
     Ok(if has_commands {
-        SetupStep::InfluxScript(path)
+        SetupStep::InfluxScript { path, input }
     } else {
         SetupStep::Statements { origin, statements }
     })

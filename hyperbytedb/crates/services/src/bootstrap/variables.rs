@@ -85,6 +85,41 @@ pub(super) fn read(
     Ok((sources, credentials))
 }
 
+/// Warnings about user variables that do not take effect. [`read`] treats them as InfluxDB's image does.
+pub(super) fn warnings(
+    get_variable: &dyn Fn(&str) -> Option<String>,
+    with_users: bool,
+) -> Vec<String> {
+    let (variables, names): (Vec<String>, Vec<String>) = USERS
+        .iter()
+        .filter_map(|(variable, _)| Some((format!("INFLUXDB_{variable}"), get_variable(variable)?)))
+        .unzip();
+    if variables.is_empty() {
+        return Vec::new();
+    }
+    let all = variables.join(", ");
+    if !with_users {
+        return vec![format!(
+            "{all}: no user is created, because authentication is off"
+        )];
+    }
+    if get_variable("ADMIN_USER").is_none() {
+        return vec![format!(
+            "{all}: no user is created, because INFLUXDB_ADMIN_USER is not set. Until an admin exists, anybody can \
+             create the first one"
+        )];
+    }
+    let repeated = names.iter().enumerate().filter_map(|(index, name)| {
+        let earlier = names[..index].iter().position(|other| other == name)?;
+        let (earlier, later) = (&variables[earlier], &variables[index]);
+        Some(format!(
+            "{earlier} and {later} name the same user, so the privilege of {later} replaces the other. For a user who \
+             reads and writes, set only INFLUXDB_USER"
+        ))
+    });
+    repeated.collect()
+}
+
 /// The password in a variable, or in the file that the variable with the suffix `_FILE` names.
 fn read_password(
     variable: &str,
