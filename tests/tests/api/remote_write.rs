@@ -286,3 +286,23 @@ fn v1_drops_samples_with_a_time_label_as_a_partial_write() {
     );
     assert_eq!(stored_samples(client), 2);
 }
+
+#[test]
+fn parameters_forward_and_consistency_are_not_ignored() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db; ALTER DATABASE db RENAME TO renamed");
+    let body = v2_body(&[(UP, sample(1.0, 1))]);
+    for (parameter, status) in [
+        ("forward=false", 409),
+        ("consistency=some", 400),
+        ("consistency=all", 204),
+    ] {
+        let target = format!("{TARGET}&{parameter}");
+        let reply = client
+            .send("POST", &target, &V2_HEADERS, &body[..])
+            .unwrap();
+        assert_eq!(reply.status, status, "{parameter}: {}", reply.text());
+    }
+}

@@ -8,9 +8,10 @@ use auth::Identity;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Request};
 use services::prometheus::{RemoteWriteVersion, SkippedData, decode_write};
-use services::write::{WriteDestination, WriteError, WriteService};
-use storage::{Engine, OldNamePolicy};
+use services::write::{Consistency, WriteDestination, WriteError, WriteService};
+use storage::Engine;
 
+use super::write::parse_forward_param;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -52,7 +53,10 @@ pub async fn handle(
     let (batch, skipped) = decode_write(version, &body, limit)
         .map_err(|error| check_format(headers).err().unwrap_or(error.into()))?;
     let rows = batch.rows();
-    let destination = WriteDestination::new(target.database, target.policy, OldNamePolicy::Forward);
+    let old_names = parse_forward_param(&request.parameters)?;
+    let mut destination = WriteDestination::new(target.database, target.policy, old_names);
+    let level = request.parameters.get("consistency").unwrap_or_default();
+    destination.consistency = Consistency::parse(level)?;
     let result = service.store(identity.clone(), destination, batch).await;
     match version {
         RemoteWriteVersion::V1 => {

@@ -1,6 +1,7 @@
 //! Resolves the database that a write names, and authorizes the write for that database under the same lock.
 
 use auth::{Identity, may_write};
+use replication::ConsistencyLevel;
 use storage::{DatabasePin, MeasurementNames, OldNamePolicy, Schema, WriteOptions};
 
 use super::error::WriteError;
@@ -11,6 +12,8 @@ pub struct WriteDestination {
     pub database: String,
     pub policy: Option<String>,
     pub options: WriteOptions,
+    /// The number of nodes that must store the points.
+    pub consistency: ConsistencyLevel,
 }
 
 impl WriteDestination {
@@ -24,6 +27,7 @@ impl WriteDestination {
                 old_names,
                 ..WriteOptions::default()
             },
+            consistency: ConsistencyLevel::Configured,
         }
     }
 

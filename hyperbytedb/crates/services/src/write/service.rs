@@ -147,6 +147,7 @@ impl WriteService {
         let state = self.0.clone();
         // A separate task, so that a panic does not take down a caller that stores many batches.
         let task = tokio::spawn(async move {
+            let consistency = destination.consistency;
             state
                 .resolve(&identity, &mut destination, WriteOrigin::Local)
                 .await?;
@@ -154,9 +155,7 @@ impl WriteService {
                 .write_to_engine(destination, batch, WriteOrigin::Local, "")
                 .await?;
             if let Some(cluster) = &state.cluster {
-                cluster
-                    .wait_for_nodes(report.position, ConsistencyLevel::Configured)
-                    .await?;
+                cluster.wait_for_nodes(report.position, consistency).await?;
             }
             Ok::<_, WriteError>(report)
         });
@@ -223,6 +222,7 @@ impl WriteState {
             database,
             policy,
             options,
+            ..
         } = destination;
         // Only the node that accepted a point delivers it to subscribers. For migrated points, that was the source
         // server.

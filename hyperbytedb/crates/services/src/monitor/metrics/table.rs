@@ -482,7 +482,8 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         names::SUBSCRIPTION_LOST,
-        "Points not delivered to a subscription destination, for any reason; the log names it.",
+        "Points not delivered to a subscription destination, for any reason; the log names it. An upper bound if the \
+         destination does not say how many points it rejected.",
     ),
     counter(
         names::SUBSCRIPTION_FAILURES,
