@@ -266,6 +266,32 @@ fn script_stops_at_its_first_failure_with_status_1() {
 }
 
 #[test]
+fn script_refuses_to_delete_while_a_policy_is_selected() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY r ON d DURATION INF REPLICATION 1");
+    client.write("d", "m v=1 1");
+    for statement in [
+        "DELETE FROM m",
+        "DROP MEASUREMENT m",
+        "SHOW SERIES; DROP SERIES FROM m",
+    ] {
+        let script = format!("USE d.r\n{statement}");
+        for mut command in [
+            influx(&sandbox, &node, &["-execute", &script]),
+            pipe(&sandbox, influx(&sandbox, &node, &[]), &script),
+        ] {
+            assert_failure(&mut command, 1, "all retention policies");
+        }
+    }
+    assert_eq!(client.rows("d", "SELECT * FROM m").len(), 1);
+    let script = "USE d.r\nclear rp\nDELETE FROM m";
+    tools::run(&mut influx(&sandbox, &node, &["-execute", script]));
+    assert!(client.rows("d", "SELECT * FROM m").is_empty());
+}
+
+#[test]
 fn standard_input_mixes_shell_commands_and_multiline_statements() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

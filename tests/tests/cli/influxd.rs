@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::https::SelfSignedCert;
 use process_tests::{Client, InfluxDb, Node, Sandbox, binary, tools, wait};
@@ -176,8 +176,26 @@ fn restore_reads_the_backups_of_influxdb() {
     );
     source.write("a", "m v=1 1");
     source.write("b", "m v=2 2");
+    // InfluxDB receives no more writes, so it forwards nothing.
+    source.run(&format!(
+        "CREATE SUBSCRIPTION s ON a.autogen DESTINATIONS ALL '{}'",
+        node.url()
+    ));
     influxdb.back_up(&sandbox.path().join("nightly"), None);
     influxdb.back_up(&sandbox.path().join("legacy"), Some("b"));
+
+    let schema_only = sandbox.path().join("schema");
+    fs::create_dir(&schema_only).unwrap();
+    fs::copy(
+        sandbox.path().join("legacy/meta.00"),
+        schema_only.join("meta.00"),
+    )
+    .unwrap();
+    assert_failure(
+        &mut influxd(&sandbox, &node, "restore -online schema"),
+        1,
+        "no shards of a, b",
+    );
 
     run("restore -online legacy");
     assert_eq!(databases(&node), ["b"]);
@@ -187,7 +205,18 @@ fn restore_reads_the_backups_of_influxdb() {
         "already has a database b",
     );
     node.client().run("DROP DATABASE b");
-    run("restore -portable nightly");
+    let output = influxd(&sandbox, &node, "restore -portable nightly")
+        .output()
+        .unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{text}");
+    assert!(
+        text.contains("not restored: subscription s on a.autogen"),
+        "{text}"
+    );
+    for untrue in ["as of", "0 created", "migrate finish"] {
+        assert!(!text.contains(untrue), "{text}");
+    }
     run("restore -portable -db a -newdb copy nightly");
     assert_eq!(databases(&node), ["a", "b", "copy"]);
     for (database, original) in [("a", "a"), ("b", "b"), ("copy", "a")] {
@@ -214,6 +243,85 @@ fn restore_reads_the_backups_of_influxdb() {
     assert_eq!(values(&node, "newer"), json!([[1, 1], [3, 3]]));
     run("restore -portable -db b -newdb older nightly");
     assert_eq!(values(&node, "older"), json!([[2, 2]]));
+}
+
+#[test]
+fn restore_of_two_full_influxdb_backups_leaves_out_what_was_dropped_between_them() {
+    let influxdb = InfluxDb::start().unwrap();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let source = influxdb.client();
+    source.run("CREATE DATABASE d");
+    source.write("d", "gone v=1 1500000000000000000");
+    source.write("d", "m v=2 1700000000000000000");
+    influxdb.back_up(&sandbox.path().join("nightly"), None);
+    let seconds = || {
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap()
+            .as_secs()
+    };
+    let first_backup = seconds();
+    let _response = source.query("d", "DROP MEASUREMENT gone");
+    wait::until("a compaction removes the shard's file", TIMEOUT, || {
+        let probe = tempfile::tempdir().unwrap();
+        influxdb.back_up(probe.path(), Some("d"));
+        let archive = probe.path().join("d.autogen.00001.00");
+        let members = tools::run(Command::new("tar").arg("-tf").arg(archive));
+        members.is_empty().then_some(())
+    });
+    wait::until("the next backup gets another name", TIMEOUT, || {
+        (seconds() > first_backup).then_some(())
+    });
+    influxdb.back_up(&sandbox.path().join("nightly"), None);
+
+    // The second backup could also have been made with `-since`.
+    assert_failure(
+        &mut influxd(&sandbox, &node, "restore -portable nightly"),
+        3,
+        "-since",
+    );
+    assert!(node.client().rows("d", "SELECT * FROM gone").is_empty());
+    assert_eq!(
+        values(&node, "d"),
+        json!(source.rows("d", "SELECT * FROM m"))
+    );
+    tools::run(&mut sandbox.command(&[
+        "migrate",
+        "run",
+        "--force",
+        "--from",
+        "nightly",
+        "--to",
+        node.url(),
+    ]));
+    assert_eq!(node.client().rows("d", "SELECT * FROM gone").len(), 1);
+}
+
+#[test]
+fn restore_of_a_database_reports_subscriptions_and_points_that_it_omits() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m v=1 1");
+    client.run("SELECT v INTO d..\"#hash\" FROM d..m");
+    client.run(&format!(
+        "CREATE SUBSCRIPTION s ON d.autogen DESTINATIONS ALL '{}'",
+        node.url()
+    ));
+    tools::run(&mut influxd(&sandbox, &node, "backup -portable b"));
+    let mut restore = influxd(&sandbox, &node, "restore -portable -db d -newdb e b");
+    let stderr = assert_failure(
+        &mut restore,
+        3,
+        "1 point whose names line protocol cannot express",
+    );
+    assert!(
+        stderr.contains("not restored: subscription s on d.autogen"),
+        "{stderr}"
+    );
+    assert_eq!(values(&node, "e"), json!([[1, 1]]));
 }
 
 #[test]

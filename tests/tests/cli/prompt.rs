@@ -163,6 +163,9 @@ fn passwords_stay_out_of_the_history_and_are_not_echoed() {
     terminal.enter_password("hidden", &["> "]);
     terminal.press("CREATE USER u WITH PASSWORD 'secret'\r", &["\n", "> "]);
     terminal.press("SET PASSWORD u 'secret'\r", &["ERR:", "> "]);
+    for slip in ["set pasword for u='secret'", "'secret'", "authu secret"] {
+        terminal.press(&format!("{slip}\r"), &["ERR:", "> "]);
+    }
     terminal.press(" Auth u secret\r", &["\n", "> "]);
     terminal.press("SHOW USERS\r", &["ERR:", "> "]);
     terminal.press("auth\r", &["username: "]);

@@ -312,6 +312,9 @@ pub(crate) fn write_database(
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
     }
+    for subscription in &source_database.subscriptions {
+        warn_of_subscription(&subscription.name, database, &subscription.policy);
+    }
     for (stored_name, types) in &source_database.declared_types {
         let measurement = source_database.measurement_names.current(stored_name);
         for (field, DeclaredType(declared)) in types {
@@ -334,6 +337,15 @@ pub(crate) fn write_database(
             Err(PartialFailure(message).into())
         }
     }
+}
+
+/// Subscriptions are not restored, because a restored copy would forward its writes to the original's destinations.
+/// Those are not printed, since they may contain passwords.
+pub(crate) fn warn_of_subscription(name: &str, database: &str, policy: &str) {
+    let [name, database, policy] = [name, database, policy].map(quote_ident);
+    warn(&format!(
+        "not restored: subscription {name} on {database}.{policy}"
+    ));
 }
 
 /// Checks that a name is neither a database on the node nor the old name of a renamed one. The error recommends
@@ -436,6 +448,13 @@ fn copy_lines(
         });
         let rejected_count = import_lines(connection, &mut { lines } as &mut dyn BufRead);
         let omitted_count = exporter.join().map_err(|_| "reading the backup failed")??;
+        if omitted_count > 0 {
+            warn(&format!(
+                "not restored: {} whose names line protocol cannot express, such as a name that ends with a backslash \
+                 or a measurement that starts with #; a restore of the whole node keeps them",
+                format_count(omitted_count, "point")
+            ));
+        }
         Ok(rejected_count? + omitted_count)
     })
 }

@@ -20,7 +20,8 @@ use client::output::{escape_multiline, warn};
 use client::rows::query_rows;
 use client::server_url::parse_database_url;
 use hyper::Method;
-use influxql::quote_ident;
+use influxql::ast::Statement;
+use influxql::{parse_query, quote_ident};
 use url::form_urlencoded::Serializer;
 
 use self::columns::align_columns;
@@ -131,6 +132,11 @@ impl Shell {
 
     fn execute(&mut self, command: ShellCommand<'_>) -> Result<(), ShellError> {
         match command {
+            ShellCommand::Query(text) if self.settings.policy.is_some() && deletes_points(text) => {
+                return Err(ShellError::Usage(
+                    "this would delete from all retention policies, not only the selected one; run `clear rp` first",
+                ));
+            }
             ShellCommand::Query(text) => self.query(text)?,
             ShellCommand::Insert { target, point } => self.insert(&target, point)?,
             ShellCommand::Use { database, policy } => self.use_database(database, policy)?,
@@ -289,6 +295,16 @@ impl Shell {
             settings.chunk_size,
         ))
     }
+}
+
+fn deletes_points(text: &str) -> bool {
+    let is_delete = |statement: &Statement| {
+        matches!(
+            statement,
+            Statement::Delete(_) | Statement::DropSeries(_) | Statement::DropMeasurement { .. }
+        )
+    };
+    parse_query(text).is_ok_and(|query| query.statements.iter().any(is_delete))
 }
 
 /// Returns the version that the server reports.

@@ -8,6 +8,7 @@
 //! - In any other policy, a shard without an archive was never written to ([`crate::precreation`]) or is missing.
 //! - [`base`] finds the shards whose oldest archive may be incomplete.
 //! - [`chain`] applies the later archives of a shard to the oldest.
+//! - [`superseded`] finds the shards of which a restore reads only the newest archive.
 
 mod archive;
 mod base;
@@ -15,6 +16,7 @@ mod chain;
 mod legacy;
 mod overlap;
 mod portable;
+mod superseded;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs;
@@ -49,7 +51,11 @@ pub(crate) fn is_backup(path: &Path) -> Result<bool, Error> {
 }
 
 /// Reads the schema and finds the shards of a backup.
-pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
+pub(crate) fn open(
+    path: &Path,
+    scratch_dir: &Path,
+    skips_superseded: bool,
+) -> Result<Dataset, Error> {
     let names = file_names(path)?;
     let mut contents = if portable::has_manifest(&names) {
         portable::open(path, &names)?
@@ -63,7 +69,11 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path) -> Result<Dataset, Error> {
     }
     let newest_times = archives.filter_map(|archives| Some(archives.last()?.taken_at));
     let taken_at = newest_times.fold(contents.meta_taken_at, i64::min);
-    let (shards, incomplete_policies) = contents.list_shards(path, scratch_dir);
+    let assessment = base::assess(&live_shards(&contents.meta), &contents.archives);
+    if skips_superseded {
+        contents.discard_superseded_archives();
+    }
+    let (shards, incomplete_policies) = contents.list_shards(path, scratch_dir, &assessment);
     contents.unread.sort_by(|a, b| a.path.cmp(&b.path));
     Ok(Dataset {
         schema: contents.meta.schema,
@@ -98,16 +108,27 @@ impl BackupContents {
         });
     }
 
+    fn discard_superseded_archives(&mut self) {
+        let superseded = superseded::find_shards(&self.archives);
+        let lists = self.archives.iter_mut();
+        for (_, archives) in lists.filter(|(id, _)| superseded.contains(id)) {
+            let older = archives.drain(..archives.len() - 1);
+            self.unread.extend(older.map(|archive| UnreadPath {
+                path: archive.path,
+                reason: UnreadReason::Superseded,
+            }));
+        }
+    }
+
     /// Returns the shards, and the retention policies whose shards may be incomplete.
     fn list_shards(
         &mut self,
         path: &Path,
         scratch_dir: &Path,
+        assessment: &base::GapAssessment,
     ) -> (Vec<Shard>, HashSet<(String, String)>) {
-        let live = self.meta.shards.iter().filter(|shard| !shard.is_deleted);
-        let live: Vec<&ShardMeta> = live.collect();
+        let live = live_shards(&self.meta);
         let scope = BackupScope::infer(&live, &self.archives);
-        let assessment = base::assess(&live, &self.archives);
         let (mut shards, mut incomplete) = (Vec::new(), HashSet::new());
         let mut omitted = BTreeSet::new();
         for policy_shards in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
@@ -149,6 +170,11 @@ impl BackupContents {
         }
         (shards, incomplete)
     }
+}
+
+fn live_shards(meta: &MetaDb) -> Vec<&ShardMeta> {
+    let shards = meta.shards.iter();
+    shards.filter(|shard| !shard.is_deleted).collect()
 }
 
 /// The size and the location of a shard that has archives.

@@ -57,7 +57,10 @@ impl UnreadPath {
     /// Whether the path may hold points that InfluxDB would return. Dropped or expired points do not count as a loss.
     #[must_use]
     pub fn is_loss(&self) -> bool {
-        !matches!(self.reason, UnreadReason::NotInMeta | UnreadReason::Expired)
+        !matches!(
+            self.reason,
+            UnreadReason::NotInMeta | UnreadReason::Expired | UnreadReason::Superseded
+        )
     }
 }
 
@@ -79,6 +82,8 @@ pub enum UnreadReason {
     NotInManifest,
     #[error("the backup did not finish: repeat it in a separate directory")]
     Unfinished,
+    #[error("a later backup of the shard, which appears to be a full one, replaces it")]
+    Superseded,
 }
 
 /// Reads the schema and finds the shards. Their points are read by [`Shard::read`].
@@ -88,7 +93,19 @@ pub enum UnreadReason {
 pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
     match source {
         InfluxSource::Directories { meta, data, wal } => directory::open(meta, data, wal),
-        InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir),
+        InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir, false),
+    }
+}
+
+/// Like [`open`], but where a later backup may be full or incremental and appears to be full, reads only the newest
+/// archive of a shard, as InfluxDB's restore does. The older ones are listed as [`UnreadReason::Superseded`].
+///
+/// # Errors
+/// As for [`open`].
+pub fn open_for_restore(source: &InfluxSource) -> Result<Dataset, Error> {
+    match source {
+        InfluxSource::Directories { .. } => open(source),
+        InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir, true),
     }
 }
 

@@ -56,7 +56,7 @@ mod utf8;
 mod values;
 mod wal;
 
-pub use dataset::{Dataset, UnreadPath, UnreadReason, open};
+pub use dataset::{Dataset, UnreadPath, UnreadReason, open, open_for_restore};
 pub use error::{Corruption, CorruptionKind, Error};
 pub use rows::{Column, SeriesRows};
 pub use schema::{

@@ -43,6 +43,9 @@ pub struct RunCommand {
     /// migration is already finished. The source is treated as InfluxDB's current state
     #[arg(long)]
     force: bool,
+    /// Do not advise `migrate finish`, because the calling command ends the migration
+    #[arg(long, hide = true)]
+    no_finish_hint: bool,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -118,6 +121,10 @@ impl RunCommand {
             .filter(|name| is_complete && !failed_databases.contains(&name))
             .collect();
         api.call::<()>("complete", &CompleteRequest { run, databases })?;
+        if self.no_finish_hint {
+            // Only a report with endpoints advises the next step. The state file keeps them.
+            state.report.endpoints = None;
+        }
         report::print_report(&state.report, false);
         report::check_outcome(&state.report, true)
     }

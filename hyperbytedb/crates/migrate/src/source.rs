@@ -48,6 +48,9 @@ pub struct SourceOptions {
     /// two cases cannot always be distinguished
     #[arg(long)]
     missing_shards_are_empty: bool,
+    /// Choose among several backups as `influxd restore` does
+    #[arg(long, hide = true)]
+    for_restore: bool,
 }
 
 pub enum MigrationSource {
@@ -137,7 +140,11 @@ impl SourceOptions {
             scratch_dir: self.scratch.clone(),
         };
         let location = influxdb_files::InfluxSource::find(path, &options)?;
-        let dataset = influxdb_files::open(&location)?;
+        let dataset = if self.for_restore {
+            influxdb_files::open_for_restore(&location)?
+        } else {
+            influxdb_files::open(&location)?
+        };
         let as_of_ns = match &location {
             influxdb_files::InfluxSource::Directories {
                 meta, data, wal, ..

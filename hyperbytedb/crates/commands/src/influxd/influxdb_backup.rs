@@ -3,15 +3,20 @@
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use client::output::{CommandError, print, warn};
+use client::output::{CommandError, PartialFailure, print, warn};
 use hyper::Method;
-use influxdb_files::{Database, Dataset, FindOptions, InfluxSource};
+use influxdb_files::{Database, Dataset, FindOptions, InfluxSource, UnreadReason};
 use migrate::MigrateCommand;
-use migration_protocol::{MigrationStatus, StatusRequest};
+use migration_protocol::{CloseRequest, MigrationStatus, StatusRequest};
 use tempfile::TempDir;
 
 use super::restore::RestoreRequest;
 use super::target::NodeTarget;
+use crate::restore::warn_of_subscription;
+
+const SUPERSEDED_MESSAGE: &str = "the skipped archives have points that a later backup lacks. If that is a full \
+    backup, the points had been deleted and the restore is complete. If it was made with -since, \
+    `hyperbytedb migrate run --force --from DIRECTORY` adds them";
 
 pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
     let directory = request.directory.display();
@@ -22,24 +27,26 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
         }
         Err(error) => return Err(error.into()),
     };
-    let dataset = influxdb_files::open(&source)?;
-    let databases = dataset.schema.databases.iter();
-    let databases: Vec<&Database> = databases
-        .filter(|database| request.includes(&database.name) && is_covered(&dataset, database))
-        .collect();
+    let dataset = influxdb_files::open_for_restore(&source)?;
+    let databases = select_databases(request, &dataset)?;
     let names: Vec<&str> = databases.iter().map(|database| &*database.name).collect();
     request.check_databases(&names)?;
     check_no_open_migration(&request.node)?;
 
-    print(
-        "this backup is InfluxDB's; it is restored as a migration, which this command also finishes\n",
-    );
+    print("restoring a backup of InfluxDB; the table compares the node with the backup\n");
     let scratch = TempDir::new()?;
     let state = format!("--state={}", scratch.path().join("report").display());
     // The node has none of the databases, so `--force` only allows restoring one that was restored and dropped before.
-    let mut arguments = ["run", "--force", "--skip=users,cqs,subscriptions", &state]
-        .map(str::to_string)
-        .to_vec();
+    let mut arguments = [
+        "run",
+        "--force",
+        "--for-restore",
+        "--no-finish-hint",
+        "--skip=users,cqs,subscriptions",
+        &state,
+    ]
+    .map(str::to_string)
+    .to_vec();
     arguments.push(format!("--from=backup:{directory}"));
     arguments.extend(names.iter().map(|name| match request.new_name {
         Some(new_name) => format!("--db={name}:{new_name}"),
@@ -50,19 +57,62 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
         run_migrate(&request.node, vec!["cancel".to_string()])?;
         return Ok(status);
     }
-    let status = run_migrate(&request.node, vec!["finish".to_string(), state])?;
+    // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
+    request.node.connection()?.request_json(
+        Method::POST,
+        "/api/v1/migration/close",
+        Some(&serde_json::to_value(CloseRequest { is_finished: true })?),
+        import::STATEMENT_TIMEOUT,
+    )?;
+    for database in &databases {
+        restore_queries(request, database)?;
+        for policy in &database.policies {
+            for subscription in &policy.subscriptions {
+                warn_of_subscription(&subscription.name, &database.name, &policy.name);
+            }
+        }
+    }
+    let mut unread = dataset.unread.iter();
+    if unread.any(|unread| unread.reason == UnreadReason::Superseded) {
+        return Err(PartialFailure(SUPERSEDED_MESSAGE.into()).into());
+    }
+    print(&format!("restored {}\n", names.join(", ")));
+    Ok(status)
+}
+
+/// The requested databases that the backup covers.
+fn select_databases<'a>(
+    request: &RestoreRequest<'_>,
+    dataset: &'a Dataset,
+) -> Result<Vec<&'a Database>, CommandError> {
+    let databases = dataset.schema.databases.iter();
+    let (covered, omitted): (Vec<&Database>, Vec<&Database>) = databases
+        .filter(|database| request.includes(&database.name))
+        .partition(|database| is_covered(dataset, database));
+    // With shards of other databases, the backup was restricted to those on purpose.
+    let mut shards = dataset.shards.iter();
+    if omitted.is_empty() || shards.any(|shard| request.includes(&shard.database)) {
+        return Ok(covered);
+    }
+    let names: Vec<&str> = omitted.iter().map(|database| &*database.name).collect();
+    Err(format!(
+        "the backup in {} has no shards of {}, only their schema; `influxd backup -portable` backs up all points",
+        request.directory.display(),
+        names.join(", ")
+    )
+    .into())
+}
+
+fn restore_queries(request: &RestoreRequest<'_>, database: &Database) -> Result<(), CommandError> {
     let mut session = request.node.connection()?.session()?;
-    for query in databases
-        .iter()
-        .flat_map(|database| &database.continuous_queries)
-    {
+    for query in &database.continuous_queries {
         match request.new_name {
             None => import::execute(&mut session, &query.query)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.query)),
         }
     }
-    Ok(status)
+    Ok(())
 }
 
 /// A backup lists all databases of the server, even if it has the shards of only one.

@@ -1,6 +1,5 @@
 //! The interactive prompt. Each line is one command, and needs no semicolon.
 
-use influxql::ast::Statement;
 use influxql::parse_query;
 
 use super::{Shell, ShellCommand, ShellError, write_stdout};
@@ -25,7 +24,7 @@ pub(crate) fn run_prompt(mut shell: Shell) -> Result<(), ShellError> {
         if matches!(command, Ok(ShellCommand::Exit)) {
             return Ok(());
         }
-        if !may_contain_password(&line) {
+        if is_safe_to_keep(&line) {
             editor.add_to_history(&line)?;
         }
         if let Err(error) = command.and_then(|command| execute(&mut shell, &mut editor, command)) {
@@ -52,26 +51,20 @@ fn execute(
             }
             Ok(())
         }
-        ShellCommand::Query(text) if shell.settings.policy.is_some() && deletes_points(text) => {
-            Err(ShellError::Usage(
-                "this would delete from all retention policies, not only the selected one; run `clear rp` first",
-            ))
-        }
         command => shell.execute(command),
     }
 }
 
-fn deletes_points(text: &str) -> bool {
-    let is_delete = |statement: &Statement| {
-        matches!(
-            statement,
-            Statement::Delete(_) | Statement::DropSeries(_) | Statement::DropMeasurement { .. }
-        )
+/// A line that does not parse may be a mistyped statement with a password, or the rest of one.
+fn is_safe_to_keep(line: &str) -> bool {
+    let is_valid = match ShellCommand::parse(line) {
+        Ok(ShellCommand::Query(text)) => parse_query(text).is_ok(),
+        command => command.is_ok(),
     };
-    parse_query(text).is_ok_and(|query| query.statements.iter().any(is_delete))
+    is_valid && !may_contain_password(line)
 }
 
-/// Looks for words instead of parsing, because a statement with a typing error contains the password too.
+/// Looks for words, because a password may also be in a comment, an address or a command of the shell.
 fn may_contain_password(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
     let words = line.split(|character: char| !character.is_alphanumeric() && character != '_');

@@ -164,6 +164,31 @@ fn newer_file_absent_from_next_backup_is_dropped() {
 }
 
 #[test]
+fn restore_skips_older_archive_only_if_the_later_backup_appears_full() {
+    let first_backup = 19 * 86_400;
+    let at = |shard, name, modified| vec![(format!("{name}.tsm"), modified, tsm(shard, &[1]))];
+    let (old, flushed) = (first_backup - 100, first_backup + 1);
+    for (kept_time, second, is_skipped) in [
+        (old + 1, at(2, "1-1", old + 1), true),
+        // With `-since` at the start of the first backup, and then at its end.
+        (flushed, at(2, "1-1", flushed), false),
+        (flushed, at(2, "2-1", flushed + 9), false),
+    ] {
+        let meta = meta(&[("my.db", &[1, 2])]);
+        let directory = portable_backup(
+            &meta,
+            &[(1, at(1, "1-1", old)), (2, at(2, "1-1", kept_time))],
+        );
+        add_portable(&directory, 21, &meta, &[(1, vec![]), (2, second)]);
+        let path = directory.path("");
+        let dataset = super::open(&path, &path, true).unwrap();
+        assert_eq!(read(&dataset, 0).0.is_empty(), is_skipped);
+        assert_eq!(dataset.unread.len(), usize::from(is_skipped));
+        assert_eq!(read(&directory.open(), 0), (vec![1], vec![]));
+    }
+}
+
+#[test]
 fn increment_without_predecessor_is_reported() {
     let missing = vec![CorruptionKind::BaseMissing];
     assert_eq!(
