@@ -16,12 +16,12 @@ mod stack;
 use std::sync::Arc;
 use std::time::Duration;
 
+use ::listeners::{RunningListeners, WriteBackend};
 use config::Config;
 use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::{AuthorizeLayer, InFlightRequests};
 use http_server::server::ServerError;
-use ::listeners::{RunningListeners, WriteBackend};
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use replication::{ReplicationServer, ReplicationServerError};
 use services::bootstrap::FirstStartError;
@@ -32,8 +32,8 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tower::Layer;
 
-use crate::http::{ClickHouseBackends, HttpService};
 use self::listeners::HttpServers;
+use crate::http::{ClickHouseBackends, HttpService};
 pub use node_services::NodeServices;
 pub use stack::stack;
 

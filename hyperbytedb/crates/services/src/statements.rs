@@ -21,9 +21,9 @@ mod stream;
 mod subscriptions;
 mod users;
 
-pub use names::check_name;
 pub use self::sql::{EngineReaper, SqlRequest, SqlResponse, SqlService};
 pub use error::StatementError;
+pub use names::check_name;
 pub use query_thread::spawn as spawn_query;
 pub use service::{QueryLimits, QueryRequest, QueryService, QueryServiceParts};
 pub use stream::ResponseChunk;

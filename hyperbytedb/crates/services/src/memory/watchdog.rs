@@ -3,6 +3,9 @@
 //! `query.memory_max_mb` applies to each query, and does not bound their sum: a query that waits for a slow client
 //! keeps its memory, but makes way for another one. The watchdog therefore measures the process. Queries are what it
 //! stops, because they are the only large consumer that can be abandoned without losing anything.
+//!
+//! It escalates in three steps. With low memory, waiting queries no longer make way for others. Above that, the oldest
+//! query is stopped at each check. If memory still grows, all are stopped.
 
 use std::time::Duration;
 
@@ -24,7 +27,9 @@ const MIN_QUERY_AGE: Duration = Duration::from_millis(100);
 /// Stops the oldest query while the process is close to the memory of its machine.
 pub struct MemoryWatchdog {
     queries: QueryService,
-    threshold_bytes: u64,
+    low_bytes: u64,
+    stop_oldest_bytes: u64,
+    stop_all_bytes: u64,
     used_bytes: u64,
 }
 
@@ -34,7 +39,9 @@ impl MemoryWatchdog {
         let reserve = (machine_bytes / 8).max(MIN_RESERVE_BYTES.min(machine_bytes / 8 * 3));
         Self {
             queries,
-            threshold_bytes: machine_bytes - reserve,
+            low_bytes: machine_bytes - reserve - reserve / 2,
+            stop_oldest_bytes: machine_bytes - reserve,
+            stop_all_bytes: machine_bytes - reserve + reserve / 4,
             used_bytes: 0,
         }
     }
@@ -46,16 +53,21 @@ impl Worker for MemoryWatchdog {
     async fn run_once(&mut self) {
         // The kernel can reclaim the rest of the resident memory, which is backed by files.
         self.used_bytes = process_status_bytes("RssAnon:");
-        if self.used_bytes > self.threshold_bytes
+        self.queries
+            .set_memory_low(self.used_bytes > self.low_bytes);
+        while self.used_bytes > self.stop_oldest_bytes
             && let Some(id) = self.queries.stop_oldest_read(MIN_QUERY_AGE)
         {
             let used_mb = self.used_bytes >> 20;
             tracing::warn!(id, used_mb, "stopped a query: the node is low on memory");
+            if self.used_bytes <= self.stop_all_bytes {
+                break;
+            }
         }
     }
 
     async fn wait_until_due(&mut self) {
-        let headroom = self.threshold_bytes.saturating_sub(self.used_bytes);
+        let headroom = self.low_bytes.saturating_sub(self.used_bytes);
         let interval_ms = (headroom / GROWTH_BYTES_PER_MS).clamp(MIN_INTERVAL_MS, MAX_INTERVAL_MS);
         tokio::time::sleep(Duration::from_millis(interval_ms)).await;
     }

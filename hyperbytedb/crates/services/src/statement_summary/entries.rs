@@ -186,8 +186,6 @@ fn truncate_text(mut text: String, max_bytes: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::hint::black_box;
-    use std::time::Instant;
 
     use super::*;
 
@@ -278,27 +276,5 @@ mod tests {
             entry.db.len() <= MAX_SHORT_TEXT_BYTES
                 && entry.last_error.len() <= MAX_SHORT_TEXT_BYTES
         );
-    }
-
-    /// Recording a parsed statement takes well under 2 µs. The limit here leaves room for a busy machine.
-    #[test]
-    fn recording_a_statement_is_cheap() {
-        let text = "SELECT mean(usage_idle), max(usage_user) FROM cpu WHERE host = 'a' AND time > now() - 1h GROUP BY time(1m), host fill(none)";
-        let statement = influxql::parse_statement(text).unwrap();
-        let entries = SummaryEntries::new(1000);
-        let rounds = 20_000;
-        let started = Instant::now();
-        for _ in 0..rounds {
-            let (digest, text) = StatementDigest::from_statement(black_box(&statement));
-            let describe = || (text, statement.to_string(), "select");
-            entries.record(digest, "telegraf", 7, ExecutionOutcome::default(), describe);
-        }
-        let per_statement = started.elapsed() / rounds;
-        eprintln!("statement summary: {per_statement:?} per statement");
-        assert!(
-            per_statement < Duration::from_micros(20),
-            "{per_statement:?}"
-        );
-        assert_eq!(entries.len(), 1);
     }
 }

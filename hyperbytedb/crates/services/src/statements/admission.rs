@@ -1,7 +1,7 @@
 //! Limits how many requests execute concurrently. The others wait for a permit.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use query::error::QueryError;
@@ -17,6 +17,7 @@ pub struct AdmissionControl {
     /// The longest time that a request waits for a permit.
     timeout: Option<Duration>,
     waiting: Arc<AtomicUsize>,
+    is_memory_low: Arc<AtomicBool>,
 }
 
 /// A permit to execute. It is released while the request waits for its client.
@@ -27,9 +28,17 @@ pub struct QueryPermit {
 }
 
 impl QueryPermit {
-    /// Releases the permit for now.
+    /// Releases the permit for now, unless memory is low. A paused request keeps its memory, so the next one would add
+    /// to it.
     pub fn pause(&mut self) {
-        self.permit = None;
+        if !self.admission.is_memory_low.load(Ordering::Relaxed) {
+            self.permit = None;
+        }
+    }
+
+    /// Returns true if this request has its permit while others wait for one.
+    pub fn blocks_others(&self) -> bool {
+        self.permit.is_some() && self.admission.waiting.load(Ordering::Relaxed) > 0
     }
 
     /// Waits for a permit again; returns at once if it was not released.
@@ -62,7 +71,12 @@ impl AdmissionControl {
             limit,
             timeout,
             waiting: Arc::default(),
+            is_memory_low: Arc::default(),
         }
+    }
+
+    pub fn set_memory_low(&self, is_low: bool) {
+        self.is_memory_low.store(is_low, Ordering::Relaxed);
     }
 
     /// Waits for a permit, which is released when the returned guard is dropped.

@@ -152,6 +152,11 @@ impl QueryService {
         self.running.stop_oldest_read(min_age)
     }
 
+    /// While memory is low, a request that waits for its client does not make way for another one.
+    pub fn set_memory_low(&self, is_low: bool) {
+        self.admission.set_memory_low(is_low);
+    }
+
     /// Runs a closure on a thread that may block. It counts towards the limit of concurrent queries.
     ///
     /// # Errors

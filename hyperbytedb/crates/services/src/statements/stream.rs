@@ -16,6 +16,8 @@ pub const CHUNK_BYTES: usize = 64 << 10;
 pub const MAX_PENDING_CHUNKS: usize = 4;
 /// The interval at which a query that waits for its client checks for cancellation.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The client timeout of a query that keeps others waiting, which it does only while memory is low.
+const BLOCKING_CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A part of the encoded response. A response that ends without `Last` is incomplete.
 #[derive(Debug)]
@@ -151,7 +153,7 @@ impl ResultStream {
                     return self.resume(&runtime);
                 }
                 Ok(Err(_closed)) => self.cancel(),
-                Err(_elapsed) if started.elapsed() > self.client_timeout => self.cancel(),
+                Err(_elapsed) if started.elapsed() > self.current_timeout() => self.cancel(),
                 Err(_elapsed) => self.permit.iter_mut().for_each(QueryPermit::pause),
             }
             if self.cancelled.load(Ordering::Relaxed) {
@@ -159,6 +161,14 @@ impl ResultStream {
                 self.is_abandoned = true;
                 return;
             }
+        }
+    }
+
+    fn current_timeout(&self) -> Duration {
+        if self.permit.as_ref().is_some_and(QueryPermit::blocks_others) {
+            BLOCKING_CLIENT_TIMEOUT.min(self.client_timeout)
+        } else {
+            self.client_timeout
         }
     }
 
@@ -268,6 +278,21 @@ mod tests {
             assert!(receiver.try_recv().is_err());
         });
         send_task.await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn stalled_query_is_cancelled_instead_of_paused_while_memory_is_low() {
+        let admission = AdmissionControl::new(1, None);
+        admission.set_memory_low(true);
+        let permit = admission.admit().await.unwrap();
+        let (sender, _receiver) = mpsc::channel(1);
+        let cancelled = Arc::<AtomicBool>::default();
+        let stream = ResultStream::new(sender, cancelled.clone(), Duration::MAX, Some(permit));
+        let next_query = async {
+            let _permit = admission.admit().await.unwrap();
+            assert!(cancelled.load(Ordering::Relaxed));
+        };
+        tokio::join!(send_twice(stream), next_query);
     }
 
     #[tokio::test]
