@@ -150,10 +150,14 @@ impl Load {
     /// The series of a result. A query that the node stops to protect itself is repeated, and counted.
     fn query(&self, statement: &str) -> Vec<Value> {
         increment(&self.dashboard_queries);
+        self.query_node(&self.client, statement)
+    }
+
+    fn query_node(&self, client: &Client, statement: &str) -> Vec<Value> {
         wait::until(statement, RETRY_TIMEOUT, || {
-            let Ok(reply) = self.client.try_query(DATABASE, statement) else {
+            let Ok(reply) = client.try_query(DATABASE, statement) else {
                 // The node aborts the response of a stopped query if its client is behind. It must still be alive.
-                assert_eq!(self.client.get("/ping").status, 204);
+                assert_eq!(client.get("/ping").status, 204);
                 increment(&self.retried_queries);
                 return None;
             };
@@ -248,8 +252,9 @@ impl Load {
         for ((measurement, points), quarters) in points.into_iter().zip(&self.sums) {
             let total = |function: &str| -> f64 {
                 let statement = format!("SELECT {function}(*) FROM {measurement}");
-                let rows = client.rows(DATABASE, &statement);
-                rows[0][1..].iter().map(|cell| cell.as_f64().unwrap()).sum()
+                let series = self.query_node(client, &statement);
+                let row = series[0]["values"][0].as_array().unwrap();
+                row[1..].iter().map(|cell| cell.as_f64().unwrap()).sum()
             };
             let sum = quarters.load(Ordering::SeqCst) as f64 / 4.0;
             let expected = [(points * FIELDS) as f64, sum];

@@ -5,7 +5,7 @@
 //! stops, because they are the only large consumer that can be abandoned without losing anything.
 //!
 //! It escalates in three steps. With low memory, waiting queries no longer make way for others. Above that, the oldest
-//! query is stopped at each check. If memory still grows, all are stopped.
+//! query is stopped at each check, unless it is the only one. If memory still grows, all are stopped.
 
 use std::time::Duration;
 
@@ -55,12 +55,15 @@ impl Worker for MemoryWatchdog {
         self.used_bytes = process_status_bytes("RssAnon:");
         self.queries
             .set_memory_low(self.used_bytes > self.low_bytes);
-        while self.used_bytes > self.stop_oldest_bytes
+        let stops_all = self.used_bytes > self.stop_all_bytes;
+        let stops_oldest =
+            self.used_bytes > self.stop_oldest_bytes && self.queries.request_count() > 1;
+        while (stops_all || stops_oldest)
             && let Some(id) = self.queries.stop_oldest_read(MIN_QUERY_AGE)
         {
             let used_mb = self.used_bytes >> 20;
             tracing::warn!(id, used_mb, "stopped a query: the node is low on memory");
-            if self.used_bytes <= self.stop_all_bytes {
+            if !stops_all {
                 break;
             }
         }

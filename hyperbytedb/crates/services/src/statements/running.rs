@@ -126,6 +126,11 @@ impl RunningQueries {
         true
     }
 
+    /// The number of requests that run or wait.
+    pub fn count(&self) -> usize {
+        self.0.lock().running.len()
+    }
+
     /// Cancels the oldest InfluxQL request that changes nothing, if it is at least `min_age` old. Returns its id.
     pub fn stop_oldest_read(&self, min_age: Duration) -> Option<u64> {
         let mut registry = self.0.lock();

@@ -146,6 +146,12 @@ impl QueryService {
         self.admission.load()
     }
 
+    /// The number of requests that run, or wait for a permit or their client.
+    #[must_use]
+    pub fn request_count(&self) -> usize {
+        self.running.count()
+    }
+
     /// Frees memory by stopping the oldest read-only request, if it is at least `min_age` old. Returns its id.
     #[must_use]
     pub fn stop_oldest_read(&self, min_age: Duration) -> Option<u64> {
