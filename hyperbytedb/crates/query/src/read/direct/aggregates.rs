@@ -317,12 +317,12 @@ impl AggregatePlan<'_> {
             long_work::yield_if_due();
             if group != NO_GROUP {
                 self.aggregate_series(partial, group, rows, range, &arrays);
+                // After each series, because one batch can have enough of them to exceed a small limit many times over.
+                let slots = partial.slots.keys().len();
+                check_memory(slots * self.calls.len() * SLOT_BYTES, context)?;
             }
         }
-        check_memory(
-            partial.slots.keys().len() * self.calls.len() * SLOT_BYTES,
-            context,
-        )
+        Ok(())
     }
 
     /// Aggregates rows of one series, splitting them at bucket boundaries.
