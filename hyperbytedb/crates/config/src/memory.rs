@@ -28,9 +28,11 @@ const SQL_MIN_MB: usize = 768;
 const SMALL_MACHINE_MB: usize = 2048;
 
 /// The budget for each query that runs concurrently.
-const MB_PER_QUERY: usize = 64;
-/// The budget for each thread of a query, which holds rows that do not count towards `query.memory_max_mb`.
-const MB_PER_QUERY_THREAD: usize = 48;
+const MB_PER_QUERY: usize = 96;
+/// The budget for each thread of a query. A thread can take twice `query.memory_max_mb` before it notices the limit.
+const MB_PER_QUERY_THREAD: usize = 128;
+/// The footers and rows that queries read do not count towards `query.memory_max_mb`, so its share leaves room for them.
+const UNCOUNTED_QUERY_MB: usize = 11;
 const MB_PER_SQL_PROCESS: usize = 1792;
 /// The budget for each concurrent password check. Argon2 takes 19 MiB.
 const MB_PER_PASSWORD_CHECK: usize = 192;
@@ -213,8 +215,9 @@ impl LimitPlanner<'_> {
 
     fn plan_queries(&mut self, config: &mut Config) {
         let query = &mut config.query;
+        let memory_mb = self.share(143, 8 + UNCOUNTED_QUERY_MB) - UNCOUNTED_QUERY_MB;
+        self.lower("query.memory_max_mb", &mut query.memory_max_mb, memory_mb);
         for (key, value, per_mille, min_mb) in [
-            ("query.memory_max_mb", &mut query.memory_max_mb, 143, 8),
             ("query.footer_cache_mb", &mut query.footer_cache_mb, 50, 4),
             ("query.page_cache_mb", &mut query.page_cache_mb, 20, 1),
         ] {
