@@ -143,7 +143,7 @@ fn random_statement(rng: &mut SeededRng) -> String {
 fn output_of_random_statements_equals_that_of_influxdb_client() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut rng = SeededRng::new(random::seed());
+    let mut rng = SeededRng::new(random::seed_or(1));
     let rng = &mut rng;
     node.client().run("CREATE DATABASE d");
     let points: String = (0..60).map(|_| random_point(rng)).collect();

@@ -67,6 +67,9 @@ pub(crate) enum ShellError {
     /// The node rejected a statement.
     #[error("{0}")]
     Query(String),
+    /// A statement was not sent, because it cannot be parsed.
+    #[error("{0}")]
+    Syntax(String),
     /// The node rejected a write; holds the body of its response.
     #[error("{0}")]
     Insert(String),
@@ -132,10 +135,9 @@ impl Shell {
 
     fn execute(&mut self, command: ShellCommand<'_>) -> Result<(), ShellError> {
         match command {
-            ShellCommand::Query(text) if self.settings.policy.is_some() && deletes_points(text) => {
-                return Err(ShellError::Usage(
-                    "this would delete from all retention policies, not only the selected one; run `clear rp` first",
-                ));
+            ShellCommand::Query(text) if self.settings.policy.is_some() => {
+                check_for_selected_policy(text)?;
+                self.query(text)?;
             }
             ShellCommand::Query(text) => self.query(text)?,
             ShellCommand::Insert { target, point } => self.insert(&target, point)?,
@@ -297,14 +299,21 @@ impl Shell {
     }
 }
 
-fn deletes_points(text: &str) -> bool {
+/// Checks statements that run while a policy is selected. InfluxDB's client parses these itself, too.
+fn check_for_selected_policy(text: &str) -> Result<(), ShellError> {
     let is_delete = |statement: &Statement| {
         matches!(
             statement,
             Statement::Delete(_) | Statement::DropSeries(_) | Statement::DropMeasurement { .. }
         )
     };
-    parse_query(text).is_ok_and(|query| query.statements.iter().any(is_delete))
+    let query = parse_query(text).map_err(|error| ShellError::Syntax(error.to_string()))?;
+    if query.statements.iter().any(is_delete) {
+        return Err(ShellError::Usage(
+            "this would delete from all retention policies, not only the selected one; run `clear rp` first",
+        ));
+    }
+    Ok(())
 }
 
 /// Returns the version that the server reports.
