@@ -48,8 +48,10 @@ async function faults(page) {
     ...(await seriousFindings(page, { runOnly: ['color-contrast'] })).map((finding) => `in the dark: ${finding}`),
   )
   await page.setViewportSize({ width: 380, height: 700 })
-  const isWide = await page.evaluate(() => document.scrollingElement.scrollWidth > innerWidth)
-  if (isWide) found.push('it scrolls sideways on a phone')
+  // Charts follow the new width a moment later.
+  await page
+    .waitForFunction(() => document.scrollingElement.scrollWidth <= innerWidth, null, { timeout: 10_000 })
+    .catch(() => found.push('it scrolls sideways on a phone'))
   await page.setViewportSize({ width: 1280, height: 800 })
   if (await page.locator('img').count()) found.push('a name became an element')
   return found

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use process_tests::client::url_encode;
-use process_tests::random::{SeededRng, seed};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Reply, Sandbox};
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ fn times(client: &Client) -> BTreeMap<usize, i64> {
 fn auto_precision_infers_the_unit_of_each_line() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut rng = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed_or(1));
     // Pairs of a timestamp and its unit in nanoseconds. First come both sides of InfluxDB 3's thresholds.
     let mut cases: Vec<(i64, i64)> = vec![
         (0, 1_000_000_000),
@@ -113,7 +113,7 @@ fn errors_number_the_invalid_lines_and_accept_partial_decides_about_the_others()
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
-    let mut rng = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed_or(1));
     for round in 0..60 {
         let (mut body, mut errors, mut valid) = (String::new(), Vec::new(), 0);
         for time in 0..rng.between(1, 8) {

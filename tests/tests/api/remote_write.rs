@@ -3,7 +3,7 @@
 
 use std::time::SystemTime;
 
-use process_tests::random::{SeededRng, seed};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Reply, Sandbox};
 use serde_json::json;
 
@@ -109,7 +109,7 @@ fn v2_status_and_counts_match_what_is_stored() {
     client.run("CREATE DATABASE db WITH DURATION 30d");
     let now_ms = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     client.write("db", &format!("text value=\"s\" {now_ms}000000"));
-    let mut rng = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed_or(1));
     let mut time_ms = now_ms;
     for _ in 0..120 {
         let (mut series, mut causes) = (Vec::new(), Vec::new());

@@ -91,7 +91,9 @@ fn extract_strings_and_comments(program: &str) -> String {
 /// Finds the words that look like a configuration key (`section.key`) in one of the given sections.
 fn find_keys<'a>(text: &'a str, sections: &BTreeSet<&str>) -> Vec<&'a str> {
     /// File extensions to ignore, because file names also look like keys.
-    const EXTENSIONS: [&str; 9] = ["rs", "md", "py", "toml", "pem", "key", "json", "sock", "go"];
+    const EXTENSIONS: [&str; 10] = [
+        "conf", "rs", "md", "py", "toml", "pem", "key", "json", "sock", "go",
+    ];
     let is_path_char = |c: char| c.is_ascii_alphanumeric() || c == '_' || c == '.';
     let is_key_char =
         |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_' || c == '.';

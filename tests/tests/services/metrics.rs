@@ -66,7 +66,11 @@ fn generate_activity(node: &Node) {
 
 #[test]
 fn exposed_metrics_match_documentation() {
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::new().with("graphite", "enabled", "true").with(
+        "graphite",
+        "bind_address",
+        "'127.0.0.1:0'",
+    );
     let node = sandbox.start();
     generate_activity(&node);
     let documented: BTreeMap<String, String> =

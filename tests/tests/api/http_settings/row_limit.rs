@@ -1,7 +1,7 @@
 //! `query.max_row_limit`.
 
 use process_tests::client::url_encode;
-use process_tests::random::{SeededRng, seed};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, InfluxDb, Reply, Sandbox, tools};
 use serde_json::{Value, json};
 
@@ -46,7 +46,7 @@ fn random_statement(rng: &mut SeededRng) -> String {
 
 #[test]
 fn random_queries_end_where_influxdb_ends_them() {
-    let mut rng = SeededRng::new(seed());
+    let mut rng = SeededRng::new(seed_or(1));
     let limit = rng.between(3, 12).to_string();
     let influxdb = match InfluxDb::start_with(&[("INFLUXDB_HTTP_MAX_ROW_LIMIT", &limit)]) {
         Ok(influxdb) => influxdb,
