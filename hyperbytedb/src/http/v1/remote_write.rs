@@ -11,7 +11,7 @@ use services::prometheus::{RemoteWriteVersion, SkippedData, decode_write};
 use services::write::{Consistency, WriteDestination, WriteError, WriteService};
 use storage::Engine;
 
-use super::write::parse_forward_param;
+use super::write::{authorize_target, parse_forward_param};
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -34,7 +34,8 @@ pub fn check(
     identity: &Identity,
     engine: &Engine,
 ) -> Result<(RequestTarget, RemoteWriteVersion), HttpError> {
-    let target = RequestTarget::from_db_params(parameters)?.authorize_write(identity, engine)?;
+    let requested = RequestTarget::from_db_params(parameters)?;
+    let target = authorize_target(requested, parameters, identity, engine)?;
     Ok((target, negotiate(headers)?))
 }
 
