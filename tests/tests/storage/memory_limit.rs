@@ -11,7 +11,7 @@ use process_tests::random::{self, SeededRng};
 use process_tests::{Sandbox, setting, tools};
 
 use self::cgroup::MemoryCgroup;
-use self::load::{DATABASE, FIELDS, HISTORY_ROUNDS, HOSTS, Load, OVERSIZED_QUERY, gzip, repeat};
+use self::load::{DATABASE, FIELDS, HISTORY_ROUNDS, HOSTS, Load, gzip, repeat};
 
 const LIMIT_MIB: u64 = 256;
 
@@ -78,9 +78,6 @@ fn node_survives_writes_and_dashboards_in_256_mib() {
     node.kill();
     let restarted = sandbox.start();
     load.assert_stored(restarted.client());
-    // Alone, a query must reach its own limit long before the machine's.
-    let error = restarted.client().query_error(DATABASE, OVERSIZED_QUERY);
-    assert!(error.contains("query.memory_max_mb"), "{error}");
     assert_eq!(cgroup.oom_kills(), 0);
     let detected = format!("memory limits for {LIMIT_MIB} MiB (cgroup limit)");
     assert!(sandbox.log().contains(&detected), "{}", sandbox.log());

@@ -32,8 +32,6 @@ const BULK_CLIENTS: u64 = 4;
 /// Their buffered rows together take more than the whole limit.
 const STALLED_CLIENTS: usize = 16;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
-pub const OVERSIZED_QUERY: &str =
-    "SELECT mean(*), min(*), max(*) FROM cpu GROUP BY time(10s), host fill(none)";
 const LOW_MEMORY: &str = "the node is low on memory";
 
 /// The timestamp of a round. Rounds are ten seconds apart.
@@ -212,10 +210,12 @@ impl Load {
 
     /// Sends queries that cannot fit, and expects each to be refused with the cause.
     pub fn send_oversized_queries(&self) {
+        let statement =
+            "SELECT mean(*), min(*), max(*) FROM cpu GROUP BY time(10s), host fill(none)";
         thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {
-                    let error = self.client.query_error(DATABASE, OVERSIZED_QUERY);
+                    let error = self.client.query_error(DATABASE, statement);
                     let names_cause =
                         error.contains("query.memory_max_mb") || error.contains(LOW_MEMORY);
                     assert!(names_cause, "{error}");
