@@ -22,8 +22,8 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &["common", "service"],
             &["route_table"],
-            &["console", "replicate", "sql", "v1", "v2", "v3"],
-            &["admin"],
+            &["console", "replicate", "sql", "v1", "v2"],
+            &["admin", "v3"],
             &["dispatch"],
             &["clickhouse", "layers"],
         ],
@@ -45,12 +45,12 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "crates/services/src",
         &[
-            &["cardinality", "memory", "migration", "statement_summary"],
+            &["cardinality", "migration", "statement_summary"],
             &["monitor"],
             &["subscriber"],
             &["write"],
             &["statements"],
-            &["bootstrap", "prometheus"],
+            &["bootstrap", "memory", "prometheus"],
         ],
     ),
 ];
