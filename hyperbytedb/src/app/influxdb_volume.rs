@@ -70,7 +70,7 @@ fn check_volumes_are_used(layout: &InfluxDbLayout) -> Result<(), VolumeError> {
     let mut unused = DirectoryKind::ALL
         .into_iter()
         .filter_map(|kind| {
-            let (theirs, ours) = (layout.configured(kind)?, layout.own(kind));
+            let (theirs, ours) = (layout.configured(kind)?, layout.node_dir(kind));
             let is_image_default =
                 layout.variable(kind) == Some(ours) && ours.starts_with(IMAGE_DATA_ROOT);
             (is_image_default && is_in_container(ours) && !is_in_container(&theirs))

@@ -74,7 +74,7 @@ impl Listener {
         })
     }
 
-    fn assert_stores_values_of(&self, host: &str) {
+    fn assert_host_is_stored(&self, host: &str) {
         let row = self.first_row(&format!(
             "SELECT instance, value FROM filecount_value WHERE host = '{host}' AND type = 'bytes'"
         ));
@@ -105,7 +105,7 @@ fn network_plugin_writes_points_at_the_required_level_or_above() {
         let listener = Listener::start(required);
         for level in &levels[rank..] {
             let _sender = listener.start_sender(level, level, "s3cret");
-            listener.assert_stores_values_of(level);
+            listener.assert_host_is_stored(level);
         }
         assert_eq!(listener.statistic("pointsParseFail"), 0);
         let log = listener.sandbox.log();
@@ -141,12 +141,12 @@ fn network_plugin_is_rejected_with_a_wrong_password_or_a_low_level() {
 fn changed_auth_file_revokes_the_old_password_and_admits_the_new() {
     let listener = Listener::start("encrypt");
     let _old = listener.start_sender("old", "encrypt", "s3cret");
-    listener.assert_stores_values_of("old");
+    listener.assert_host_is_stored("old");
     assert_eq!(listener.statistic("pointsParseFail"), 0);
     fs::write(listener.sandbox.path().join("auth_file"), "alice: second").unwrap();
     listener.wait_for_rejection();
     let _new = listener.start_sender("new", "encrypt", "second");
-    listener.assert_stores_values_of("new");
+    listener.assert_host_is_stored("new");
 }
 
 #[test]

@@ -84,9 +84,11 @@ fn has_private_subdirectory(directory: &Path) -> bool {
 /// Returns the parent of a node's directory if it is InfluxDB's data directory. By default, a node's directories are in
 /// `./data`, so that happens when it starts in InfluxDB's directory. A parent with another name is not searched, since
 /// it may be as large as `/var/lib`.
-fn find_enclosing_data(own: &Path) -> Option<PathBuf> {
+fn find_enclosing_data(node_dir: &Path) -> Option<PathBuf> {
     let data_name = DirectoryKind::Data.usual_name();
-    let parent = own.parent().filter(|parent| parent.ends_with(data_name))?;
+    let parent = node_dir
+        .parent()
+        .filter(|parent| parent.ends_with(data_name))?;
     let has_files = |kind: DirectoryKind| kind.is_at(&parent.with_file_name(kind.usual_name()));
     [DirectoryKind::Meta, DirectoryKind::Data]
         .into_iter()
@@ -114,7 +116,7 @@ impl InfluxDbDirectories {
 
 /// The places where each of InfluxDB's directories may be, indexed by [`DirectoryKind`].
 pub(super) struct InfluxDbLayout {
-    own: [PathBuf; 3],
+    node_dirs: [PathBuf; 3],
     variables: [Option<PathBuf>; 3],
     in_conf: [Option<PathBuf>; 3],
     /// InfluxDB's data directory, if one of this node's directories would be among its databases.
@@ -137,11 +139,11 @@ impl InfluxDbLayout {
             std::path::absolute(directory.as_str()?).ok()
         };
         let storage = &config.storage;
-        let own = [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
+        let node_dirs = [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
             .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.into()));
         Self {
-            enclosing_data: own.iter().find_map(|path| find_enclosing_data(path)),
-            own,
+            enclosing_data: node_dirs.iter().find_map(|path| find_enclosing_data(path)),
+            node_dirs,
             variables: DirectoryKind::ALL
                 .map(|kind| std::path::absolute(std::env::var_os(kind.variable())?).ok()),
             in_conf: DirectoryKind::ALL.map(in_conf),
@@ -149,8 +151,8 @@ impl InfluxDbLayout {
     }
 
     /// This node's directory.
-    pub fn own(&self, kind: DirectoryKind) -> &Path {
-        &self.own[kind as usize]
+    pub fn node_dir(&self, kind: DirectoryKind) -> &Path {
+        &self.node_dirs[kind as usize]
     }
 
     pub fn variable(&self, kind: DirectoryKind) -> Option<&Path> {
@@ -169,7 +171,7 @@ impl InfluxDbLayout {
         self.enclosing_data.is_some()
             || DirectoryKind::ALL
                 .into_iter()
-                .any(|kind| kind.is_at(self.own(kind)))
+                .any(|kind| kind.is_at(self.node_dir(kind)))
     }
 
     /// The places of one directory, in the order in which InfluxDB prefers them.
@@ -184,14 +186,14 @@ impl InfluxDbLayout {
         let configured = variable.into_iter().chain(self.configured(kind));
         configured
             .chain(beside_variables)
-            .chain([self.own(kind).into()])
+            .chain([self.node_dir(kind).into()])
             .collect()
     }
 
     fn find(&self, kind: DirectoryKind) -> Option<PathBuf> {
         self.candidates(kind).into_iter().find(|path| {
             // If it is the node's own directory, the check of its permissions has the better advice.
-            let may_be_private = kind == DirectoryKind::Data && path != self.own(kind);
+            let may_be_private = kind == DirectoryKind::Data && path != self.node_dir(kind);
             kind.is_at(path) || (may_be_private && has_private_subdirectory(path))
         })
     }

@@ -96,16 +96,18 @@ impl Drop for MemoryCgroup {
 /// cgroups without processes qualify.
 fn find_parent() -> Option<(PathBuf, &'static ControlFiles)> {
     let cgroups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    let own_path = |marker: &str| cgroups.lines().find_map(|line| line.split_once(marker));
+    let find_entry = |marker: &str| cgroups.lines().find_map(|line| line.split_once(marker));
     let root = Path::new(MOUNT_POINT);
-    if let Some((_, path)) = own_path(":memory:/") {
+    if let Some((_, path)) = find_entry(":memory:/") {
         // A container sees its own cgroup at the mount point.
-        let own = root.join("memory").join(path);
-        let parent = own.ancestors().find(|path| path.join(V1.limit).exists())?;
+        let current = root.join("memory").join(path);
+        let parent = current
+            .ancestors()
+            .find(|path| path.join(V1.limit).exists())?;
         return Some((parent.to_path_buf(), &V1));
     }
-    let own = root.join(own_path("0::/")?.1);
-    let parent = own.ancestors().find(|path| {
+    let current = root.join(find_entry("0::/")?.1);
+    let parent = current.ancestors().find(|path| {
         let controllers = fs::read_to_string(path.join("cgroup.subtree_control"));
         controllers.is_ok_and(|names| names.split_whitespace().any(|name| name == "memory"))
     })?;
