@@ -20,8 +20,11 @@ from . import (
     formats,
     graphite,
     ingest,
+    long_range,
     migration,
     page,
+    realistic,
+    regression,
     report,
     scaling,
     small_writes,
@@ -37,6 +40,9 @@ from .servers import versions
 PARTS = {
     "compare": compare.run,
     "compare_large": compare.run_large,
+    "realistic": realistic.run,
+    "long_range": long_range.run,
+    "paired": regression.run,
     "tsbs": tsbs.run,
     "ingest": ingest.run,
     "at_rest": at_rest.run,
@@ -59,13 +65,25 @@ PARTS = {
 }
 
 
+def chosen_parts():
+    named = os.environ.get("BENCH_ONLY", "").replace(",", " ").split()
+    unknown = [name for name in named if name not in PARTS]
+    if unknown:
+        raise SystemExit(f"bench: no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
+    chosen = named or list(PARTS)
+    error = regression.baseline_error()
+    if error and "paired" in chosen:
+        if named or os.environ.get(regression.BASELINE_VARIABLE):
+            raise SystemExit(f"bench: {error}")
+        print(f"bench: SKIPPED: {error}\n")
+        chosen.remove("paired")
+    return chosen
+
+
 def main():
     # So that servers are stopped on SIGTERM, too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
-    chosen = os.environ.get("BENCH_ONLY", "").replace(",", " ").split() or list(PARTS)
-    unknown = [name for name in chosen if name not in PARTS]
-    if unknown:
-        raise SystemExit(f"bench: no part {', '.join(unknown)}; there are {', '.join(PARTS)}")
+    chosen = chosen_parts()
     context = Context(pathlib.Path(os.environ["BENCH_CACHE"]))
     document = os.environ.get("BENCH_DOCUMENT", page.DEFAULT_REPORT)
     # The page cannot hold the full tables, so naming it means the default.

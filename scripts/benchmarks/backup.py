@@ -35,7 +35,7 @@ def run(context):
         pairs = [beside_cp(node, turn) for turn in range(2 * context.rounds)]
         rates = [beside_writers(node, lines, turn) for turn in range(context.rounds)]
         section.text(
-            f"{node.data_bytes() / 1e6:,.0f} MB of numbers that do not compress in {len(node.files('*.parquet'))} files, over "
+            f"{node.parquet_bytes() / 1e6:,.0f} MB of numbers that do not compress in {len(node.files('*.parquet'))} files, over "
             "HTTP to a directory on the same disk; `cp -r` with `sync` after it. Writers send line protocol over "
             f"{CONNECTIONS} connections, while one backup after the other goes to memory, as to another disk."
         )

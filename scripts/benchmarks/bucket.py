@@ -47,7 +47,7 @@ def measure(section, node, files, requests):
     expected = answers(node)
     # Stopping writes memory into files.
     node.stop()
-    count, size = len(node.files("*.parquet")), node.data_bytes()
+    count, size = len(node.files("*.parquet")), node.parquet_bytes()
     node.start()
     sent = seconds_until(lambda: not node.files("*.parquet"))
     asked = requests.value

@@ -139,7 +139,7 @@ def day(section, start):
     # Until the last is old enough.
     time.sleep(DAY_S / 4)
     rows = [
-        (name, f"{far.requests.value:,}", f"{far.sent.bytes.value / 1e6:.0f}", f"{node.data_bytes() / 1e6:.1f}")
+        (name, f"{far.requests.value:,}", f"{far.sent.bytes.value / 1e6:.0f}", f"{node.parquet_bytes() / 1e6:.1f}")
         for name, far, node in zip(kinds, fars, nodes)
     ]
     for far in fars:

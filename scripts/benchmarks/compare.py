@@ -16,8 +16,7 @@ def run_large(context):
 
 def run(context, part="compare"):
     section = Section(part, f"Against InfluxDB: {context.hosts} hosts, {context.hours} h")
-    name = f"cpu-{context.hosts}-{context.hours}.txt"
-    file = context.cached(name, lambda out: devops.write_points(out, context.hosts, context.hours))
+    file = devops.points_file(context, context.hours)
     with context.servers() as start:
         rows = sum(1 for _ in open(file, "rb"))
         section.text(

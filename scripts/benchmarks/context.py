@@ -2,10 +2,23 @@
 
 import contextlib
 import copy
+import dataclasses
 import os
 import pathlib
 import shutil
 import tempfile
+
+
+@dataclasses.dataclass(frozen=True)
+class LongRangeSizes:
+    """The histories of the part `long_range`: months, a year, and the one that the other servers also get."""
+
+    hosts: int
+    days: int
+    year_hosts: int
+    year_days: int
+    peer_hosts: int
+    peer_days: int
 
 
 class Context:
@@ -21,6 +34,14 @@ class Context:
         self.sql_days = number("BENCH_SQL_DAYS", 10)
         self.sql_files = number("BENCH_SQL_FILES", 3_653)
         self.graphite_minutes = number("BENCH_GRAPHITE_MINUTES", 60)
+        self.long_range = LongRangeSizes(
+            hosts=number("BENCH_LONG_HOSTS", 100),
+            days=number("BENCH_LONG_DAYS", 60),
+            year_hosts=number("BENCH_LONG_YEAR_HOSTS", 50),
+            year_days=number("BENCH_LONG_YEAR_DAYS", 365),
+            peer_hosts=number("BENCH_LONG_PEER_HOSTS", 8),
+            peer_days=number("BENCH_LONG_PEER_DAYS", 60),
+        )
         self.cache = cache
         self.cache.mkdir(parents=True, exist_ok=True)
 

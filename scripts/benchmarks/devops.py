@@ -3,9 +3,12 @@
 Each host has ten tags and ten integer fields that take a random walk between 0 and 100.
 """
 
+import pathlib
 import random
 import time
 from typing import TextIO
+
+from .context import Context
 
 FIELDS = [
     f"usage_{name}"
@@ -20,6 +23,11 @@ START_S = 1_704_067_200
 HOUR_S = 3_600
 STEP_S = 10
 SEED = 42
+
+
+def points_file(context: Context, hours: int) -> pathlib.Path:
+    name = f"cpu-{context.hosts}-{hours}.txt"
+    return pathlib.Path(context.cached(name, lambda out: write_points(out, context.hosts, hours)))
 
 
 def write_points(out: TextIO, hosts: int, hours: int) -> None:

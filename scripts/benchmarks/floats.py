@@ -2,11 +2,9 @@
 
 from . import generate
 from .report import Section
-from .servers import Client, Influxd, Node, VictoriaMetrics, load
+from .servers import FULLY_COMPACTED, Client, Influxd, Node, VictoriaMetrics, load
 
 HOSTS, POINTS, FIELDS = 20, 8_640, 5
-# Compacts fully as soon as it may, so that its best is compared.
-FULLY_COMPACTED = '  compact-full-write-cold-duration = "5s"'
 
 
 def run(context):
@@ -25,15 +23,16 @@ def run(context):
             if not isinstance(server, VictoriaMetrics):
                 Client(server).query("CREATE DATABASE bench")
             load(server, "/write?db=bench", file, 4, 5_000)
-        Client(servers[2]).get("/internal/force_flush")
-        Client(servers[2]).get("/internal/force_merge")
+        # The node would write its summaries only after an hour.
+        Client(servers[0]).compact("bench")
+        servers[2].compact()
         for server in servers:
             server.await_rest()
         sizes = [server.data_bytes() for server in servers]
     section.text(
         f"{HOSTS} hosts, {POINTS:,} points every 10 s, {FIELDS} fields, {values:,} values, uniform between "
         "0 and 100 and different for each: 10,001 values need at least 13.3 bits, 1.66 bytes, each. "
-        "Files with points, times included (VictoriaMetrics: all its files), at rest; "
+        "Files with points, times and summaries included (VictoriaMetrics: all its files), at rest; "
         "InfluxDB compacted fully."
     )
     rows = [

@@ -5,7 +5,6 @@ acknowledged in this protocol. The clock therefore stops when the listener's sta
 and a query then checks the count.
 """
 
-import os
 import pathlib
 import random
 import socket
@@ -18,7 +17,7 @@ from typing import TextIO
 
 from .context import Context
 from .report import Section, median, ratio
-from .servers import Client, Influxd, Node, Server, free_address, output_of
+from .servers import Client, Influxd, Node, Server, free_address, node_version, output_of
 
 CONNECTIONS = 4
 BATCH_SIZE = 5_000
@@ -60,7 +59,7 @@ class LostPointsError(Exception):
 def run(context: Context) -> Section:
     section = Section("graphite", "Graphite")
     section.versions = [
-        output_of([os.environ["BENCH_BINARY"], "version"]),
+        node_version(),
         " ".join(output_of(["influxd", "version"]).split()[:2]),
     ]
     load = generate_load(context)

@@ -17,12 +17,13 @@ from .tables import MissingError, ReportPart, Row, format_row, parse_rows, split
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
 DEFAULT_REPORT = "bench/report.md"
 
-COMPARISON = ("Part", "Figure", "HyperbyteDB", "InfluxDB", "Ratio")
-WITH_VICTORIA_METRICS = (*COMPARISON, "VictoriaMetrics", "Ratio")
+WITH_VICTORIA_METRICS = ("Part", "Figure", "HyperbyteDB", "InfluxDB", "Ratio", "VictoriaMetrics", "Ratio")
 # The header of each marked block. Its first two columns are text, and the others are figures.
 HEADERS: Mapping[str, Row] = {
     "writes": WITH_VICTORIA_METRICS,
-    "queries": COMPARISON,
+    "queries": WITH_VICTORIA_METRICS,
+    "long_panels": ("Part", "Panel", "One day, raw, ms", "Raw, ms", "Summaries, ms", "Relative to one day", "Target"),
+    "long_costs": ("Part", "Figure", "Result"),
     "resources": WITH_VICTORIA_METRICS,
     "sql_queries": ("Part", "Query", "HyperbyteDB, ms", "DuckDB, ms", "Ratio"),
     "sql_panel": ("Part", "Data", "SQL, ms", "InfluxQL, ms", "Series read", "Files read", "Rows read"),

@@ -4,14 +4,22 @@ Each function yields the rows of one part, as the name of a block of the page an
 report, because variables such as BENCH_HOSTS change them. `summary` finds its rows by the start of their labels.
 """
 
+import re
+import statistics
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from .tables import ReportPart, Row, number
+from .tables import MissingError, ReportPart, Row, number
 
 Rows = Iterator[tuple[str, Row]]
 
+SERVERS = ("hyperbytedb", "InfluxDB", "VictoriaMetrics")
 SIZES = ("hyperbytedb", "InfluxDB", "ratio")
 TIMES = ("hyperbytedb, ms", "InfluxDB, ms", "ratio")
+# Columns of the tables of `panels.compare`.
+INFLUXDB_PANEL = ("hyperbytedb, ms", "InfluxDB, ms", "InfluxDB, ratio")
+VICTORIA_METRICS_PANEL = ("VictoriaMetrics, ms", "VictoriaMetrics, ratio")
+# The statements that Grafana's variables send.
+FILTERED_TAGS = re.compile(r"`SHOW TAG (KEYS|VALUES) .*\bWHERE\b")
 
 
 def by_server(part: ReportPart, column: str, peers: Iterable[str] = ("InfluxDB",), ratios: bool = False) -> Row:
@@ -32,6 +40,14 @@ def span(cells: Iterable[tuple[str, str]]) -> str:
     return f"{min(figures):.2f} to {max(figures):.2f}"
 
 
+def lowest(cells: Iterable[tuple[str, str]]) -> str:
+    """Returns the label of the lowest figure."""
+    figures = {label: number(cell) for label, cell in cells}
+    if not figures:
+        raise MissingError("the report has no rows to take the lowest from")
+    return min(figures, key=figures.__getitem__)
+
+
 def hosts_and_hours(part: ReportPart) -> str:
     return part.find(r"([\d,]+ hosts, \d+ h)")
 
@@ -48,6 +64,9 @@ def small_writes(part: ReportPart) -> Rows:
     yield "workloads", (f"{writes} requests of one line from 200 clients, each of which waits for its response",)
     yield "writes", ("Single-line writes per second", *all_servers(part, "writes/s", ratios=True))
     yield "writes", ("Server CPU per request, µs", *all_servers(part, "server CPU, µs a line"))
+    ours, *peers = (part.find(rf"to `/ping`:.*?{name} ([\d,]*\d)") for name in SERVERS)
+    cells = [cell for rate in peers for cell in (rate, f"{number(ours) / number(rate):.2f}")]
+    yield "writes", ("`/ping` requests per second", ours, *cells)
 
 
 def graphite(part: ReportPart) -> Rows:
@@ -63,11 +82,12 @@ def compare(part: ReportPart) -> Rows:
     queries = part.under("Queries, in files")
     count = len(queries.column("ratio")) - 1
     method = "queries modelled on TSBS run one at a time on compacted files, and both servers' results must be equal"
-    yield "workloads", (f"{hosts_and_hours(part)}; {method}",)
+    yield "workloads", (f"{hosts_and_hours(part)}; {method}; disk sizes include summaries",)
     yield "queries", (f"Geometric mean of {count} dashboard queries", "", "", queries.cell("geometric mean", "ratio"))
-    hosts = part.find(r"([\d,]+ hosts)")
+    hosts, values = part.find(r"([\d,]+ hosts)"), part.find(r"([\d,]+ values)")
     yield "resources", (f"Bytes per integer value, {hosts}", *part.cells("data files, bytes per value", *SIZES))
     yield "resources", ("Memory of an empty server, MB", *part.cells("resident, empty", *SIZES))
+    yield "resources", (f"Memory after writing {values}, MB", *part.cells("resident after ingest", *SIZES))
 
 
 def compare_large(part: ReportPart) -> Rows:
@@ -79,6 +99,60 @@ def compare_large(part: ReportPart) -> Rows:
     yield "resources", (f"Memory after writing {values}, MB", *part.cells("resident after ingest", *SIZES))
 
 
+def realistic(part: ReportPart) -> Rows:
+    full, numeric = part.under("All fields"), part.under("Without strings and nanoseconds")
+    data = "irregular nanosecond times, 3 tags, and up to 8 fields: decimals, integers, a boolean and strings"
+    method = "VictoriaMetrics stores neither strings nor nanoseconds, so it is compared on the points without them"
+    yield "workloads", (f"{hosts_and_hours(part)}; {data}; {method}; results must be equal",)
+
+    label = "Realistic rows/s"
+    yield "writes", (label, *by_server(full, "rows/s", ratios=True))
+    ours, *theirs = by_server(numeric, "rows/s", ["VictoriaMetrics"], ratios=True)
+    yield "writes", (f"{label}, without strings", ours, "", "", *theirs)
+
+    ratios = full.column("InfluxDB, ratio")
+    mean = statistics.geometric_mean(number(cell) for _, cell in ratios)
+    worst = lowest(ratios)
+    yield "queries", (f"Geometric mean of {len(ratios)} queries on realistic data", "", "", f"{mean:.2f}")
+    yield "queries", (f"Lowest ratio among them: {worst}, ms", *full.cells(worst, *INFLUXDB_PANEL))
+    for query, ours in numeric.column("hyperbytedb, ms"):
+        cells = numeric.cells(query, *VICTORIA_METRICS_PANEL)
+        yield "queries", (f"Without strings: {query}, ms", ours, "", "", *cells)
+
+    label, size, peer_size = "Bytes per realistic value", "bytes per value", ("bytes per value", "size ratio")
+    yield "resources", (label, full.cell("hyperbytedb", size), *full.cells("InfluxDB", *peer_size))
+    cells = numeric.cells("VictoriaMetrics", *peer_size)
+    yield "resources", (f"{label}, without strings", numeric.cell("hyperbytedb", size), "", "", *cells)
+
+
+def long_range(part: ReportPart) -> Rows:
+    def size(heading: str) -> str:
+        return part.under(heading).find(r"([\d,]+ hosts, \d+ days)")
+
+    peers, disk, writes = (part.under(heading) for heading in ("Beside other servers", "Disk", "Cost of writes"))
+    histories = f"2 tags, on compacted files: {size('Months')}, and {size('Year')}"
+    method = "with aligned ranges and without VictoriaMetrics' result cache; all results must be equal"
+    cost = writes.find(r"(\d+ pairs of loads as in `compare`)")
+    yield "workloads", (f"{histories}; beside the other servers {size('Beside other servers')}, {method}; {cost}",)
+    for heading in ("Months", "Year"):
+        table = part.under(heading)
+        for panel, _ in table.column("relative"):
+            cells = table.cells(panel, "1 day, raw, ms", "raw, ms", "summaries, ms", "relative", "target")
+            yield "long_panels", (f"{size(heading)}: {panel}", *cells)
+    for panel, _ in peers.column("hyperbytedb, ms"):
+        cells = peers.cells(panel, *INFLUXDB_PANEL, *VICTORIA_METRICS_PANEL)
+        yield "queries", (f"{size('Beside other servers')}: {panel}, ms", *cells)
+    for heading, step in (("Months", "10 s"), ("Year", "10 s"), ("Sparse", "10 minutes")):
+        label = f"Disk growth, {size(heading)}, a point every {step}, % (target: at most 15)"
+        yield "long_costs", (label, disk.cell(heading, "growth, %"))
+    for label, cell in (
+        ("Write throughput, relative to no summaries (target: at least 0.97)", writes.cell("rows/s", "relative")),
+        ("Server CPU for writing, compacting and summarizing, relative", writes.cell("server CPU", "relative")),
+        ("Server CPU for summarizing existing files, µs per row", disk.cell("Months", "CPU of building, µs per row")),
+    ):
+        yield "long_costs", (label, cell)
+
+
 def clients(part: ReportPart) -> Rows:
     yield "workloads", (f"{hosts_and_hours(part)}; a panel query reads one host's maximum per minute over one hour",)
     yield "queries", ("Panel query, one client, median, ms", *by_server(part, "one: p50, ms"))
@@ -87,20 +161,23 @@ def clients(part: ReportPart) -> Rows:
 
 def cardinality(part: ReportPart) -> Rows:
     series = part.find(r"## ([\d,]+ series)")
-    ratios = {label: number(cell) for label, cell in part.column("ratio") if label.startswith("`SHOW")}
-    slower = f"{sum(ratio < 1 for ratio in ratios.values())} of {len(ratios)} `SHOW` statements are slower"
-    worst, listing = min(ratios, key=ratios.__getitem__), "`SHOW SERIES LIMIT 100`"
+    listing = "`SHOW SERIES LIMIT 100`"
+    statements = [(label, cell) for label, cell in part.column("ratio") if label.startswith("`SHOW")]
+    filtered = [row for row in statements if FILTERED_TAGS.match(row[0])]
+    others = [row for row in statements if row not in filtered]
     method = "batches of 10,000 lines over 4 connections; memory is measured after a flush, minus the empty server's"
     yield "workloads", (f"{series} of one point each; {method}",)
     yield "writes", ("New series per second", *part.cells("new series/s", *SIZES))
     yield "queries", (f"{listing}, ms", *part.cells(listing, *TIMES))
-    yield "queries", (f"{slower} than in InfluxDB; lowest ratio: {worst}, ms", *part.cells(worst, *TIMES))
+    for rows, kind in ((filtered, "`SHOW TAG` statements with conditions"), (others, "other `SHOW` statements")):
+        worst = lowest(rows)
+        yield "queries", (f"Lowest ratio of {len(rows)} {kind}: {worst}, ms", *part.cells(worst, *TIMES))
     yield "resources", ("Memory per series, bytes", *part.cells("resident bytes a series", *SIZES))
 
 
 def floats(part: ReportPart) -> Rows:
     values = part.find(r"fields, ([\d,]+) values")
-    method = "at rest, with InfluxDB fully compacted; VictoriaMetrics' figure includes all its files"
+    method = "fully compacted; the node's figure includes its summaries, and VictoriaMetrics' all its files"
     yield "workloads", (f"{values} uniformly random values from 0 to 100 with two decimals, {method}",)
     yield "resources", ("Bytes per random float value", *all_servers(part, "bytes per value", ratios=True))
 
@@ -207,11 +284,12 @@ def migration(part: ReportPart) -> Rows:
     yield "other", ("Second run after one shard has changed, s", part.cell("second run", "seconds"))
 
 
-# In the order of the page. `tsbs` and `at_rest` are only in the report: other parts measure the same things.
+# In the order of the page. `tsbs` and `at_rest` are only in the report: other parts measure the same things. So is
+# `paired`, whose figures describe a change instead of the product.
 SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
-        *(ingest, small_writes, graphite, compare, compare_large, clients, cardinality, floats, startup, formats),
-        *(wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
+        *(ingest, small_writes, graphite, compare, compare_large, realistic, long_range, clients, cardinality, floats),
+        *(startup, formats, wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
     )
 }

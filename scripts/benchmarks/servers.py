@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -18,6 +19,8 @@ STOP_DEADLINE_S = 600
 REST_DEADLINE_S = 600
 # Keeps a node in the state of the first second after a load: no flush by age, no compaction.
 AS_LOADED = "[flush]\ninterval_secs = 3600\n[compaction]\nenabled = false\n"
+# Makes InfluxDB compact fully as soon as it may, so that its best is compared.
+FULLY_COMPACTED = '  compact-full-write-cold-duration = "5s"'
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 
 
@@ -73,6 +76,14 @@ class Server:
 
     def kill(self):
         self._end(signal.SIGKILL)
+
+    def restart_empty(self):
+        """Starts again with the same configuration and no data."""
+        self.kill()
+        for path in list(self.directory.iterdir()):
+            if path.is_dir():
+                shutil.rmtree(path)
+        self.start()
 
     def _end(self, how):
         if self.process is None:
@@ -138,6 +149,8 @@ class Server:
 
 class Node(Server):
     name = "hyperbytedb"
+    # The environment variable that holds the path of the program.
+    program_variable = "BENCH_BINARY"
 
     def __init__(self, directory, settings=""):
         super().__init__(directory)
@@ -150,14 +163,20 @@ class Node(Server):
         )
 
     def command(self):
-        return [os.environ["BENCH_BINARY"], "serve", "--config", str(self.directory / "node.toml")]
+        return [os.environ[self.program_variable], "serve", "--config", str(self.directory / "node.toml")]
 
     def find_url(self):
         found = re.search(r"listening on (http://[0-9.:]+)", self.log())
         self.url = found[1] if found else ""
 
     def data_bytes(self):
+        return self.parquet_bytes() + self.summary_bytes()
+
+    def parquet_bytes(self):
         return sum(self.files("*.parquet").values())
+
+    def summary_bytes(self):
+        return sum(self.files("*.summary").values())
 
 
 class Influxd(Server):
@@ -226,6 +245,13 @@ class VictoriaMetrics(Server):
         """Points, and the index of series."""
         return self.written_bytes()
 
+    def compact(self):
+        """Makes all points visible to queries, and starts merging their files."""
+        for path in ("/internal/force_flush", "/internal/force_merge"):
+            status, text = Client(self).get(path)
+            if status != 200:
+                raise SystemExit(f"{self.name}: {path}: {status} {text[:200]!r}")
+
 
 class Client:
     """One connection that is kept."""
@@ -255,9 +281,13 @@ class Client:
     def compact(self, database):
         """Merges all files that can be, and waits until it is done."""
         body = json.dumps({"db": database, "wait_secs": 600})
-        self.connection.request("POST", "/api/v1/compact", body)
-        response = self.connection.getresponse()
-        text = response.read()
+        while True:
+            self.connection.request("POST", "/api/v1/compact", body)
+            response = self.connection.getresponse()
+            text = response.read()
+            # The node waits for five minutes at most, and then says that it is still at work.
+            if response.status != 202:
+                break
         if response.status != 200:
             raise SystemExit(f"{self.name}: merging: {response.status} {text[:200]!r}")
 
@@ -277,11 +307,22 @@ class Client:
 def versions():
     """Of what is measured, as the programs say it: the binary may be of another commit than the tree."""
     return [
-        output_of([os.environ["BENCH_BINARY"], "version"]),
+        node_version(),
         " ".join(output_of(["influxd", "version"]).split()[:2]),
         # Debian's build does not know its own.
         "VictoriaMetrics " + output_of(["dpkg-query", "-W", "-f", "${Version}", "victoria-metrics"]),
     ]
+
+
+def node_version(program_variable=Node.program_variable):
+    """The program's version, with a note if it is not the build of `make dist`."""
+    program = os.environ[program_variable]
+    details = subprocess.run([program, "version", "--json"], capture_output=True, check=True).stdout
+    # Only scripts/dist compiles the commit in, and it uses PGO when it does. A source archive has no commit, so
+    # the program in dist/ counts as its work unless HYPERBYTEDB_BIN names another.
+    is_default = program_variable == Node.program_variable and not os.environ.get("HYPERBYTEDB_BIN")
+    has_pgo = is_default or json.loads(details).get("commit")
+    return output_of([program, "version"]) + ("" if has_pgo else " (built without PGO)")
 
 
 def output_of(command):

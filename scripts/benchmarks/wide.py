@@ -149,7 +149,7 @@ def run(context):
         )
         section.text("### At rest")
         section.text(
-            f"{len(files)} file of {node.data_bytes() / 1e6:,.0f} MB. Medians of {context.repetitions} after a first one "
+            f"{len(files)} file of {node.parquet_bytes() / 1e6:,.0f} MB. Medians of {context.repetitions} after a first one "
             "that does not count."
         )
         theirs = duckdb(python, files, context.repetitions + 1)

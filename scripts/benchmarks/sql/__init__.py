@@ -1,12 +1,11 @@
 """SQL: joins and windows beside DuckDB, a dashboard panel beside InfluxQL, and what the engine process costs."""
 
-import os
 import pathlib
 import time
 
 from ..context import Context
 from ..report import Section, median
-from ..servers import AS_LOADED, Client, Node, output_of
+from ..servers import AS_LOADED, Client, Node, node_version
 from . import data, duckdb_process, joins, panel
 from .node import SqlClient, StatementError, data_files, engine_memory
 
@@ -32,8 +31,7 @@ def measure(context: Context, section: Section, python: pathlib.Path) -> None:
         Client(node).query(f"CREATE DATABASE {data.DATABASE}")
         # Before the load, so that a node without an engine fails at once.
         [[version, threads]] = SqlClient(node).sql("SELECT version(), toUInt32(getSetting('max_threads'))").rows
-        program = output_of([os.environ["BENCH_BINARY"], "version"])
-        section.versions = [program, f"ClickHouse {version}", f"DuckDB {duckdb_process.VERSION}"]
+        section.versions = [node_version(), f"ClickHouse {version}", f"DuckDB {duckdb_process.VERSION}"]
         counts = load_fleet(context, section, node)
         section.text(f"Each engine has {threads} threads.")
 
