@@ -5,6 +5,9 @@ from dataclasses import dataclass, replace
 
 Row = tuple[str, ...]
 
+# An escaped bar is part of its cell, and stays escaped.
+CELL_SEPARATOR = re.compile(r"(?<!\\)\|")
+
 
 class MissingError(Exception):
     """A document lacks an expected block, row, column or phrase."""
@@ -23,7 +26,7 @@ def split_at_block(text: str, name: str) -> tuple[str, str, str]:
 def parse_rows(text: str) -> list[Row]:
     """Returns the rows of all tables in the text, including their headers."""
     lines = (line for line in text.splitlines() if line.startswith("| "))
-    return [tuple(cell.strip() for cell in line[1:-1].split("|")) for line in lines]
+    return [tuple(cell.strip() for cell in CELL_SEPARATOR.split(line[1:-1])) for line in lines]
 
 
 def format_row(row: Row) -> str:
