@@ -6,5 +6,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // Before the first allocation, which would take a huge page.
+    services::memory::pause_huge_pages();
     hyperbytedb::cli::run()
 }

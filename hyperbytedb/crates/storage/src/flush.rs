@@ -9,6 +9,7 @@
 
 mod commit;
 mod freeze;
+mod helper_thread;
 pub(crate) mod merger;
 mod split;
 pub(crate) mod truncate;

@@ -1,16 +1,12 @@
-//! Makes the allocators return free memory to the system.
+//! The settings of the allocators on small machines.
 
 use std::env;
-use std::hint::black_box;
 use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use daemon::worker::Worker;
-
-/// Large enough that mimalloc gives the allocation a page of its own.
-const PAGE_BYTES: usize = 1 << 20;
+use super::huge_pages::resume_huge_pages;
 
 /// For how many milliseconds mimalloc keeps free memory for reuse.
 const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";
@@ -47,25 +43,7 @@ pub fn restart_with_low_memory_allocator() -> io::Result<()> {
     }
     let variables = LOW_MEMORY_VARIABLES.into_iter();
     let unset = variables.filter(|(name, _)| env::var_os(name).is_none());
+    // The new program would take the inherited pause for the user's choice.
+    resume_huge_pages();
     Err(command.args(arguments).envs(unset).exec())
-}
-
-/// Triggers mimalloc to return free memory.
-///
-/// mimalloc purges memory that has been free for a while only when one of its pages becomes free. On an idle server
-/// this never happens, and the memory of the last flush or query would stay allocated.
-pub struct MemoryPurger;
-
-impl Worker for MemoryPurger {
-    const NAME: &'static str = "memory";
-
-    async fn run_once(&mut self) {
-        // The buffer is never touched, so it uses no physical memory.
-        drop(black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
-    }
-
-    async fn wait_until_due(&mut self) {
-        // The time for which mimalloc keeps free memory for reuse.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
 }

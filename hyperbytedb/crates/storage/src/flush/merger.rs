@@ -1,17 +1,40 @@
 //! The worker that merges the runs of memtables.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
 
+use crate::flush::helper_thread::run_on_helper_thread;
 use crate::memtable::merge_runs;
 use crate::state::EngineState;
 use crate::table::Table;
 
+/// How long the helper thread waits for another request before it ends.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Merges the runs of tables on request, until it receives `None`.
 pub(crate) fn merge_loop(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) {
-    while let Ok(Some(table)) = tables.recv() {
-        merge_table(state, &table);
+    loop {
+        // Waits for a request without taking it.
+        let mut requests = Select::new();
+        requests.recv(tables);
+        requests.ready();
+        if run_on_helper_thread("memtable-merge", || merge_until_idle(state, tables)).is_break() {
+            return;
+        }
+    }
+}
+
+/// Serves requests until there is a pause, or breaks if the worker must stop.
+fn merge_until_idle(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) -> ControlFlow<()> {
+    loop {
+        match tables.recv_timeout(IDLE_TIMEOUT) {
+            Ok(Some(table)) => merge_table(state, &table),
+            Err(RecvTimeoutError::Timeout) => return ControlFlow::Continue(()),
+            Ok(None) | Err(RecvTimeoutError::Disconnected) => return ControlFlow::Break(()),
+        }
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::flush::flush_all;
+use crate::flush::helper_thread::run_on_helper_thread;
 use crate::state::EngineState;
 
 /// The interval at which the flush thread checks age and size.
@@ -26,7 +27,7 @@ pub(crate) fn flush_loop(state: &EngineState) {
                 continue;
             }
         }
-        if let Err(error) = flush_all(state) {
+        if let Err(error) = run_on_helper_thread("flush", || flush_all(state)) {
             tracing::error!(%error, "flush failed; the points stay in memory and in the WAL");
             let mut request = state.flush.request.lock();
             if !request.stop {
