@@ -137,10 +137,12 @@ impl Dispatcher {
 }
 
 impl RouteBackends {
-    async fn route(&self, request: Request<Bytes>) -> Result<HttpResponse, HttpError> {
-        let route = route_table::find(request.uri().path()).ok_or(HttpError::NotFound)?;
-        let unknown_page = request.extensions().get::<UnknownPage>().copied();
-        let mut request = HttpRequest::new(request, self.max_decompressed_body_bytes);
+    async fn route(
+        &self,
+        request: &mut HttpRequest,
+        unknown_page: Option<UnknownPage>,
+    ) -> Result<HttpResponse, HttpError> {
+        let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
         if request.identity.name().is_some() {
             // Privileges may have changed while the body was arriving.
             request.identity = self
@@ -153,7 +155,7 @@ impl RouteBackends {
         let mut response = if request.method == Method::OPTIONS {
             ping::options()
         } else {
-            let response = self.dispatch(route, &mut request, unknown_page).await;
+            let response = self.dispatch(route, request, unknown_page).await;
             response.unwrap_or_else(|error| error.to_response(format))
         };
         let headers = &request.headers;
@@ -163,6 +165,8 @@ impl RouteBackends {
         Ok(compress(response, headers))
     }
 
+    /// Handlers that wait are boxed, because otherwise the future of every request would have to reserve space for the
+    /// largest of them. That of line protocol is small.
     async fn dispatch(
         &self,
         route: &Route,
@@ -177,11 +181,18 @@ impl RouteBackends {
         match route.action {
             RouteAction::Query => {
                 let (service, row_limit) = (self.query.clone(), self.max_row_limit);
-                query::handle(service, request, unknown_page, &self.statements, row_limit).await
+                Box::pin(query::handle(
+                    service,
+                    request,
+                    unknown_page,
+                    &self.statements,
+                    row_limit,
+                ))
+                .await
             }
             RouteAction::Sql => Box::pin(sql::handle(self.sql.clone(), request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
-                replicate::handle(self.cluster.as_deref(), request).await
+                Box::pin(replicate::handle(self.cluster.as_deref(), request)).await
             }
             RouteAction::Write => write::handle(self.write.clone(), request, engine).await,
             RouteAction::WriteV2 => write::handle_v2(self.write.clone(), request, engine).await,
@@ -189,15 +200,20 @@ impl RouteBackends {
                 Box::pin(v3::write(self.write.clone(), queries, request, engine)).await
             }
             RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
-            RouteAction::DeleteV2 => delete::handle(queries, request, engine).await,
+            RouteAction::DeleteV2 => Box::pin(delete::handle(queries, request, engine)).await,
             RouteAction::BucketsV2 => {
                 Box::pin(buckets::handle_collection(queries, request, engine)).await
             }
             RouteAction::BucketV2 => Box::pin(buckets::handle_item(queries, request, engine)).await,
             RouteAction::PrometheusWrite => {
-                remote_write::handle(self.write.unguarded(), request, engine).await
+                Box::pin(remote_write::handle(
+                    self.write.unguarded(),
+                    request,
+                    engine,
+                ))
+                .await
             }
-            RouteAction::PrometheusRead => remote_read::handle(queries, request).await,
+            RouteAction::PrometheusRead => Box::pin(remote_read::handle(queries, request)).await,
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(ping::health(engine, &self.panicked_workers, &self.mirror)),
@@ -221,10 +237,12 @@ impl RouteBackends {
                 Ok(json(StatusCode::OK, &list))
             }
             RouteAction::Storage => Ok(compaction::usage(engine)),
-            RouteAction::Compact => self.compactions.handle(engine, request).await,
-            RouteAction::Backup => self.backups.handle(engine, request).await,
+            RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
+            RouteAction::Backup => Box::pin(self.backups.handle(engine, request)).await,
             RouteAction::Export => backup::export(engine, request),
-            RouteAction::Import => import::handle(self.write.clone(), request, engine).await,
+            RouteAction::Import => {
+                Box::pin(import::handle(self.write.clone(), request, engine)).await
+            }
             RouteAction::Digest => backup::digest(engine, request),
             RouteAction::Migration => {
                 Box::pin(migration::handle(&self.migration, engine, request)).await
@@ -233,7 +251,6 @@ impl RouteBackends {
             RouteAction::Root => console::redirect(&request.headers, self.console_enabled),
             RouteAction::Cardinality => cardinality::count(engine, parameters),
             RouteAction::Files => files::list(engine, &self.data_dir, request),
-            // Boxed, because otherwise the future of every request would have to reserve space for it.
             RouteAction::Cluster(operation) => {
                 Box::pin(cluster::handle(operation, self.cluster.as_deref(), request)).await
             }
@@ -252,11 +269,13 @@ impl Service<Request<Bytes>> for Dispatcher {
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let backends = self.0.clone();
+        let unknown_page = request.extensions().get::<UnknownPage>().copied();
+        let mut request = HttpRequest::new(request, backends.max_decompressed_body_bytes);
         Box::pin(async move {
             let statistics = &backends.statistics;
-            count_request(request.uri().path(), request.method(), statistics);
+            count_request(request.uri.path(), &request.method, statistics);
             statistics.requests_active.add(1);
-            let response = backends.route(request).await;
+            let response = backends.route(&mut request, unknown_page).await;
             let response =
                 response.unwrap_or_else(|error| error.to_response(ResponseFormat::default()));
             statistics.requests_active.decrement();

@@ -158,8 +158,8 @@ impl Route {
     /// # Errors
     /// When the route does not support this method.
     pub fn check_method(&self, method: &Method) -> Result<(), HttpError> {
-        let mut allowed = self.methods.split(", ");
-        if allowed.any(|name| name == method.as_str()) {
+        let mut allowed = self.methods.as_bytes().split(|byte| *byte == b',');
+        if allowed.any(|name| name.trim_ascii_start() == method.as_str().as_bytes()) {
             Ok(())
         } else {
             Err(HttpError::MethodNotAllowed(self.methods))

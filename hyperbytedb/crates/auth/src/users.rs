@@ -85,7 +85,10 @@ impl Authenticator {
             return Ok(Identity::Anonymous);
         }
         match Credentials::from_request(request)? {
-            Credentials::Password { user, password } => self.log_in(&user, &password).await,
+            // Boxed, because this future is part of every request, even if authentication is off.
+            Credentials::Password { user, password } => {
+                Box::pin(self.log_in(&user, &password)).await
+            }
             Credentials::Bearer(token) => self.log_in_with_token(&token),
         }
     }

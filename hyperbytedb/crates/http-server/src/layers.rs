@@ -17,6 +17,7 @@ mod origin;
 mod rate_limit;
 mod receive;
 mod shed;
+mod staged;
 mod timeout;
 mod trace;
 
@@ -47,6 +48,7 @@ pub use receive::{
     BodyMemory, BodyReservation, Receive, ReceiveError, ReceiveLayer, ReceiveLimits,
 };
 pub use shed::{Overloaded, Shed, ShedLayer, ShedLimits};
+pub use staged::StagedFuture;
 pub use timeout::{OutcomeUnknown, Timeout, TimeoutLayer};
 pub use trace::{Trace, TraceLayer};
 

@@ -17,6 +17,7 @@ mod open_files;
 mod request_head;
 mod tls;
 mod unix;
+mod wake_filter;
 
 pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings, listen};
 pub use activity::ConnectionTimeouts;

@@ -24,6 +24,8 @@ use crate::http::route_table::{self, RouteAccess};
 
 /// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
+///
+/// Waits for the cluster are boxed, so that they do not enlarge the future that every request allocates.
 #[derive(Clone)]
 pub struct HttpGate {
     pub authenticator: Arc<Authenticator>,
@@ -54,12 +56,11 @@ impl HttpGate {
         let peer = self
             .peer_auth
             .check::<PeerCertificate>(&request.headers, &request.extensions)?;
-        let is_node = self
-            .peer_auth
-            .is_authenticated::<PeerCertificate>(&request.headers, &request.extensions);
         let is_peer_request = match path {
             "/write" => peer.is_some(),
-            "/cluster/nodes" => is_node,
+            "/cluster/nodes" => self
+                .peer_auth
+                .is_authenticated::<PeerCertificate>(&request.headers, &request.extensions),
             _ => false,
         };
         if is_peer_request && self.cluster.is_some() {
@@ -95,7 +96,7 @@ impl HttpGate {
             .filter(|_| self.authenticator.is_enabled())
         {
             // The user may have been dropped while this node was down.
-            cluster.wait_for_first_catch_up().await;
+            Box::pin(cluster.wait_for_first_catch_up()).await;
         }
         let identity = self.authenticator.identify(request).await?;
         if identity == Identity::Server && is_copy_user(request) {
@@ -110,7 +111,7 @@ impl HttpGate {
         else {
             return Ok(identity);
         };
-        let result = cluster.catch_up().await;
+        let result = Box::pin(cluster.catch_up()).await;
         result.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
         Ok(self.authenticator.identify(request).await?)
     }
@@ -154,7 +155,7 @@ impl AuthGate<ResponseBody> for HttpGate {
             && error.is_database_not_found()
         {
             // The database may have been created through another node.
-            result = match cluster.catch_up().await {
+            result = match Box::pin(cluster.catch_up()).await {
                 Ok(()) => check_head(request, &admission, &self.engine),
                 Err(error) => Err(error.into()),
             };

@@ -3,7 +3,7 @@
 use auth::{AuthError, Identity};
 use http_server::layers::Authorize;
 use hyper::HeaderMap;
-use hyper::header::CONTENT_TYPE;
+use hyper::header::{CONTENT_TYPE, HeaderName};
 use migration_protocol::COPY_USER;
 use points::line_protocol::Precision;
 use replication::ConsistencyLevel;
@@ -20,7 +20,9 @@ use crate::http::common::response::{HttpResponse, no_content};
 use crate::http::common::target::RequestTarget;
 
 /// The header that marks an import of historical data from another database.
-pub const IMPORT_HEADER: &str = "x-hyperbytedb-import";
+pub const IMPORT_HEADER: HeaderName = HeaderName::from_static("x-hyperbytedb-import");
+/// A name that is given as text is parsed again for each lookup.
+const DELIVERED_BY: HeaderName = HeaderName::from_static(DELIVERED_BY_HEADER);
 
 /// Stores the points of an InfluxDB 1.x request.
 ///
@@ -154,7 +156,7 @@ pub fn parse_forward_param(parameters: &RequestParameters) -> Result<OldNamePoli
 
 /// The servers that have already delivered a write to subscribers.
 pub fn delivered_by(headers: &HeaderMap) -> String {
-    let servers = headers.get(DELIVERED_BY_HEADER);
+    let servers = headers.get(DELIVERED_BY);
     let servers = servers.and_then(|value| value.to_str().ok());
     servers.unwrap_or_default().to_string()
 }

@@ -1,13 +1,15 @@
 //! Forwards a request only if a gate admits it, and attaches the result of the check for the inner services.
 
 use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use futures_util::FutureExt;
 use hyper::http::request::Parts;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
+
+use super::staged::{StagedFuture, take_ready};
 
 /// Checks the head of a request.
 pub trait AuthGate<Out>: Send + Sync + 'static {
@@ -63,35 +65,41 @@ impl<S: Clone, G> Clone for Authenticate<S, G> {
 impl<S, G, In, Out> Service<Request<In>> for Authenticate<S, G>
 where
     S: Service<Request<In>, Response = Response<Out>> + Clone + Send + 'static,
-    S::Future: Send,
-    S::Error: Send,
+    S::Future: Send + 'static,
+    S::Error: Send + 'static,
     G: AuthGate<Out>,
     In: Send + 'static,
     Out: Send + 'static,
 {
     type Response = Response<Out>;
     type Error = S::Error;
-    type Future = Pin<Box<dyn Future<Output = Result<Response<Out>, S::Error>> + Send>>;
+    type Future = StagedFuture<S::Future, Result<Response<Out>, S::Error>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
-        // The instance that was polled for readiness handles the request; the clone waits for the next one.
-        let clone = self.inner.clone();
-        let mut inner = std::mem::replace(&mut self.inner, clone);
+        let (mut head, body) = request.into_parts();
         let gate = self.gate.clone();
-        Box::pin(async move {
-            let (mut head, body) = request.into_parts();
-            match gate.admit(&head).await {
-                Ok(extension) => {
-                    head.extensions.insert(extension);
-                    inner.call(Request::from_parts(head, body)).await
-                }
-                Err(rejection) => Ok(rejection),
+        let mut check = Box::pin(async move {
+            let extension = gate.admit(&head).await?;
+            head.extensions.insert(extension);
+            Ok(head)
+        });
+        match check.as_mut().now_or_never() {
+            Some(Ok(head)) => {
+                StagedFuture::called(self.inner.call(Request::from_parts(head, body)))
             }
-        })
+            Some(Err(rejection)) => StagedFuture::refused(Ok(rejection)),
+            None => {
+                let mut inner = take_ready(&mut self.inner);
+                StagedFuture::waiting(async move {
+                    let head = check.await.map_err(Ok)?;
+                    Ok(inner.call(Request::from_parts(head, body)))
+                })
+            }
+        }
     }
 }
 
@@ -112,6 +120,9 @@ mod tests {
         type Extension = Ticket;
 
         async fn admit(&self, request: &Parts) -> Result<Ticket, Response<()>> {
+            if request.headers.contains_key("slow") {
+                tokio::task::yield_now().await;
+            }
             let ticket = request.headers.get("ticket").and_then(|t| t.to_str().ok());
             let rejection = || Response::builder().status(401).body(()).unwrap();
             ticket.map(|t| Ticket(t.into())).ok_or_else(rejection)
@@ -139,6 +150,20 @@ mod tests {
         assert_eq!(received.extensions().get(), Some(&Ticket("mine".into())));
         responder.send_response(Response::new(()));
         assert_eq!(admitted.await.unwrap().unwrap().status(), 200);
+    }
+
+    #[tokio::test]
+    async fn gate_that_waits_decides_like_one_that_does_not() {
+        let inner = tower::service_fn(|request: Request<_>| async move {
+            assert_eq!(request.extensions().get(), Some(&Ticket("mine".into())));
+            Ok::<_, std::convert::Infallible>(Response::new(()))
+        });
+        let mut service = AuthenticateLayer::new(TicketGate).layer(inner);
+        for (ticket, status) in [(Some("mine"), 200), (None, 401)] {
+            let mut request = request(ticket);
+            request.headers_mut().insert("slow", 1.into());
+            assert_eq!(service.call(request).await.unwrap().status(), status);
+        }
     }
 
     #[tokio::test]

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use bytes::Bytes;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, Response};
 use tower::{Layer, Service};
@@ -68,7 +69,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for AddHeaders {
 
     fn finish(self, result: Self::Output) -> Self::Output {
         let mut response = result?;
-        add_headers(response.headers_mut(), &self.0);
+        add_headers(response.headers_mut(), self.0);
         Ok(response)
     }
 }
@@ -87,10 +88,10 @@ fn generate_request_id() -> Arc<str> {
     Arc::from(&*uuid::Uuid::new_v4().hyphenated().encode_lower(&mut text))
 }
 
-fn add_headers(headers: &mut HeaderMap, id: &str) {
+fn add_headers(headers: &mut HeaderMap, id: Arc<str>) {
     // Reserve space for all added headers at once. Most responses already have enough capacity.
     headers.reserve(ADDED_HEADER_COUNT);
-    if let Ok(id) = HeaderValue::from_str(id) {
+    if let Ok(id) = HeaderValue::from_maybe_shared(Bytes::from_owner(Arc::<[u8]>::from(id))) {
         headers.insert(REQUEST_ID, id.clone());
         headers.insert(X_REQUEST_ID, id);
     }

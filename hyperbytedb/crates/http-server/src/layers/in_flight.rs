@@ -1,33 +1,34 @@
 //! Tracks running requests, so that a shutdown can report the requests it waits for.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
+use hyper::http::uri::PathAndQuery;
 use hyper::{Method, Request, Response};
 use parking_lot::Mutex;
 use tower::{Layer, Service};
 
 use super::{AttachGuard, FinishFuture, GuardedBody, RequestId};
 
-/// The running requests, in the order of their arrival.
-#[derive(Debug, Clone, Default)]
-pub struct InFlightRequests(Arc<RequestRegistry>);
+/// The running requests.
+#[derive(Clone, Default)]
+pub struct InFlightRequests(Arc<Mutex<RequestSlots>>);
 
-#[derive(Debug, Default)]
-struct RequestRegistry {
-    next_sequence: AtomicU64,
-    running: Mutex<BTreeMap<u64, RequestRecord>>,
+/// Every request takes the lock around this twice, so adding and removing one neither search nor allocate. There are as
+/// many slots as requests have ever run at once.
+#[derive(Default)]
+struct RequestSlots {
+    slots: Vec<Option<RequestRecord>>,
+    /// The indexes of the empty slots.
+    free: Vec<usize>,
 }
 
-#[derive(Debug)]
 struct RequestRecord {
-    id: Arc<str>,
+    id: Option<RequestId>,
     method: Method,
-    /// The path without the query string, which may contain passwords.
-    path: String,
+    /// Only the path may be shown, because the query string may contain passwords.
+    target: Option<PathAndQuery>,
     started: Instant,
 }
 
@@ -45,48 +46,60 @@ impl InFlightRequests {
     /// The requests whose responses are not fully sent, oldest first.
     #[must_use]
     pub fn list(&self) -> Vec<RunningRequest> {
-        let running = self.0.running.lock();
+        let now = Instant::now();
         let describe = |request: &RequestRecord| RunningRequest {
-            id: request.id.to_string(),
+            id: request.id.as_ref().map_or("", |id| &id.0).to_string(),
             method: request.method.to_string(),
-            path: request.path.clone(),
-            age: request.started.elapsed(),
+            path: request
+                .target
+                .as_ref()
+                .map_or("", PathAndQuery::path)
+                .to_string(),
+            age: now.saturating_duration_since(request.started),
         };
-        running.values().map(describe).collect()
+        let mut running: Vec<_> = self.0.lock().slots.iter().flatten().map(describe).collect();
+        running.sort_by_key(|request| std::cmp::Reverse(request.age));
+        running
     }
 
     fn register<B>(&self, request: &Request<B>) -> InFlightGuard {
-        let id = request.extensions().get::<RequestId>();
-        let sequence = self.0.next_sequence.fetch_add(1, Ordering::Relaxed);
         let record = RequestRecord {
-            id: id.map_or_else(|| Arc::from(""), |id| id.0.clone()),
+            id: request.extensions().get().cloned(),
             method: request.method().clone(),
-            path: request.uri().path().to_string(),
+            target: request.uri().path_and_query().cloned(),
             started: Instant::now(),
         };
-        self.0.running.lock().insert(sequence, record);
+        let mut requests = self.0.lock();
+        let slot = requests.free.pop().unwrap_or_else(|| {
+            requests.slots.push(None);
+            requests.slots.len() - 1
+        });
+        requests.slots[slot] = Some(record);
         InFlightGuard {
-            requests: self.0.clone(),
-            sequence,
+            requests: self.clone(),
+            slot,
         }
     }
 }
 
 /// Removes the request on drop.
-#[derive(Debug)]
 pub struct InFlightGuard {
-    requests: Arc<RequestRegistry>,
-    sequence: u64,
+    requests: InFlightRequests,
+    slot: usize,
 }
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        self.requests.running.lock().remove(&self.sequence);
+        let mut requests = self.requests.0.lock();
+        let _record = requests.slots[self.slot].take();
+        requests.free.push(self.slot);
+        // The record is freed after the lock is released.
+        drop(requests);
     }
 }
 
 /// Wraps services in [`InFlightService`].
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct InFlightLayer(pub InFlightRequests);
 
 impl<S> Layer<S> for InFlightLayer {
@@ -101,7 +114,7 @@ impl<S> Layer<S> for InFlightLayer {
 }
 
 /// See [`InFlightLayer`].
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct InFlightService<S> {
     inner: S,
     in_flight: InFlightRequests,
@@ -151,6 +164,27 @@ mod tests {
         assert_eq!(in_flight.list().len(), 1);
         drop(response);
         assert!(in_flight.list().is_empty());
+    }
+
+    #[test]
+    fn request_in_a_reused_slot_is_listed_by_its_age() {
+        let in_flight = InFlightRequests::default();
+        let register = |path| {
+            let guard = in_flight.register(&Request::get(path).body(()).unwrap());
+            let registered = Instant::now();
+            while Instant::now() == registered {}
+            guard
+        };
+        let (first, _second) = (register("/first"), register("/second"));
+        drop(first);
+        let _third = register("/third");
+        let paths: Vec<_> = in_flight
+            .list()
+            .into_iter()
+            .map(|request| request.path)
+            .collect();
+        assert_eq!(paths, ["/second", "/third"]);
+        assert_eq!(in_flight.0.lock().slots.len(), 2);
     }
 
     #[tokio::test]

@@ -109,13 +109,9 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        let class = (self.settings.classify)(request.uri().path(), request.headers());
-        let bucket = self
-            .settings
-            .buckets
-            .as_ref()
-            .and_then(|buckets| buckets.get(class));
-        if let Some(bucket) = bucket
+        let classify = self.settings.classify;
+        if let Some(buckets) = &self.settings.buckets
+            && let Some(bucket) = buckets.get(classify(request.uri().path(), request.headers()))
             && let Err(error) = bucket.take(Instant::now())
         {
             return Either::Right(ready(Err(error.into())));

@@ -1,22 +1,23 @@
 //! Reads the body of a request before the inner services see it. A slow client therefore costs only the memory of the
 //! bytes that it has sent.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::future::ErrInto;
+use futures_util::{FutureExt, TryFutureExt};
 use http_body_util::BodyExt;
 use hyper::Request;
-use hyper::body::Body;
+use hyper::body::{Body, Frame};
 use hyper::header::CONTENT_ENCODING;
 use metrics::{Gauge, gauge};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::{BoxError, Layer, Service};
 
 use super::drain::{DrainingBody, MinimumRate};
+use super::staged::{StagedFuture, take_ready};
 use super::{Replicated, names};
 
 /// The unit in which memory is counted, in bytes.
@@ -94,49 +95,48 @@ pub struct Receive<S> {
 impl<S, In> Service<Request<DrainingBody<In>>> for Receive<S>
 where
     S: Service<Request<Bytes>> + Clone + Send + 'static,
-    S::Future: Send,
+    S::Response: Send + 'static,
+    S::Future: Send + 'static,
     S::Error: Into<BoxError>,
     In: Body<Data = Bytes> + Unpin + Send + 'static,
     In::Error: std::fmt::Display,
 {
     type Response = S::Response;
     type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<S::Response, BoxError>> + Send>>;
+    type Future = StagedFuture<ErrInto<S::Future, BoxError>, Result<S::Response, BoxError>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         self.inner.poll_ready(context).map_err(Into::into)
     }
 
     fn call(&mut self, request: Request<DrainingBody<In>>) -> Self::Future {
-        // The instance that was polled for readiness handles the request; the clone takes its place.
-        let clone = self.inner.clone();
-        let mut inner = std::mem::replace(&mut self.inner, clone);
-        let settings = self.settings.clone();
-        Box::pin(async move {
-            let (mut head, mut body) = request.into_parts();
-            let body_bytes_max = match head.extensions.get::<Replicated>() {
-                Some(_) => settings.limits.peer_body_bytes_max,
-                None => settings.limits.body_bytes_max,
-            };
-            if body.is_end_stream() {
-                let request = Request::from_parts(head, Bytes::new());
-                return inner.call(request).await.map_err(Into::into);
-            }
-            if head.headers.contains_key(CONTENT_ENCODING) {
-                head.extensions.insert(settings.memory.clone());
-            }
-            let mut reader = BodyReader::new(settings, body_bytes_max);
-            let received = match reader.read_all(&mut body).await {
-                Ok(received) => reader.reservation.attach_to(received),
+        let (mut head, mut body) = request.into_parts();
+        if body.is_end_stream() {
+            let request = Request::from_parts(head, Bytes::new());
+            return StagedFuture::called(self.inner.call(request).err_into());
+        }
+        let body_bytes_max = match head.extensions.get::<Replicated>() {
+            Some(_) => self.settings.limits.peer_body_bytes_max,
+            None => self.settings.limits.body_bytes_max,
+        };
+        if head.headers.contains_key(CONTENT_ENCODING) {
+            head.extensions.insert(self.settings.memory.clone());
+        }
+        let mut reader = BodyReader::new(&self.settings, body_bytes_max);
+        let mut inner = take_ready(&mut self.inner);
+        StagedFuture::waiting(async move {
+            match reader.read_all(&mut body).await {
+                Ok(received) => {
+                    let received = reader.reservation.attach_to(received);
+                    Ok(inner.call(Request::from_parts(head, received)).err_into())
+                }
                 Err(error) => {
                     if matches!(error, ReceiveError::Timeout | ReceiveError::ReadFailed(_)) {
                         body.abandon();
                     }
-                    return Err(error.into());
+                    Err(Err(error.into()))
                 }
-            };
-            let request = Request::from_parts(head, received);
-            inner.call(request).await.map_err(Into::into)
+            }
         })
     }
 }
@@ -243,7 +243,7 @@ struct BodyReader {
 }
 
 impl BodyReader {
-    fn new(settings: ReceiveLayer, body_bytes_max: usize) -> Self {
+    fn new(settings: &ReceiveLayer, body_bytes_max: usize) -> Self {
         Self {
             minimum_rate: MinimumRate::new(settings.limits.read_timeout),
             reservation: settings.memory.empty_reservation(),
@@ -300,12 +300,18 @@ impl BodyReader {
         B::Error: std::fmt::Display,
     {
         loop {
-            let deadline = self.minimum_rate.deadline(self.received_bytes);
-            let frame = tokio::time::timeout_at(deadline, body.frame()).await;
-            let Some(frame) = frame.map_err(|_| ReceiveError::Timeout)? else {
+            // A small body arrives with its head, and needs no timer.
+            let frame = match read_frame(body).now_or_never() {
+                Some(frame) => frame,
+                None => {
+                    let deadline = self.minimum_rate.deadline(self.received_bytes);
+                    let frame = tokio::time::timeout_at(deadline, read_frame(body)).await;
+                    frame.map_err(|_| ReceiveError::Timeout)?
+                }
+            };
+            let Some(frame) = frame? else {
                 return Ok(None);
             };
-            let frame = frame.map_err(|error| ReceiveError::ReadFailed(error.to_string()))?;
             // Trailers are ignored.
             if let Ok(data) = frame.into_data()
                 && !data.is_empty()
@@ -317,13 +323,22 @@ impl BodyReader {
     }
 }
 
+async fn read_frame<B>(body: &mut B) -> Result<Option<Frame<Bytes>>, ReceiveError>
+where
+    B: Body<Data = Bytes> + Unpin,
+    B::Error: std::fmt::Display,
+{
+    let frame = body.frame().await.transpose();
+    frame.map_err(|error| ReceiveError::ReadFailed(error.to_string()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use http_body_util::Full;
-    use hyper::body::Frame;
     use std::collections::VecDeque;
     use std::convert::Infallible;
+    use std::pin::Pin;
 
     /// A body in chunks, which then either ends or stays pending.
     struct ChunkedBody {

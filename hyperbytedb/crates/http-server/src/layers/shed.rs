@@ -1,10 +1,8 @@
 //! Sheds load: refuses requests that would wait for too long. An early refusal is better than a late response, and
 //! waiting requests use memory.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use hyper::Request;
@@ -12,8 +10,7 @@ use metrics::gauge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::{BoxError, Layer, Service, ServiceExt};
 
-use super::names;
-use super::{Classify, PerClass};
+use super::{Classify, FinishFuture, FinishResponse, PerClass, StagedFuture, names};
 
 /// The node is already at its limit of requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -47,8 +44,12 @@ impl ConcurrencyLimiter {
         }
     }
 
+    fn try_acquire(&self) -> Option<OwnedSemaphorePermit> {
+        self.running.clone().try_acquire_owned().ok()
+    }
+
     async fn acquire(&self) -> Result<OwnedSemaphorePermit, Overloaded> {
-        if let Ok(permit) = self.running.clone().try_acquire_owned() {
+        if let Some(permit) = self.try_acquire() {
             return Ok(permit);
         }
         let _waiting = self.waiting.try_acquire().map_err(|_| Overloaded)?;
@@ -115,13 +116,15 @@ pub struct Shed<S> {
 impl<S, B> Service<Request<B>> for Shed<S>
 where
     S: Service<Request<B>> + Clone + Send + 'static,
-    S::Future: Send,
+    S::Response: Send + 'static,
+    S::Future: Send + 'static,
     S::Error: Into<BoxError>,
     B: Send + 'static,
 {
     type Response = S::Response;
     type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<S::Response, BoxError>> + Send>>;
+    type Future =
+        StagedFuture<FinishFuture<S::Future, ReleasePermit>, Result<S::Response, BoxError>>;
 
     /// Always reports ready. If requests waited here, the limits on waiting would not apply to them.
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
@@ -129,17 +132,51 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        // This clone has not been polled for readiness; `oneshot` polls it once the request is admitted.
-        let inner = self.inner.clone();
         let class = (self.settings.classify)(request.uri().path(), request.headers());
+        let limiter = self.settings.limiters.get(class);
+        let mut permit = limiter.and_then(ConcurrencyLimiter::try_acquire);
+        let is_admitted = limiter.is_none() || permit.is_some();
+        if is_admitted {
+            match self
+                .inner
+                .poll_ready(&mut Context::from_waker(Waker::noop()))
+            {
+                Poll::Ready(Ok(())) => {
+                    let response = self.inner.call(request);
+                    return StagedFuture::called(FinishFuture::new(
+                        response,
+                        ReleasePermit(permit),
+                    ));
+                }
+                Poll::Ready(Err(error)) => return StagedFuture::refused(Err(error.into())),
+                Poll::Pending => {}
+            }
+        }
+        let mut inner = self.inner.clone();
         let limiters = self.settings.limiters.clone();
-        Box::pin(async move {
-            let Some(limiter) = limiters.get(class) else {
-                return inner.oneshot(request).await.map_err(Into::into);
-            };
-            let _permit = limiter.acquire().await?;
-            inner.oneshot(request).await.map_err(Into::into)
+        StagedFuture::waiting(async move {
+            if let Some(limiter) = limiters.get(class).filter(|_| !is_admitted) {
+                permit = Some(limiter.acquire().await.map_err(|error| Err(error.into()))?);
+            }
+            let inner = inner.ready().await.map_err(|error| Err(error.into()))?;
+            Ok(FinishFuture::new(
+                inner.call(request),
+                ReleasePermit(permit),
+            ))
         })
+    }
+}
+
+/// Holds the permit of a running request, unless its class has no limit.
+#[derive(Debug)]
+pub struct ReleasePermit(Option<OwnedSemaphorePermit>);
+
+impl<T, E: Into<BoxError>> FinishResponse<Result<T, E>> for ReleasePermit {
+    type Output = Result<T, BoxError>;
+
+    fn finish(self, result: Result<T, E>) -> Self::Output {
+        drop(self.0);
+        result.map_err(Into::into)
     }
 }
 
@@ -148,6 +185,7 @@ mod tests {
     use super::*;
     use crate::layers::RequestClass;
     use std::convert::Infallible;
+    use std::pin::Pin;
     use tokio::sync::mpsc;
 
     const CLASSIFY: Classify = |path, _| match path {
@@ -160,7 +198,7 @@ mod tests {
     fn gated_service() -> (
         mpsc::UnboundedReceiver<String>,
         Arc<Semaphore>,
-        impl Service<Request<()>, Response = (), Error = Infallible, Future: Send>
+        impl Service<Request<()>, Response = (), Error = Infallible, Future: Send + 'static>
         + Clone
         + Send
         + 'static,
@@ -239,10 +277,10 @@ mod tests {
     async fn cancelled_request_releases_permit() {
         let (mut started, gate, inner) = gated_service();
         let mut service = ShedLayer::new(limits(Duration::ZERO), CLASSIFY).layer(inner);
-        let mut first = std::pin::pin!(service.call(request("/write")));
+        let mut first = Box::pin(service.call(request("/write")));
         assert!(poll_once(first.as_mut()).await.is_none());
         started.recv().await.unwrap();
-        first.set(Box::pin(async { Err(Overloaded.into()) }));
+        drop(first);
         gate.add_permits(1);
         service.call(request("/write")).await.unwrap();
     }

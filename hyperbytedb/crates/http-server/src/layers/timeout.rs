@@ -1,16 +1,17 @@
 //! Bounds the time that a client waits for a write. The write itself continues after the timeout, because aborting it
 //! could leave it half done.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
+use futures_util::future::{Either, ErrInto};
 use hyper::Request;
+use tokio::time::error::Elapsed;
 use tower::{BoxError, Layer, Service};
 use tracing::Instrument;
 
-use super::{Classify, RequestClass};
+use super::{Classify, FinishFuture, FinishResponse, RequestClass};
 use crate::detach::DetachOnDrop;
 
 /// The response took too long; the write may still succeed.
@@ -54,6 +55,10 @@ pub struct Timeout<S> {
     settings: TimeoutLayer,
 }
 
+/// The response to a write, which runs to completion whether or not its time is limited.
+type WriteFuture<T> =
+    Either<FinishFuture<tokio::time::Timeout<DetachOnDrop<T>>, ReportTimeout>, DetachOnDrop<T>>;
+
 impl<S, B> Service<Request<B>> for Timeout<S>
 where
     S: Service<Request<B>>,
@@ -63,7 +68,7 @@ where
 {
     type Response = S::Response;
     type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<S::Response, BoxError>> + Send>>;
+    type Future = Either<ErrInto<S::Future, BoxError>, WriteFuture<Result<S::Response, BoxError>>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         self.inner.poll_ready(context).map_err(Into::into)
@@ -71,22 +76,34 @@ where
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let class = (self.settings.classify)(request.uri().path(), request.headers());
-        let response = self.inner.call(request);
-        let response = async move { response.await.map_err(Into::into) };
+        let response = self.inner.call(request).err_into();
         match (self.settings.limit, class) {
             (Some(limit), RequestClass::Write) => {
                 let response = DetachOnDrop::new(response.in_current_span());
-                Box::pin(async move {
-                    match tokio::time::timeout(limit, response).await {
-                        Ok(response) => response,
-                        Err(_elapsed) => Err(OutcomeUnknown(limit).into()),
-                    }
-                })
+                let response = tokio::time::timeout(limit, response);
+                Either::Right(Either::Left(FinishFuture::new(
+                    response,
+                    ReportTimeout(limit),
+                )))
             }
             // The sending peer has its own timeout. Even if that expires, a write that has started runs to completion.
-            (_, RequestClass::Peer) => Box::pin(DetachOnDrop::new(response.in_current_span())),
-            _ => Box::pin(response),
+            (_, RequestClass::Peer) => {
+                Either::Right(Either::Right(DetachOnDrop::new(response.in_current_span())))
+            }
+            _ => Either::Left(response),
         }
+    }
+}
+
+/// Turns the expiry of this time limit into [`OutcomeUnknown`].
+#[derive(Debug)]
+pub struct ReportTimeout(Duration);
+
+impl<T> FinishResponse<Result<Result<T, BoxError>, Elapsed>> for ReportTimeout {
+    type Output = Result<T, BoxError>;
+
+    fn finish(self, result: Result<Self::Output, Elapsed>) -> Self::Output {
+        result.unwrap_or_else(|_elapsed| Err(OutcomeUnknown(self.0).into()))
     }
 }
 
@@ -94,6 +111,7 @@ where
 mod tests {
     use super::*;
     use std::convert::Infallible;
+    use std::pin::Pin;
     use std::sync::Arc;
     use tokio::sync::{Notify, oneshot};
 
@@ -147,7 +165,7 @@ mod tests {
     #[tokio::test]
     async fn write_completes_after_client_disconnects() {
         let (mut service, gate, finished) = gated_service(Duration::from_secs(60));
-        let mut response = service.call(request("/write"));
+        let mut response = Box::pin(service.call(request("/write")));
         let polled = poll_once(response.as_mut()).await;
         assert!(polled.is_none());
         drop(response);

@@ -50,11 +50,12 @@ where
     }
 
     fn call(&mut self, request: Request<In>) -> Self::Future {
-        let log = RequestLog {
+        let mut log = RequestLog {
             id: request.extensions().get().cloned(),
             method: request.method().clone(),
             uri: request.uri().clone(),
             started: Instant::now(),
+            span: Span::none(),
         };
         let span = tracing::debug_span!(
             "request",
@@ -63,7 +64,10 @@ where
             path = log.uri.path(),
             status = tracing::field::Empty,
         );
-        FinishFuture::new(self.inner.call(request), log).instrument(span)
+        log.span = span.clone();
+        // Layers that need not wait do their work in `call`.
+        let response = span.in_scope(|| self.inner.call(request));
+        FinishFuture::new(response, log).instrument(span)
     }
 }
 
@@ -74,6 +78,7 @@ pub struct RequestLog {
     method: Method,
     uri: Uri,
     started: Instant,
+    span: Span,
 }
 
 impl RequestLog {
@@ -88,15 +93,22 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
     fn finish(self, result: Self::Output) -> Self::Output {
         let response = result?;
         let status = response.status().as_u16();
-        let milliseconds = self.started.elapsed().as_secs_f64() * 1e3;
+        let elapsed_ms = || self.started.elapsed().as_secs_f64() * 1e3;
         if response.status().is_server_error() {
             let (id, method, path) = (self.id(), self.method.as_str(), self.uri.path());
-            tracing::warn!(id, method, path, status, milliseconds, "request completed");
+            tracing::warn!(
+                id,
+                method,
+                path,
+                status,
+                milliseconds = elapsed_ms(),
+                "request completed"
+            );
         } else {
-            tracing::debug!(status, milliseconds, "request completed");
+            tracing::debug!(status, milliseconds = elapsed_ms(), "request completed");
         }
         // Record the status on the span only now, so that the log line above does not show it twice.
-        Span::current().record("status", i64::from(status));
+        self.span.record("status", i64::from(status));
         Ok(response)
     }
 }

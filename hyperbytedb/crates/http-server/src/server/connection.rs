@@ -20,6 +20,7 @@ use tower::{BoxError, Service, ServiceExt};
 
 use super::activity::{CloseReason, ConnectionActivity, ConnectionTimeouts, TimeoutCheck};
 use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
+use super::wake_filter::WakeFilter;
 use crate::layers::{
     AttachGuard, BusyGuard, ClientAddress, FinishFuture, GuardedBody, LongQuery, PeerCertificate,
 };
@@ -62,6 +63,7 @@ impl ConnectionHandler {
         let stream = TrackedStream {
             stream,
             activity: activity.clone(),
+            is_stalled: false,
         };
         let annotations = Arc::<AnnotationQueue>::default();
         let stream = HeadReader::new(
@@ -82,6 +84,7 @@ impl ConnectionHandler {
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = std::pin::pin!(connection);
         let mut closing_since: Option<Instant> = None;
+        let (mut connection_filter, mut event_filter) = (WakeFilter::new(), WakeFilter::new());
         loop {
             let wait = match (
                 activity.check_timeouts(&self.timeouts, Instant::now()),
@@ -107,21 +110,46 @@ impl ConnectionHandler {
                 (_, Some(_)) => CLOSE_GRACE_PERIOD,
                 (TimeoutCheck::Wait(wait), None) => wait,
             };
-            tokio::select! {
-                result = connection.as_mut() => {
+            let event = next_event(wait, closing_since.is_some(), &activity, &mut self.stopping);
+            let event = tokio::select! {
+                result = connection_filter.run(connection.as_mut()) => {
                     if let Err(error) = result {
                         tracing::debug!(%error, "connection ended");
                     }
                     return;
                 }
-                () = tokio::time::sleep(wait), if closing_since.is_some() || !wait.is_zero() => continue,
-                () = activity.close_signal.notified(), if closing_since.is_none() => {}
-                _ = self.stopping.wait_for(|stopping| *stopping), if closing_since.is_none() => {}
-                () = std::future::ready(()), if closing_since.is_none() && wait.is_zero() => {}
+                event = event_filter.run(event) => event,
+            };
+            if event == ConnectionEvent::Close {
+                connection.as_mut().graceful_shutdown();
+                closing_since = Some(Instant::now());
             }
-            connection.as_mut().graceful_shutdown();
-            closing_since = Some(Instant::now());
         }
+    }
+}
+
+/// What interrupts the serving of a connection.
+#[derive(PartialEq, Eq)]
+enum ConnectionEvent {
+    CheckTimeouts,
+    /// The connection must close after its running request.
+    Close,
+}
+
+/// Waits for a reason to close a connection, at most for `wait`. A `wait` of zero means that it has been idle too long.
+async fn next_event(
+    wait: Duration,
+    is_closing: bool,
+    activity: &ConnectionActivity,
+    stopping: &mut watch::Receiver<bool>,
+) -> ConnectionEvent {
+    if wait.is_zero() && !is_closing {
+        return ConnectionEvent::Close;
+    }
+    tokio::select! {
+        () = tokio::time::sleep(wait) => ConnectionEvent::CheckTimeouts,
+        () = activity.close_signal.notified(), if !is_closing => ConnectionEvent::Close,
+        _ = stopping.wait_for(|stopping| *stopping), if !is_closing => ConnectionEvent::Close,
     }
 }
 
@@ -203,12 +231,16 @@ impl Drop for RequestGuard {
 struct TrackedStream<T> {
     stream: T,
     activity: Arc<ConnectionActivity>,
+    /// The state that `activity` was last told. It rarely changes, whereas every poll of a connection flushes.
+    is_stalled: bool,
 }
 
 impl<T> TrackedStream<T> {
-    fn record_write<R>(&self, polled: Poll<R>) -> Poll<R> {
-        self.activity
-            .set_stalled(polled.is_pending(), Instant::now());
+    fn record_write<R>(&mut self, polled: Poll<R>) -> Poll<R> {
+        if self.is_stalled != polled.is_pending() {
+            self.is_stalled = polled.is_pending();
+            self.activity.set_stalled(self.is_stalled, Instant::now());
+        }
         polled
     }
 }
@@ -243,7 +275,12 @@ impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedStream<T> {
         context: &mut Context<'_>,
         buffers: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write_vectored(context, buffers);
+        let stream = Pin::new(&mut self.stream);
+        let polled = match buffers {
+            // `send` goes straight to the socket, whereas `writev` passes through the kernel's file layer.
+            [bytes] => stream.poll_write(context, bytes),
+            _ => stream.poll_write_vectored(context, buffers),
+        };
         self.record_write(polled)
     }
 
