@@ -57,6 +57,29 @@ impl Engine {
     /// cases nothing is stored.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
         wait_for_capacity(&self.state).await?;
+        // Migrated points must be durable before their shard is recorded as verified.
+        let force_sync = matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
+        let (commit, stored) = match self.admit_request(request)? {
+            Admission::Rejected(rejected) => {
+                return Ok(WriteReport {
+                    rejected,
+                    ..WriteReport::default()
+                });
+            }
+            Admission::Accepted {
+                pending,
+                rejected,
+                stored,
+            } => (self.commit(pending, rejected, force_sync), stored),
+        };
+        Ok(WriteReport {
+            stored,
+            ..commit.await?
+        })
+    }
+
+    /// Resolves the names of a request, and prepares the points that are accepted.
+    fn admit_request(&self, request: WriteRequest) -> Result<Admission> {
         let WriteRequest {
             database,
             policy,
@@ -75,25 +98,15 @@ impl Engine {
             // A migration's names are used as given, without forwarding.
             WriteOrigin::Imported => RejectedPoints::default(),
             _ if options.migrated.is_some() => RejectedPoints::default(),
-            _ => target.resolve_old_names(&mut batch, options.old_names, self.now_ns()),
+            _ => target.resolve_old_names(&mut batch, options.old_names),
         };
-        let batch = (batch, rejected);
-        match admit(&self.state, &target, batch, origin, return_stored)? {
-            Admission::Rejected(rejected) => Ok(WriteReport {
-                rejected,
-                ..WriteReport::default()
-            }),
-            Admission::Accepted {
-                pending,
-                rejected,
-                stored,
-            } => {
-                // Migrated points must be durable before their shard is recorded as verified.
-                let force_sync = matches!(options.migrated, Some(MigratedWrite::Run(_)));
-                let report = self.commit(pending, rejected, force_sync).await?;
-                Ok(WriteReport { stored, ..report })
-            }
-        }
+        admit(
+            &self.state,
+            &target,
+            (batch, rejected),
+            origin,
+            return_stored,
+        )
     }
 
     /// Appends entries and makes them visible, all or none.

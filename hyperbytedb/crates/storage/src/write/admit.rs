@@ -76,7 +76,7 @@ pub(crate) fn admit(
         WriteOrigin::Replicated { version, .. } => Some(version),
         WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => target.migrated,
     };
-    let now_ns = state.clock.now_ns();
+    let now_ns = target.now_ns;
     if matches!(origin, WriteOrigin::Local | WriteOrigin::Imported) {
         drop_expired(&mut batch, policy.cutoff(now_ns), &mut rejected);
     }
@@ -93,33 +93,28 @@ pub(crate) fn admit(
     }
     let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
-    let chunks = match state.replication.source {
-        Some(_) => batch.split(ENTRY_BYTES),
-        None => vec![batch],
+    let encode = |chunk: &Batch| encode_entry(names.0, names.1, origin, target.migrated, chunk);
+    let prepare_entry = |(entry, chunk)| PendingEntry {
+        entry,
+        origin,
+        created,
+        rows: prepare(state, names, chunk, version),
     };
-    let entries = chunks.iter();
-    let entries =
-        entries.map(|chunk| encode_entry(names.0, names.1, origin, target.migrated, chunk));
-    let entries: Vec<Vec<u8>> = entries.collect();
-    if state.replication.source.is_some()
-        && let Some(oversized) = entries.iter().find(|entry| entry.len() > MAX_ENTRY_BYTES)
-    {
-        return Err(StorageError::PointTooLarge {
-            bytes: oversized.len(),
-            limit: MAX_ENTRY_BYTES,
-        });
-    }
-    let pending = entries
-        .into_iter()
-        .zip(chunks)
-        .map(|(entry, chunk)| PendingEntry {
-            entry,
-            origin,
-            created,
-            rows: prepare(state, names, chunk, version),
-        });
+    let pending = if state.replication.source.is_some() {
+        let chunks = batch.split(ENTRY_BYTES);
+        let entries: Vec<Vec<u8>> = chunks.iter().map(encode).collect();
+        if let Some(oversized) = entries.iter().find(|entry| entry.len() > MAX_ENTRY_BYTES) {
+            return Err(StorageError::PointTooLarge {
+                bytes: oversized.len(),
+                limit: MAX_ENTRY_BYTES,
+            });
+        }
+        entries.into_iter().zip(chunks).map(prepare_entry).collect()
+    } else {
+        vec![prepare_entry((encode(&batch), batch))]
+    };
     Ok(Admission::Accepted {
-        pending: pending.collect(),
+        pending,
         rejected,
         stored,
     })

@@ -13,7 +13,8 @@ pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
     if let Some(full_disk) = state.disks.full_disk() {
         return Err(full_disk.into());
     }
-    if wait_for_memory(state).await {
+    // The wait is rare. It is boxed, so that it does not enlarge the future of every write.
+    if has_memory(state) || Box::pin(wait_for_memory(state)).await {
         return Ok(());
     }
     crate::metrics::record_rejected_write();
@@ -27,13 +28,16 @@ pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
     })
 }
 
+fn has_memory(state: &EngineState) -> bool {
+    state.flush.unflushed_bytes.load(Ordering::Relaxed) < state.config.cache_bytes_max
+}
+
 /// Waits until flushes have freed memory, at most for `write_timeout`. Returns true if enough is free.
 async fn wait_for_memory(state: &EngineState) -> bool {
     let started = state.monotonic.now();
     loop {
         let flushed = state.flush.done.notified();
-        let bytes = state.flush.unflushed_bytes.load(Ordering::Relaxed);
-        if bytes < state.config.cache_bytes_max {
+        if has_memory(state) {
             return true;
         }
         state.request_flush();
@@ -42,8 +46,7 @@ async fn wait_for_memory(state: &EngineState) -> bool {
             .write_timeout
             .saturating_sub(state.elapsed_since(started));
         if remaining.is_zero() || tokio::time::timeout(remaining, flushed).await.is_err() {
-            return state.flush.unflushed_bytes.load(Ordering::Relaxed)
-                < state.config.cache_bytes_max;
+            return has_memory(state);
         }
     }
 }

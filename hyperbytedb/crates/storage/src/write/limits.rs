@@ -37,12 +37,16 @@ pub(crate) fn reject_excess_tables(
         return;
     }
     let schema = state.schema.read();
-    let mut count = schema.table_count(database);
+    // Counting visits every table of the database, so it waits for the first new measurement.
+    let mut table_count = None;
     batch.tables.retain(|part| {
-        let is_new = target.table(&schema, &part.measurement).is_none();
-        let fits = !is_new || count < limit;
+        if target.table(&schema, &part.measurement).is_some() {
+            return true;
+        }
+        let count = table_count.get_or_insert_with(|| schema.table_count(database));
+        let fits = *count < limit;
         if fits {
-            count += usize::from(is_new);
+            *count += 1;
         } else {
             rejected.add(
                 || {
@@ -64,7 +68,8 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
         return;
     }
     for part in &mut batch.tables {
-        let mut keep = vec![true; part.times.len()];
+        // Empty unless the strings of a field are long enough in total.
+        let mut keep = Vec::new();
         for field in &part.fields {
             let Values::String(strings) = &field.values else {
                 continue;
@@ -72,6 +77,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
             if strings.data.len() <= limit {
                 continue;
             }
+            keep.resize(part.times.len(), true);
             for (row, ends) in strings.offsets.windows(2).enumerate() {
                 let length = (ends[1] - ends[0]) as usize;
                 if length > limit && keep[row] {

@@ -1,6 +1,5 @@
 //! Turns a decoded batch into sorted rows: assigns series ids and columns, and sorts. All names are stored names.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
@@ -62,29 +61,38 @@ impl PreparedRows {
 pub(crate) fn prepare(
     state: &EngineState,
     names: (&str, &str),
-    batch: Batch,
+    mut batch: Batch,
     version: Option<Version>,
 ) -> Vec<PreparedRows> {
-    let mut prepared = Vec::new();
-    for (measurement, mut parts) in group_by_measurement(batch) {
+    // The sort is stable, because later parts of a measurement overwrite earlier ones.
+    batch
+        .tables
+        .sort_by(|a, b| a.measurement.cmp(&b.measurement));
+    let mut prepared = Vec::with_capacity(batch.tables.len());
+    for parts in batch
+        .tables
+        .chunk_by_mut(|a, b| a.measurement == b.measurement)
+    {
+        let measurement = &parts[0].measurement;
         let existing = state
             .schema
             .read()
-            .find_stored_table(names, &measurement)
+            .find_stored_table(names, measurement)
             .cloned();
         let table = existing.unwrap_or_else(|| {
             state.get_or_create_table(&TableName {
                 database: names.0.to_string(),
                 policy: names.1.to_string(),
-                measurement,
+                measurement: measurement.clone(),
             })
         });
         if let Some(version) = version {
-            remove_deleted(&table.read(), &mut parts, version);
+            remove_deleted(&table.read(), parts, version);
         }
-        if !parts.is_empty() {
-            prepared.push(prepare_table(&table, parts));
-        }
+        // A client's points that have no fields still register their series.
+        let parts = parts.iter_mut().map(std::mem::take);
+        let parts = parts.filter(|part| version.is_none() || !part.times.is_empty());
+        prepared.extend(prepare_table(table, parts));
     }
     prepared
 }
@@ -130,7 +138,7 @@ pub(crate) fn prepare_rows(
     }
     vec![PreparedRows {
         table,
-        rows: merge_sorted(vec![rows]),
+        rows: merge_sorted(rows, &[]),
         drop_count,
         new_series: series.new_ids,
     }]
@@ -167,18 +175,8 @@ fn visible_rows(
     (0..part.times.len() as u32).filter(is_visible).collect()
 }
 
-/// Groups the tables of a batch by measurement. The measurement name is moved from each table into the map key.
-fn group_by_measurement(batch: Batch) -> BTreeMap<String, Vec<PointTable>> {
-    let mut parts: BTreeMap<String, Vec<PointTable>> = BTreeMap::new();
-    for mut table in batch.tables {
-        let measurement = std::mem::take(&mut table.measurement);
-        parts.entry(measurement).or_default().push(table);
-    }
-    parts
-}
-
 /// Removes points that a later delete hides, and series left without points, which must not enter the index.
-fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Version) {
+fn remove_deleted(inner: &TableInner, parts: &mut [PointTable], version: Version) {
     for part in &mut *parts {
         remove_dropped_fields(inner, part, version);
     }
@@ -197,31 +195,32 @@ fn remove_deleted(inner: &TableInner, parts: &mut Vec<PointTable>, version: Vers
             retain_rows(part, &keep);
         }
     }
-    for part in &mut *parts {
-        remove_unused_series(part);
-    }
-    parts.retain(|part| !part.times.is_empty());
+    parts.iter_mut().for_each(remove_unused_series);
 }
 
 /// Registers the fields and series of a measurement's part of a batch, and sorts its rows. The rows get their version
-/// when the write is committed.
-fn prepare_table(table: &Arc<Table>, parts: Vec<PointTable>) -> PreparedRows {
-    let mut sources = Vec::with_capacity(parts.len());
+/// when the write is committed. Returns `None` if there are no parts.
+fn prepare_table(
+    table: Arc<Table>,
+    parts: impl Iterator<Item = PointTable>,
+) -> Option<PreparedRows> {
     let mut drop_count = u64::MAX;
     let mut new_series = Vec::new();
-    for part in parts {
-        let (rows, series, part_drop_count) = unsorted_rows(table, part, None);
+    let mut sources = parts.map(|part| {
+        let (rows, series, part_drop_count) = unsorted_rows(&table, part, None);
         new_series.extend(series.new_ids);
         // Keep the lowest count, which is that of the first part, so that a drop between two parts is detected.
         drop_count = drop_count.min(part_drop_count);
-        sources.push(rows);
-    }
-    PreparedRows {
-        table: table.clone(),
-        rows: merge_sorted(sources),
+        rows
+    });
+    let first = sources.next()?;
+    let rows = merge_sorted(first, &sources.collect::<Vec<_>>());
+    Some(PreparedRows {
+        table,
+        rows,
         drop_count,
         new_series,
-    }
+    })
 }
 
 /// Registers the fields and series of one part, and returns its rows unsorted. Also returns the table's count of
@@ -260,14 +259,11 @@ fn unsorted_rows(
 }
 
 /// Merges several sets of rows into a sorted one.
-fn merge_sorted(mut sources: Vec<Rows>) -> Rows {
-    if let [rows] = sources.as_slice()
-        && is_sorted(rows)
-        && let Some(rows) = sources.pop()
-    {
-        return rows;
+fn merge_sorted(first: Rows, later: &[Rows]) -> Rows {
+    if later.is_empty() && is_sorted(&first) {
+        return first;
     }
-    let sources: Vec<&Rows> = sources.iter().collect();
+    let sources: Vec<&Rows> = std::iter::once(&first).chain(later).collect();
     merge(&sources, &MergeOptions::default())
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct WriteTarget {
     pub widen_integers: bool,
     /// The version of the rows, if a migration copies them.
     pub migrated: Option<Version>,
+    /// The time of the write, which decides whether old names are still forwarded and which points have expired.
+    pub now_ns: i64,
 }
 
 /// How points arrive from the server that is being migrated.
@@ -62,14 +64,15 @@ impl WriteTarget {
         pin: Option<&DatabasePin>,
     ) -> Result<Self> {
         let schema = state.schema.read();
+        let now_ns = state.clock.now_ns();
         let record = match origin {
             WriteOrigin::Imported => schema.database(database)?,
-            _ => schema.write_target(database, state.clock.now_ns())?,
+            _ => schema.write_target(database, now_ns)?,
         };
         if pin.is_some_and(|pin| !pin.matches(Some(record))) {
             return Err(StorageError::DatabaseReplaced(database.to_string()));
         }
-        Self::new(state, record, policy)
+        Self::new(state, record, policy, now_ns)
     }
 
     /// The target of points that a migration copies.
@@ -83,7 +86,12 @@ impl WriteTarget {
     ) -> Result<Self> {
         let schema = state.schema.read();
         let migration = schema.open_migration()?;
-        let mut target = Self::new(state, schema.database(database)?, policy)?;
+        let mut target = Self::new(
+            state,
+            schema.database(database)?,
+            policy,
+            state.clock.now_ns(),
+        )?;
         migration.source_link(database, &target.policy.name)?;
         target.migrated = Some(match write {
             MigratedWrite::Forwarded => migration.versions().for_copy(state.clock.next()),
@@ -93,15 +101,10 @@ impl WriteTarget {
     }
 
     /// Forwards or rejects the points of measurements with old names.
-    pub fn resolve_old_names(
-        &self,
-        batch: &mut Batch,
-        old_names: OldNamePolicy,
-        now_ns: i64,
-    ) -> RejectedPoints {
+    pub fn resolve_old_names(&self, batch: &mut Batch, old_names: OldNamePolicy) -> RejectedPoints {
         let mut rejected = RejectedPoints::default();
         batch.tables.retain_mut(|part| {
-            let Some(new_name) = self.measurements.forwarded(&part.measurement, now_ns) else {
+            let Some(new_name) = self.measurements.forwarded(&part.measurement, self.now_ns) else {
                 return true;
             };
             if old_names == OldNamePolicy::Forward {
@@ -130,7 +133,7 @@ impl WriteTarget {
         let database = schema.stored_database(&entry.database);
         let database =
             database.ok_or_else(|| StorageError::DatabaseNotFound(entry.database.clone()))?;
-        let mut target = Self::new(state, database, Some(&entry.policy))?;
+        let mut target = Self::new(state, database, Some(&entry.policy), state.clock.now_ns())?;
         target.migrated = entry.header.migrated_version;
         if target.migrated.is_some() {
             // A client may have dropped the policy and created it again.
@@ -142,7 +145,12 @@ impl WriteTarget {
         Ok(target)
     }
 
-    fn new(state: &EngineState, database: &Database, policy: Option<&str>) -> Result<Self> {
+    fn new(
+        state: &EngineState,
+        database: &Database,
+        policy: Option<&str>,
+        now_ns: i64,
+    ) -> Result<Self> {
         let policy = database.policy(policy)?.clone();
         Ok(Self {
             database: database.name.clone(),
@@ -152,6 +160,7 @@ impl WriteTarget {
             measurements: database.measurement_names.clone(),
             widen_integers: state.config.widen_integers,
             migrated: None,
+            now_ns,
         })
     }
 
