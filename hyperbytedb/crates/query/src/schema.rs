@@ -1,11 +1,12 @@
 //! The schema interface of the query engine.
 
 mod engine;
+mod table_series;
 
 use std::borrow::Cow;
 
 use influxql::ast::DataType;
-use storage::SeriesFilter;
+use storage::{IndexBudget, SeriesFilter};
 
 use crate::error::QueryError;
 use crate::expression::column_type;
@@ -67,16 +68,19 @@ pub struct SeriesSelection<'a> {
     pub time: Option<TimeBounds>,
     /// Only series of this retention policy.
     pub policy: Option<&'a str>,
+    /// Limits the search. The result is incomplete if this is exhausted afterwards.
+    pub budget: &'a IndexBudget,
 }
 
 impl<'a> SeriesSelection<'a> {
     /// Selects series by their tags alone.
     #[must_use]
-    pub fn new(filter: &'a SeriesFilter) -> Self {
+    pub fn new(filter: &'a SeriesFilter, budget: &'a IndexBudget) -> Self {
         Self {
             filter,
             time: None,
             policy: None,
+            budget,
         }
     }
 }
@@ -116,8 +120,6 @@ pub trait SchemaView: Send + Sync {
         limit: usize,
         visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
     ) -> Result<(), QueryError>;
-    /// The number of series over all measurements of all databases.
-    fn total_series(&self) -> u64;
     /// The number of selected series. A series that several policies share counts once.
     ///
     /// # Errors
@@ -170,4 +172,11 @@ pub struct TagValuesRequest<'a> {
     /// The number of values to skip.
     pub offset: usize,
     pub limit: usize,
+}
+
+impl TagValuesRequest<'_> {
+    /// The number of values to find, including those that are skipped.
+    fn end(&self) -> usize {
+        self.limit.saturating_add(self.offset)
+    }
 }

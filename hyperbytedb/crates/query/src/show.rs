@@ -12,6 +12,7 @@ use std::sync::Arc;
 use influxql::ast::{Expr, Measurement, MeasurementName, Source, Statement};
 use influxql::{TimeRange, split_condition};
 use points::duration::format_go_duration;
+use storage::IndexBudget;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -28,6 +29,8 @@ use crate::schema::{PolicyInfo, SchemaView};
 pub(super) struct ShowContext<'a> {
     pub schema: &'a dyn SchemaView,
     pub context: &'a QueryContext,
+    /// Limits the searches in the series index while the request runs inline.
+    pub budget: IndexBudget,
 }
 
 /// Returns true if a statement lists or counts existing series.
@@ -50,18 +53,29 @@ fn shows_series(statement: &Statement) -> bool {
 /// Executes a `SHOW` of databases, policies, measurements, tags, fields, series or their cardinalities.
 ///
 /// # Errors
-/// [`QueryError`] with InfluxDB's message.
+/// [`QueryError`] with InfluxDB's message, or [`QueryError::ScanLimit`] if a request that runs inline takes too long.
 pub fn execute(
     statement: &Statement,
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
-    let show = ShowContext { schema, context };
     if shows_series(statement) {
         schema.await_deletes();
-        let series = schema.total_series();
-        context.scan_budget.check(series / SERIES_PER_COST_UNIT)?;
     }
+    let max_rows = context.scan_budget.max_rows();
+    let budget = IndexBudget::new(max_rows.map(|rows| rows.saturating_mul(SERIES_PER_COST_UNIT)));
+    let show = ShowContext {
+        schema,
+        context,
+        budget,
+    };
+    let result = dispatch(&show, statement);
+    // A search that has exhausted the budget returns an incomplete result, which must not leave this function.
+    show.check_budget()?;
+    result
+}
+
+fn dispatch(show: &ShowContext<'_>, statement: &Statement) -> Result<Vec<SeriesChunk>, QueryError> {
     Ok(match statement {
         Statement::ShowDatabases => show.databases(),
         Statement::ShowRetentionPolicies { database } => show.policies(database.as_deref())?,
@@ -185,6 +199,20 @@ fn source_measurements(sources: &[Source]) -> impl Iterator<Item = &Measurement>
 }
 
 impl ShowContext<'_> {
+    /// Fails if the statement must stop. Loops over measurements call this for each of them.
+    fn check(&self) -> Result<(), QueryError> {
+        self.context.check()?;
+        self.check_budget()
+    }
+
+    fn check_budget(&self) -> Result<(), QueryError> {
+        if self.budget.is_exhausted() {
+            self.context.scan_budget.mark_exceeded();
+            return Err(QueryError::ScanLimit);
+        }
+        Ok(())
+    }
+
     /// The database of the `ON` clause, or that of the request.
     fn database(&self, on_database: Option<&str>) -> Result<String, QueryError> {
         let name = on_database.filter(|name| !name.is_empty());

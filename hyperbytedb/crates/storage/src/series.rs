@@ -11,11 +11,14 @@ use std::hash::BuildHasher;
 
 use crate::series::tag_index::{SeriesSet, TagIndex};
 
+pub mod budget;
 pub mod filter;
 pub mod order;
+mod select;
 pub mod tag_index;
 #[cfg(test)]
 mod tests;
+pub mod witness;
 
 /// The keys of dropped series are not worth freeing until they take more than this many bytes.
 const MIN_RECLAIM_BYTES: usize = 1 << 20;
@@ -106,6 +109,29 @@ fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
     text.extend_from_slice(&rest[..zero]);
     *rest = rest.get(zero + 2..).unwrap_or_default();
     Some(Cow::Owned(String::from_utf8_lossy(&text).into_owned()))
+}
+
+/// Splits a series key after its first tag key or value, which stays encoded.
+fn split_text(key: &[u8]) -> Option<(&[u8], &[u8])> {
+    let mut end = 0;
+    loop {
+        end += key.get(end..)?.iter().position(|byte| *byte == 0)? + 2;
+        if key.get(end - 1) != Some(&0xFF) {
+            return key.split_at_checked(end);
+        }
+    }
+}
+
+/// The encoded value of a tag in a series key. Encoded values sort like the values themselves.
+fn encoded_value<'k>(mut key: &'k [u8], encoded_tag: &[u8]) -> Option<&'k [u8]> {
+    loop {
+        let (tag, rest) = split_text(key)?;
+        let (value, rest) = split_text(rest)?;
+        if tag == encoded_tag {
+            return Some(value);
+        }
+        key = rest;
+    }
 }
 
 /// The tags of a key, in order. For an invalid key, returns the tags that can be read.

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, SeriesFilter, SeriesId, SeriesSet, Table, TimeSpan, tag_pairs};
+use storage::{Engine, Table, TagListing, TimeSpan, tag_pairs};
 
 use crate::error::QueryError;
 use crate::scan::{TableName, TimeBounds};
+use crate::schema::table_series::{ROW_STEPS, TableSeries};
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
 };
@@ -37,39 +38,26 @@ impl EngineSchema {
             .with_schema(|schema| schema.measurement_tables(database, measurement))
     }
 
-    /// The selected series of each table that has any.
-    fn select_series(
+    /// The selected series of each table that has any. For a `listing`, they may be only enough to produce it.
+    fn select_series<'a>(
         &self,
         database: &str,
         measurement: &str,
-        selection: SeriesSelection<'_>,
-    ) -> Result<Vec<TableSeries>, QueryError> {
+        selection: SeriesSelection<'a>,
+        listing: Option<TagListing<'_>>,
+    ) -> Result<Vec<TableSeries<'a>>, QueryError> {
         let mut selected = Vec::new();
         for table in self.measurement_tables(database, measurement) {
             if selection
                 .policy
-                .is_some_and(|policy| table.policy() != policy)
+                .is_none_or(|policy| table.policy() == policy)
             {
-                continue;
-            }
-            let series = match (selection.filter, selection.time) {
-                (SeriesFilter::Const(true), None) => None,
-                (filter, None) => Some(table.select(filter)),
-                (filter, Some(time)) => {
-                    let view = self.engine.read_view(&table.name(), time.into())?;
-                    let Some(view) = view else {
-                        continue;
-                    };
-                    let series = view.table.select(filter);
-                    Some(view.series_with_points(&series)?)
-                }
-            };
-            let is_empty = match &series {
-                Some(series) => series.is_empty(),
-                None => table.series_count() == 0,
-            };
-            if !is_empty {
-                selected.push(TableSeries { table, series });
+                selected.extend(TableSeries::select(
+                    &self.engine,
+                    table,
+                    selection,
+                    listing,
+                )?);
             }
         }
         Ok(selected)
@@ -97,13 +85,6 @@ impl SchemaView for EngineSchema {
     fn databases(&self) -> Vec<String> {
         self.engine
             .with_schema(|schema| schema.databases.keys().cloned().collect())
-    }
-
-    fn total_series(&self) -> u64 {
-        // Releases the schema lock first, because a table may stay locked for a long time.
-        let tables = self.engine.with_schema(|schema| schema.tables(None));
-        let series = tables.iter().map(|table| table.series_count() as u64);
-        series.sum()
     }
 
     fn policies(&self, database: &str) -> Option<Vec<PolicyInfo>> {
@@ -189,7 +170,7 @@ impl SchemaView for EngineSchema {
         limit: usize,
         visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
     ) -> Result<(), QueryError> {
-        let mut selected = self.select_series(database, measurement, selection)?;
+        let mut selected = self.select_series(database, measurement, selection, None)?;
         if selected.len() == 1
             && let Some(only) = selected.pop()
         {
@@ -218,7 +199,7 @@ impl SchemaView for EngineSchema {
         measurement: &str,
         selection: SeriesSelection<'_>,
     ) -> Result<usize, QueryError> {
-        let mut selected = self.select_series(database, measurement, selection)?;
+        let mut selected = self.select_series(database, measurement, selection, None)?;
         // To count shared keys once, a key is counted only if no later table has it. The largest table is sorted last,
         // so its keys never need to be read.
         selected.sort_by_key(TableSeries::len);
@@ -228,6 +209,12 @@ impl SchemaView for EngineSchema {
             if others.is_empty() {
                 count += table_series.len();
                 continue;
+            }
+            if !selection
+                .budget
+                .spend(table_series.len() as u64 * ROW_STEPS)
+            {
+                break;
             }
             for id in table_series.ids() {
                 let key = table_series.table.series_key(id);
@@ -243,7 +230,8 @@ impl SchemaView for EngineSchema {
         measurement: &str,
         selection: SeriesSelection<'_>,
     ) -> Result<Vec<String>, QueryError> {
-        let selected = self.select_series(database, measurement, selection)?;
+        let listing = Some(TagListing::Keys);
+        let selected = self.select_series(database, measurement, selection, listing)?;
         Ok(matching_tag_keys(&selected, &|_| true)
             .into_iter()
             .collect())
@@ -256,20 +244,27 @@ impl SchemaView for EngineSchema {
         request: &TagValuesRequest<'_>,
         visit: &mut dyn FnMut(&str, &str),
     ) -> Result<(), QueryError> {
-        let selected = self.select_series(database, measurement, request.selection)?;
+        let listing = Some(TagListing::Values {
+            key_filter: request.key_filter,
+            value_filter: request.value_filter,
+            count: request.end(),
+        });
+        let selected = self.select_series(database, measurement, request.selection, listing)?;
+        let budget = request.selection.budget;
         let (mut visited, mut skipped) = (0, 0);
         for key in matching_tag_keys(&selected, request.key_filter) {
             if visited == request.limit {
                 break;
             }
-            visit_values(&selected, &key, request, &mut |value| {
+            let max_values = request.end() - skipped - visited;
+            visit_values(&selected, &key, request, max_values, &mut |value| {
                 if skipped < request.offset {
                     skipped += 1;
-                } else {
-                    visited += 1;
-                    visit(&key, value);
+                    return true;
                 }
-                visited < request.limit
+                visited += 1;
+                visit(&key, value);
+                budget.spend(ROW_STEPS) && visited < request.limit
             });
         }
         Ok(())
@@ -282,35 +277,28 @@ impl SchemaView for EngineSchema {
         selection: SeriesSelection<'_>,
         key_filter: &dyn Fn(&str) -> bool,
     ) -> Result<usize, QueryError> {
-        let selected = self.select_series(database, measurement, selection)?;
+        let listing = Some(TagListing::Values {
+            key_filter,
+            value_filter: &|_| true,
+            count: usize::MAX,
+        });
+        let selected = self.select_series(database, measurement, selection, listing)?;
         let keys = matching_tag_keys(&selected, key_filter);
-        let mut count = 0;
         if let ([only], Some(key)) = (selected.as_slice(), keys.first())
             && keys.len() == 1
         {
-            let Some(series) = &only.series else {
-                return Ok(only.table.tag_value_count(key));
-            };
-            only.table.visit_tag_values(key, Some(series), &mut |_| {
-                count += 1;
-                true
-            });
-            return Ok(count);
+            return Ok(only.value_count(key));
         }
         let mut values = BTreeSet::new();
-        for (key, table_series) in keys
-            .iter()
-            .flat_map(|key| selected.iter().map(move |table_series| (key, table_series)))
-        {
-            let series = table_series.series.as_ref();
-            table_series
-                .table
-                .visit_tag_values(key, series, &mut |value| {
+        for key in &keys {
+            for table_series in &selected {
+                table_series.visit_values(key, usize::MAX, &mut |value| {
                     if !values.contains(value) {
                         values.insert(value.to_owned());
                     }
-                    true
+                    selection.budget.spend(ROW_STEPS)
                 });
+            }
         }
         Ok(values.len())
     }
@@ -318,107 +306,41 @@ impl SchemaView for EngineSchema {
 
 /// The matching tag keys of all selected series.
 fn matching_tag_keys(
-    selected: &[TableSeries],
+    selected: &[TableSeries<'_>],
     key_filter: &dyn Fn(&str) -> bool,
 ) -> BTreeSet<String> {
-    let mut keys = BTreeSet::new();
-    for table_series in selected {
-        table_series.table.with_series(|series| {
-            let table_keys = series.tag_keys(table_series.series.as_ref(), key_filter);
-            keys.extend(table_keys.map(str::to_owned));
-        });
-    }
-    keys
+    let keys = selected
+        .iter()
+        .flat_map(|series| series.tag_keys(key_filter));
+    keys.collect()
 }
 
-/// Calls `visit` for each matching value of a tag, in order, until it returns false.
+/// Calls `visit` for each matching value of a tag, in order, until it returns false, as it must after `max_values`.
 fn visit_values(
-    selected: &[TableSeries],
+    selected: &[TableSeries<'_>],
     key: &str,
     request: &TagValuesRequest<'_>,
+    max_values: usize,
     visit: &mut dyn FnMut(&str) -> bool,
 ) {
-    let mut visit_matching = |value: &str| !(request.value_filter)(value) || visit(value);
     if let [only] = selected {
-        let series = only.series.as_ref();
-        only.table
-            .visit_tag_values(key, series, &mut visit_matching);
-        return;
+        let mut visit_matching = |value: &str| !(request.value_filter)(value) || visit(value);
+        return only.visit_values(key, max_values, &mut visit_matching);
     }
     // The first `max_values` values overall must be among the first `max_values` values of their own tables.
-    let max_values = request.limit.saturating_add(request.offset);
     let mut values: BTreeSet<String> = BTreeSet::new();
     for table_series in selected {
         let mut match_count = 0;
-        let series = table_series.series.as_ref();
-        table_series
-            .table
-            .visit_tag_values(key, series, &mut |value| {
-                if (request.value_filter)(value) {
-                    match_count += 1;
-                    if !values.contains(value) {
-                        values.insert(value.to_owned());
-                    }
-                }
-                match_count < max_values
-            });
+        table_series.visit_values(key, max_values, &mut |value| {
+            if !(request.value_filter)(value) {
+                return true;
+            }
+            match_count += 1;
+            if !values.contains(value) {
+                values.insert(value.to_owned());
+            }
+            request.selection.budget.spend(ROW_STEPS) && match_count < max_values
+        });
     }
     values.iter().all(|value| visit(value));
-}
-
-/// A subset of a table's series, or all of them if `series` is `None`.
-struct TableSeries {
-    table: Arc<Table>,
-    series: Option<SeriesSet>,
-}
-
-/// The number of series whose tags are read each time the lock is taken.
-const SERIES_PER_LOCK: usize = 1024;
-
-impl TableSeries {
-    fn len(&self) -> usize {
-        match &self.series {
-            Some(series) => series.len() as usize,
-            None => self.table.series_count(),
-        }
-    }
-
-    fn ids(&self) -> SeriesSet {
-        match &self.series {
-            Some(series) => series.clone(),
-            None => self.table.series(),
-        }
-    }
-
-    fn contains_key(&self, key: &[u8]) -> bool {
-        let id = self.table.find_series(key);
-        id.is_some_and(|id| self.series.as_ref().is_none_or(|set| set.contains(id)))
-    }
-
-    /// The first `limit` series in key order.
-    fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
-        self.table.first_series(self.series.as_ref(), limit)
-    }
-
-    /// Calls `visit` for the first `limit` series, until it returns false.
-    fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
-        for chunk in self.first_ids(limit).chunks(SERIES_PER_LOCK) {
-            // Copies the keys into one buffer, so that the lock is not held during the visits.
-            let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(chunk.len()));
-            self.table.with_series(|series| {
-                for id in chunk {
-                    keys.extend_from_slice(series.key(*id));
-                    ends.push(keys.len());
-                }
-            });
-            let mut start = 0;
-            for end in ends {
-                let tags: Vec<TagPair<'_>> = tag_pairs(&keys[start..end]).collect();
-                if !visit(&tags) {
-                    return;
-                }
-                start = end;
-            }
-        }
-    }
 }

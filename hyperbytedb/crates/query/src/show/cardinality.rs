@@ -92,9 +92,11 @@ impl ShowContext<'_> {
             };
             for name in self.matching_measurements(database, None, measurements) {
                 let all = SeriesFilter::Const(true);
-                let mut tag_keys =
-                    self.schema
-                        .tag_keys(database, &name, SeriesSelection::new(&all))?;
+                let mut tag_keys = self.schema.tag_keys(
+                    database,
+                    &name,
+                    SeriesSelection::new(&all, &self.budget),
+                )?;
                 tag_keys.retain(|key| pattern.as_ref().is_none_or(|p| p.is_match(key)));
                 keys.extend(tag_keys);
             }
@@ -121,12 +123,12 @@ impl ShowContext<'_> {
             return Ok(out);
         }
         for name in self.matching_measurements(&database, Some(&policy), &measurements) {
-            self.context.check()?;
+            self.check()?;
             let filter = predicate.series_filter(&name);
             let selection = SeriesSelection {
                 time,
                 policy: Some(&policy),
-                ..SeriesSelection::new(&filter)
+                ..SeriesSelection::new(&filter, &self.budget)
             };
             let groups = if keys.is_empty() {
                 vec![(
@@ -192,7 +194,7 @@ impl ShowContext<'_> {
             let mut total = 0;
             for name in self.schema.measurements(&database, None) {
                 let all = SeriesFilter::Const(true);
-                let selection = SeriesSelection::new(&all);
+                let selection = SeriesSelection::new(&all, &self.budget);
                 total += self.schema.series_count(&database, &name, selection)?;
             }
             return Ok(vec![result_chunk(
@@ -263,9 +265,9 @@ impl ShowContext<'_> {
         predicate: &TagPredicate,
         keys: &[String],
     ) -> Result<BTreeSet<Vec<String>>, QueryError> {
-        self.context.check()?;
+        self.check()?;
         let filter = predicate.series_filter(name);
-        let selection = SeriesSelection::new(&filter);
+        let selection = SeriesSelection::new(&filter, &self.budget);
         let mut groups = BTreeSet::new();
         self.schema
             .series(database, name, selection, usize::MAX, &mut |tags| {

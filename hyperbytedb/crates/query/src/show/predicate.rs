@@ -211,7 +211,7 @@ impl ShowContext<'_> {
         let all = SeriesFilter::Const(true);
         let any_value = |filter: &SeriesFilter, value_filter: &dyn Fn(&str) -> bool| {
             let request = TagValuesRequest {
-                selection: SeriesSelection::new(filter),
+                selection: SeriesSelection::new(filter, &self.budget),
                 key_filter: &key_filter,
                 value_filter,
                 offset: 0,

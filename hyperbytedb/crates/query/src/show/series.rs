@@ -38,7 +38,7 @@ impl ShowContext<'_> {
         let measurements = MeasurementFilter::new(statement.source.iter())?;
         let mut rows = Vec::new();
         for (database, policy) in self.listed_policies(statement)? {
-            self.context.check()?;
+            self.check()?;
             for name in self.matching_measurements(&database, policy.as_deref(), &measurements) {
                 if predicate.is_always_true()
                     || predicate.matches_measurement(self, &database, &name)?
@@ -101,7 +101,7 @@ impl ShowContext<'_> {
     ) -> Result<bool, QueryError> {
         let mut has_any = false;
         let filter = predicate.series_filter(name);
-        let selection = SeriesSelection::new(&filter);
+        let selection = SeriesSelection::new(&filter, &self.budget);
         self.schema.series(database, name, selection, 1, &mut |_| {
             has_any = true;
             false
@@ -124,12 +124,13 @@ impl ShowContext<'_> {
             if keys.len() >= max_keys {
                 break;
             }
-            self.context.check()?;
+            self.check()?;
             let filter = self.listing_filter(&predicate, &database, &name);
             let selection = SeriesSelection {
                 filter: &filter,
                 time,
                 policy: listed_policy.as_deref(),
+                budget: &self.budget,
             };
             let remaining = max_keys - keys.len();
             self.schema

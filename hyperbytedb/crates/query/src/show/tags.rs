@@ -132,12 +132,13 @@ impl ShowContext<'_> {
             if !predicate.matches_name(&name) {
                 continue;
             }
-            self.context.check()?;
+            self.check()?;
             let filter = self.listing_filter(&series_predicate, &database, &name);
             let selection = SeriesSelection {
                 filter: &filter,
                 time: time_bounds(range),
                 policy: policy.as_deref(),
+                budget: &self.budget,
             };
             let mut tag_keys = self.schema.tag_keys(&database, &name, selection)?;
             tag_keys.retain(|key| keys.contains(key));
@@ -171,13 +172,14 @@ impl ShowContext<'_> {
             if !predicate.matches_name(&name) {
                 continue;
             }
-            self.context.check()?;
+            self.check()?;
             let filter = self.listing_filter(&series_predicate, &database, &name);
             let request = TagValuesRequest {
                 selection: SeriesSelection {
                     filter: &filter,
                     time: time_bounds(range),
                     policy: policy.as_deref(),
+                    budget: &self.budget,
                 },
                 key_filter: &|key| keys.contains(key) && predicate.matches_key(key),
                 value_filter: &|value| value_predicate.matches_single_tag(&name, "value", value),

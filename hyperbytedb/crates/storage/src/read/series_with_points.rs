@@ -1,5 +1,6 @@
 //! Finds the series that have a point in a range of time.
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 
 use arrow_array::Array;
@@ -13,10 +14,12 @@ use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, select_rows};
 use crate::read::file_part::has_no_nulls;
 use crate::read::series_merge::{SeriesMergeSpec, SeriesMerger};
+use crate::read::view::ReadView;
 use crate::rows::Rows;
 use crate::rows::merge::TombstoneFilter;
 use crate::series::SeriesId;
-use crate::series::tag_index::SeriesSet;
+use crate::series::budget::{IndexBudget, set_steps};
+use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, Tombstones};
 use crate::time_span::TimeSpan;
@@ -24,6 +27,54 @@ use crate::time_span::TimeSpan;
 /// The number of rows, and their approximate size in bytes, that are read at once from files with dropped fields.
 const BATCH_ROWS: u64 = 1 << 16;
 const BATCH_BYTES: u64 = 16 << 20;
+
+/// Looking up one series in a footer or a run takes as long as going through this many of its series or rows.
+const LOOKUP_RATIO: u64 = 32;
+/// The steps of an [`IndexBudget`] to open a file, and to parse each series in its footer.
+const OPEN_FILE_STEPS: u64 = 1600;
+const PARSE_SERIES_STEPS: u64 = 8;
+/// The steps to read the timestamps of one series from a file.
+const READ_SERIES_STEPS: u64 = 1024;
+/// The steps for each series of a file whose values must be read.
+const MERGE_SERIES_STEPS: u64 = 128;
+
+impl ReadView {
+    /// Returns true if a file holds values of a dropped field. [`ReadView::series_with_points`] may then go through
+    /// the whole file, however few series it is asked about.
+    #[must_use]
+    pub fn has_dropped_values_in_files(&self) -> bool {
+        self.tombstones.iter().any(|tombstone| {
+            tombstone.definition.fields().is_some()
+                && self
+                    .files
+                    .iter()
+                    .any(|file| tombstone.applies_to_file(file))
+        })
+    }
+
+    /// Like [`ReadView::series_with_points`], but within a budget. Any limit rules out files that are only in a bucket.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt.
+    pub fn series_with_points_within(
+        &self,
+        series: &SeriesSet,
+        budget: &IndexBudget,
+    ) -> Result<SeriesSet> {
+        // Most series are in the latest files.
+        let mut files = self.files.clone();
+        files.sort_by_key(|file| Reverse(file.max_time));
+        let sources = PointSources {
+            table: &self.table,
+            runs: &self.runs,
+            files: &files,
+            tombstones: &self.tombstones,
+            data_files: &self.data_files,
+            time: self.time,
+        };
+        sources.series_with_points_within(series, budget)
+    }
+}
 
 /// The sources of a measurement's points.
 pub(crate) struct PointSources<'a> {
@@ -44,10 +95,33 @@ impl PointSources<'_> {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn series_with_points(&self, series: &SeriesSet) -> Result<SeriesSet> {
+        self.series_with_points_within(series, &IndexBudget::unlimited())
+    }
+
+    fn series_with_points_within(
+        &self,
+        series: &SeriesSet,
+        budget: &IndexBudget,
+    ) -> Result<SeriesSet> {
         let mut result = SeriesSet::new();
+        // The search ends only when every series is found or every source is read.
+        let in_files: u64 = self.files.iter().map(|file| file.series).sum();
+        if !budget.require(series.len().min(in_files)) {
+            return Ok(result);
+        }
+        let series_count = self.table.series_count() as u64;
         for run in self.runs {
+            if result.len() == series.len() {
+                break;
+            }
             if self.overlaps(run.min_time, run.max_time) {
-                self.add_run(run, series, &mut result);
+                let candidates = series - &result;
+                let rows = run.rows.len() as u64;
+                let steps = (candidates.len() * LOOKUP_RATIO).min(rows.min(series_count));
+                if !budget.spend(set_steps(series) + steps) {
+                    break;
+                }
+                self.add_run(run, &candidates, &mut result);
             }
         }
         for file in self.files {
@@ -55,10 +129,28 @@ impl PointSources<'_> {
                 break;
             }
             if self.overlaps(file.min_time, file.max_time) {
-                self.add_file(file, &(series - &result), &mut result)?;
+                let candidates = series - &result;
+                let steps = (candidates.len() * LOOKUP_RATIO).min(file.series);
+                if !budget.spend(self.footer_steps(file))
+                    || !budget.spend(set_steps(series) + steps)
+                {
+                    break;
+                }
+                self.add_file(file, &candidates, budget, &mut result)?;
             }
         }
         Ok(result)
+    }
+
+    /// The steps to get the footer of a file.
+    fn footer_steps(&self, file: &FileHandle) -> u64 {
+        if self.data_files.is_evicted(file) {
+            u64::MAX
+        } else if self.data_files.has_cached_footer(file) {
+            LOOKUP_RATIO
+        } else {
+            OPEN_FILE_STEPS + file.series * PARSE_SERIES_STEPS
+        }
     }
 
     fn overlaps(&self, min: i64, max: i64) -> bool {
@@ -68,7 +160,7 @@ impl PointSources<'_> {
     /// Adds the candidate series that have a row in the time range.
     fn add_run(&self, run: &SortedRun, candidates: &SeriesSet, result: &mut SeriesSet) {
         // A few series are looked up; for many, it is faster to go through the run.
-        let use_lookup = candidates.len() < run.rows.len() as u64 / 32;
+        let use_lookup = candidates.len() < run.rows.len() as u64 / LOOKUP_RATIO;
         let mut tombstones = self.tombstones.iter();
         let drops_field = tombstones
             .any(|resolved| resolved.definition.fields().is_some() && resolved.applies_to_run(run));
@@ -151,6 +243,7 @@ impl PointSources<'_> {
         &self,
         file: &Arc<FileHandle>,
         candidates: &SeriesSet,
+        budget: &IndexBudget,
         result: &mut SeriesSet,
     ) -> Result<()> {
         let footer = self.data_files.footer(file)?;
@@ -170,7 +263,12 @@ impl PointSources<'_> {
         } else {
             candidates.clone()
         };
-        if undecided.is_empty() {
+        let read_steps = if dropped.is_empty() {
+            (undecided.len() * READ_SERIES_STEPS).min(file.rows)
+        } else {
+            file.series * MERGE_SERIES_STEPS + file.rows
+        };
+        if undecided.is_empty() || !budget.spend(read_steps) {
             return Ok(());
         }
         if !dropped.is_empty() {
@@ -213,11 +311,16 @@ impl PointSources<'_> {
         } else {
             file.max_version
         };
-        let mut present = Vec::new();
-        let mut undecided = SeriesSet::new();
+        // Where the whole footer is read, the time rules out series faster than the set of candidates does.
+        let checks_time_first =
+            candidates.len() >= file.series / LOOKUP_RATIO && !self.time.covers(file.time_span());
+        let selection = (!checks_time_first).then_some(candidates);
+        let (mut present, mut undecided) = (Vec::new(), Vec::new());
         let inner = self.table.read();
-        footer.visit_spans(&inner.series, Some(candidates), &mut |span, id| {
-            if !self.overlaps(span.min_time, span.max_time) {
+        footer.visit_spans(&inner.series, selection, &mut |span, id| {
+            if !self.overlaps(span.min_time, span.max_time)
+                || checks_time_first && !candidates.contains(id)
+            {
                 return;
             }
             let is_visible_at = |time: i64| {
@@ -227,11 +330,11 @@ impl PointSources<'_> {
             if is_visible_at(span.min_time) || is_visible_at(span.max_time) {
                 present.push(id);
             } else {
-                undecided.insert(id);
+                undecided.push(id);
             }
         });
-        present.sort_unstable();
-        result.extend(present);
-        undecided
+        drop(inner);
+        *result |= collect_series(present);
+        collect_series(undecided)
     }
 }

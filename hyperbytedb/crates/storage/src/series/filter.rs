@@ -1,11 +1,13 @@
-//! Conditions on the tags of series, and the selection of series by them.
+//! Conditions on the tags of series.
+
+use std::sync::Arc;
 
 use regex::Regex;
 use regex_syntax::hir::literal::{ExtractKind, Extractor};
-use regex_syntax::hir::{Hir, Look};
+use regex_syntax::hir::{Hir, HirKind, Look};
 
-use crate::series::tag_index::{SeriesSet, TagValues};
-use crate::series::{SeriesIndex, tag_pairs};
+use crate::series::tag_index::{Postings, TagValues};
+use crate::series::tag_pairs;
 
 /// A condition on tags. A missing tag has the empty value.
 #[derive(Debug, Clone)]
@@ -27,76 +29,114 @@ pub enum SeriesFilter {
     Or(Vec<SeriesFilter>),
 }
 
-/// A regular expression, and the prefixes of all values that it matches.
+/// A regular expression, and the tag values that it can match.
+///
+/// Copies share the expression, because each new copy of a [`Regex`] builds its automaton again.
 #[derive(Debug, Clone)]
-pub struct ValuePattern {
-    regex: Regex,
-    /// Sorted, and none is a prefix of another; `None` if matching values may begin with anything.
-    prefixes: Option<Vec<String>>,
+pub struct ValuePattern(Arc<(Regex, PatternScope)>);
+
+/// The values that a pattern can match.
+#[derive(Debug, PartialEq, Eq)]
+enum PatternScope {
+    /// It matches these values and no others; sorted. Dashboards express "one of these values" as `^(a1|b2)$`.
+    Values(Vec<String>),
+    /// Every match begins with one of these. They are sorted, and none is a prefix of another.
+    Prefixes(Vec<String>),
+    /// It may match any value.
+    Any,
 }
 
-/// Up to this number of series, testing each one is faster than scanning the values of a tag.
-const MAX_SERIES_TO_TEST: u64 = if cfg!(test) { 4 } else { 256 };
+/// The number of literals that are extracted from a short pattern, at most.
+const MIN_LITERAL_LIMIT: usize = 250;
+/// The same for a long pattern. The time to extract the literals grows with the square of their number.
+const MAX_LITERAL_LIMIT: usize = 4096;
 
 impl ValuePattern {
     #[must_use]
     pub fn new(regex: Regex) -> Self {
-        let prefixes = literal_prefixes(regex.as_str());
-        Self { regex, prefixes }
+        let scope = anchored_scope(regex.as_str()).unwrap_or(PatternScope::Any);
+        Self(Arc::new((regex, scope)))
+    }
+
+    fn scope(&self) -> &PatternScope {
+        &self.0.1
     }
 
     #[must_use]
     pub fn is_match(&self, value: &str) -> bool {
-        self.regex.is_match(value)
+        match &*self.0 {
+            (_, PatternScope::Values(values)) => {
+                let position = values.binary_search_by(|listed| listed.as_str().cmp(value));
+                position.is_ok()
+            }
+            (regex, _) => regex.is_match(value),
+        }
     }
 
-    /// Visits the non-empty values that match, with their series. Tests only values with a possible prefix.
-    fn visit(
-        &self,
-        values: &TagValues,
-        on_match: &mut dyn FnMut(&crate::series::tag_index::Postings),
-    ) {
-        match &self.prefixes {
-            None => {
-                for (value, postings) in values.iter() {
-                    if self.regex.is_match(value) {
-                        on_match(postings);
-                    }
-                }
+    /// Returns true if not all values of a tag are candidates.
+    pub(super) fn is_anchored(&self) -> bool {
+        *self.scope() != PatternScope::Any
+    }
+
+    /// The values of a tag that may match, with their series.
+    pub(super) fn candidates<'a>(
+        &'a self,
+        values: &'a TagValues,
+    ) -> Box<dyn Iterator<Item = (&'a str, &'a Postings)> + 'a> {
+        match self.scope() {
+            PatternScope::Values(listed) => Box::new(
+                listed
+                    .iter()
+                    .filter_map(|value| Some((value.as_str(), values.get(value)?))),
+            ),
+            PatternScope::Prefixes(prefixes) => {
+                Box::new(prefixes.iter().flat_map(|text| values.with_prefix(text)))
             }
-            Some(prefixes) => {
-                for prefix in prefixes {
-                    for (value, postings) in values.with_prefix(prefix) {
-                        if self.regex.is_match(value) {
-                            on_match(postings);
-                        }
-                    }
-                }
-            }
+            PatternScope::Any => Box::new(values.iter()),
         }
     }
 }
 
-/// If the pattern is anchored at the start, returns literal prefixes such that every match begins with one of them.
-/// This matters because dashboards express "one of these values" as `^(a1|b2)$`.
-fn literal_prefixes(pattern: &str) -> Option<Vec<String>> {
+/// The scope of a pattern that is anchored at the start and begins with literal text.
+fn anchored_scope(pattern: &str) -> Option<PatternScope> {
     let hir: Hir = regex_syntax::parse(pattern).ok()?;
     if !hir.properties().look_set_prefix().contains(Look::Start) {
         return None;
     }
     let mut extractor = Extractor::new();
     extractor.kind(ExtractKind::Prefix);
+    // A list of values has fewer alternatives than characters.
+    extractor.limit_total(pattern.len().clamp(MIN_LITERAL_LIMIT, MAX_LITERAL_LIMIT));
     let sequence = extractor.extract(&hir);
-    let mut prefixes = sequence
+    let mut literals = sequence
         .literals()?
         .iter()
         .map(|literal| String::from_utf8(literal.as_bytes().to_vec()).ok())
         .collect::<Option<Vec<String>>>()?;
-    prefixes.sort();
+    literals.sort();
+    // The extractor ignores assertions, so its exact literals are the matches only if there are no others.
+    if sequence.is_exact() && has_only_outer_anchors(&hir) {
+        literals.dedup();
+        return Some(PatternScope::Values(literals));
+    }
     // In sorted order, a prefix comes directly before the strings that start with it.
-    prefixes.dedup_by(|next, previous| next.starts_with(previous.as_str()));
-    let has_empty_prefix = prefixes.iter().any(String::is_empty);
-    (!has_empty_prefix).then_some(prefixes)
+    literals.dedup_by(|next, previous| next.starts_with(previous.as_str()));
+    let has_empty_prefix = literals.iter().any(String::is_empty);
+    (!has_empty_prefix).then_some(PatternScope::Prefixes(literals))
+}
+
+/// Returns true if a pattern begins with `^`, ends with `$`, and has no assertion in between.
+fn has_only_outer_anchors(hir: &Hir) -> bool {
+    let HirKind::Concat(parts) = hir.kind() else {
+        return false;
+    };
+    let [first, inner @ .., last] = parts.as_slice() else {
+        return false;
+    };
+    let has_no_assertion = |part: &Hir| part.properties().look_set().is_empty();
+    *first.kind() == HirKind::Look(Look::Start)
+        && *last.kind() == HirKind::Look(Look::End)
+        && inner.iter().all(has_no_assertion)
 }
 
 impl SeriesFilter {
@@ -143,11 +183,11 @@ impl SeriesFilter {
     }
 
     /// The cost of evaluating the condition. Cheaper conditions also tend to select fewer series.
-    fn cost(&self) -> u8 {
+    pub(super) fn cost(&self) -> u8 {
         match self {
             SeriesFilter::Const(_) => 0,
             SeriesFilter::Equal { .. } => 1,
-            SeriesFilter::Match { pattern, .. } if pattern.prefixes.is_some() => 2,
+            SeriesFilter::Match { pattern, .. } if pattern.is_anchored() => 2,
             SeriesFilter::And(parts) => parts.iter().map(SeriesFilter::cost).min().unwrap_or(0),
             SeriesFilter::Or(parts) => parts.iter().map(SeriesFilter::cost).max().unwrap_or(0),
             SeriesFilter::Not(_) => 3,
@@ -156,148 +196,101 @@ impl SeriesFilter {
     }
 }
 
-impl SeriesIndex {
-    /// The live series that match a filter.
-    #[must_use]
-    pub fn select(&self, filter: &SeriesFilter) -> SeriesSet {
-        match filter {
-            SeriesFilter::Const(true) => self.live().clone(),
-            SeriesFilter::Const(false) => SeriesSet::new(),
-            SeriesFilter::Equal { key, value } => self.select_equal(key, value),
-            SeriesFilter::Match { key, pattern } => self.select_matching(key, pattern),
-            SeriesFilter::EqualKeys(left, right) => self.select_equal_keys(left, right),
-            SeriesFilter::Not(inner) => self.live() - self.select(inner),
-            SeriesFilter::And(parts) => self.select_matching_all(parts),
-            SeriesFilter::Or(parts) => {
-                let mut matched = SeriesSet::new();
-                for part in parts {
-                    matched |= self.select(part);
-                }
-                matched
-            }
-        }
-    }
-
-    fn select_matching_all(&self, parts: &[SeriesFilter]) -> SeriesSet {
-        let mut parts: Vec<&SeriesFilter> = parts.iter().collect();
-        parts.sort_by_key(|part| part.cost());
-        let mut parts = parts.into_iter();
-        let Some(first) = parts.next() else {
-            return self.live().clone();
-        };
-        let mut matched = self.select(first);
-        for part in parts {
-            if matched.len() <= MAX_SERIES_TO_TEST {
-                matched = matched
-                    .into_iter()
-                    .filter(|id| part.matches_key(self.key(*id)))
-                    .collect();
-            } else {
-                matched &= self.select(part);
-            }
-        }
-        matched
-    }
-
-    /// The series that lack a tag.
-    fn select_without_tag(&self, key: &str) -> SeriesSet {
-        match self.tag_index().values(key) {
-            None => self.live().clone(),
-            Some(values) => self.live() - values.series(),
-        }
-    }
-
-    fn select_equal(&self, key: &str, value: &str) -> SeriesSet {
-        let mut matched = if value.is_empty() {
-            self.select_without_tag(key)
-        } else {
-            SeriesSet::new()
-        };
-        if let Some(values) = self.tag_index().values(key)
-            && let Some(postings) = values.get(value)
-        {
-            postings.add_to(&mut matched);
-        }
-        matched
-    }
-
-    fn select_matching(&self, key: &str, pattern: &ValuePattern) -> SeriesSet {
-        let mut matched = if pattern.is_match("") {
-            self.select_without_tag(key)
-        } else {
-            SeriesSet::new()
-        };
-        let Some(values) = self.tag_index().values(key) else {
-            return matched;
-        };
-        // Collect and sort the ids of single-series values first, because a set is built faster from ascending ids.
-        let mut single_ids = Vec::new();
-        pattern.visit(values, &mut |postings| match postings {
-            crate::series::tag_index::Postings::One(id) => single_ids.push(*id),
-            postings => postings.add_to(&mut matched),
-        });
-        single_ids.sort_unstable();
-        matched.extend(single_ids);
-        matched
-    }
-
-    fn select_equal_keys(&self, left: &str, right: &str) -> SeriesSet {
-        if left == right {
-            return self.live().clone();
-        }
-        let mut matched = self.select_without_tag(left) & self.select_without_tag(right);
-        let (Some(left), Some(right)) = (
-            self.tag_index().values(left),
-            self.tag_index().values(right),
-        ) else {
-            return matched;
-        };
-        for (value, postings) in left.iter() {
-            if let Some(other) = right.get(value) {
-                let mut series = SeriesSet::new();
-                postings.add_to(&mut series);
-                matched |= other.intersection(&series);
-            }
-        }
-        matched
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
+    use crate::series::{SeriesIndex, encode_key};
+
+    fn strings(list: &[&str]) -> Vec<String> {
+        list.iter().map(|text| (*text).to_owned()).collect()
+    }
+
+    fn host_index(hosts: impl IntoIterator<Item = String>) -> SeriesIndex {
+        let mut index = SeriesIndex::default();
+        for host in hosts {
+            index.insert(&encode_key(&points::TagSet(vec![("host".into(), host)])));
+        }
+        index
+    }
 
     #[test]
-    fn anchored_pattern_yields_literal_prefixes() {
-        let prefixes = |pattern| literal_prefixes(pattern);
-        let expected = |list: &[&str]| Some(list.iter().map(|text| (*text).to_owned()).collect());
-        assert_eq!(prefixes("^(b2|a1)$"), expected(&["a1", "b2"]));
-        assert_eq!(prefixes("^a(b|bc)"), expected(&["ab"]));
-        assert_eq!(prefixes("a"), None);
-        assert_eq!(prefixes("^a|b"), None);
-        assert_eq!(prefixes("^a*"), None);
-        assert_eq!(prefixes("(?m)^a"), None);
-        assert_eq!(prefixes("^$"), None);
+    fn anchored_pattern_yields_its_values_or_prefixes() {
+        let values = |list| Some(PatternScope::Values(strings(list)));
+        let prefixes = |list| Some(PatternScope::Prefixes(strings(list)));
+        assert_eq!(anchored_scope("^(b2|a1)$"), values(&["a1", "b2"]));
+        assert_eq!(anchored_scope("^$"), values(&[""]));
+        assert_eq!(anchored_scope("^a(b|bc)"), prefixes(&["ab"]));
+        assert_eq!(anchored_scope("^a$b$"), prefixes(&["ab"]));
+        assert_eq!(anchored_scope("a"), None);
+        assert_eq!(anchored_scope("^a|b"), None);
+        assert_eq!(anchored_scope("^a*"), None);
+        assert_eq!(anchored_scope("(?m)^a"), None);
     }
 
     #[test]
     fn anchored_pattern_is_tested_only_on_values_with_its_prefix() {
-        let mut index = SeriesIndex::default();
-        for i in 0..20_000 {
-            let tags = points::TagSet(vec![("host".into(), format!("host{i:05}"))]);
-            index.insert(&crate::series::encode_key(&tags));
+        let index = host_index((0..20_000).map(|i| format!("host{i:05}")));
+        let many: Vec<String> = (0..1_000).map(|i| format!("host{:05}", i * 7)).collect();
+        for (text, count) in [
+            ("^(host00017|host1999.)$".to_owned(), 11),
+            (format!("^({})$", many.join("|")), 1_000),
+        ] {
+            let pattern = ValuePattern::new(Regex::new(&text).unwrap());
+            let values = index.tag_index().values("host").unwrap();
+            assert_eq!(pattern.candidates(values).count(), count);
+            let key = "host".into();
+            let filter = SeriesFilter::Match { key, pattern };
+            assert_eq!(index.select(&filter).len(), count as u64);
         }
-        let pattern = ValuePattern::new(Regex::new("^(host00017|host1999.)$").unwrap());
-        let values = index.tag_index().values("host").unwrap();
-        let mut tested_count = 0;
-        for prefix in pattern.prefixes.as_ref().unwrap() {
-            tested_count += values.with_prefix(prefix).count();
+    }
+
+    fn pattern() -> impl Strategy<Value = String> {
+        let atoms = [
+            "a",
+            "b",
+            "ab",
+            "",
+            "[ab]",
+            ".",
+            "^",
+            "$",
+            r"(?-u:\b)",
+            "(?i:a)",
+        ];
+        let atom = prop::sample::select(atoms.to_vec()).prop_map(str::to_owned);
+        let repeats = ["?", "*", "+", "{2}", "{0,2}"];
+        let inner = atom.prop_recursive(3, 8, 2, move |inner| {
+            prop_oneof![
+                (inner.clone(), inner.clone()).prop_map(|(a, b)| format!("{a}{b}")),
+                (inner.clone(), inner.clone()).prop_map(|(a, b)| format!("({a}|{b})")),
+                (inner, prop::sample::select(repeats.to_vec()))
+                    .prop_map(|(a, repeat)| format!("({a}){repeat}")),
+            ]
+        });
+        (inner, any::<bool>())
+            .prop_map(|(inner, to_end)| format!("^{inner}{}", if to_end { "$" } else { "" }))
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            rng_seed: RngSeed::Fixed(test_support::random::seed_or(1)),
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn pattern_selects_the_values_that_its_regex_matches(
+            pattern in pattern(),
+            hosts in prop::collection::btree_set("[abA\n]{0,4}", 0..60),
+        ) {
+            let regex = Regex::new(&pattern).unwrap();
+            let matching = (0..).zip(&hosts).filter(|(_, host)| regex.is_match(host));
+            let expected: Vec<u32> = matching.map(|(id, _)| id).collect();
+            let (key, pattern) = ("host".to_owned(), ValuePattern::new(regex));
+            let selected = host_index(hosts).select(&SeriesFilter::Match { key, pattern });
+            prop_assert_eq!(selected.iter().collect::<Vec<_>>(), expected);
         }
-        assert_eq!(tested_count, 11);
-        let filter = SeriesFilter::Match {
-            key: "host".into(),
-            pattern,
-        };
-        assert_eq!(index.select(&filter).len(), 11);
     }
 }

@@ -3,45 +3,96 @@
 
 use std::collections::BTreeMap;
 
+use crate::series::budget::{IndexBudget, KEY_STEPS, OverlapTest, VALUE_STEPS, set_steps};
 use crate::series::tag_index::{SeriesSet, TagValues};
-use crate::series::{SeriesId, SeriesIndex};
+use crate::series::{SeriesId, SeriesIndex, encoded_value, push_text, take_text};
 
 /// Sets of up to this many series are sorted by comparing their keys, instead of by walking the tag index.
 const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
+/// The number of items that are sorted before the first one is visited.
+const FIRST_BATCH_LEN: usize = if cfg!(test) { 2 } else { 128 };
+
+/// Calls `visit` for each item in ascending order. Stops and returns false as soon as `visit` does. The items are
+/// sorted in growing batches, so stopping early saves most of the work.
+fn visit_ascending<T: Ord>(mut items: &mut [T], mut visit: impl FnMut(&T) -> bool) -> bool {
+    if items.is_sorted() {
+        return items.iter().all(visit);
+    }
+    let mut batch_len = FIRST_BATCH_LEN;
+    while batch_len < items.len() / 4 {
+        items.select_nth_unstable(batch_len);
+        let (batch, rest) = items.split_at_mut(batch_len);
+        batch.sort_unstable();
+        if !batch.iter().all(&mut visit) {
+            return false;
+        }
+        items = rest;
+        batch_len *= 16;
+    }
+    items.sort_unstable();
+    items.iter().all(visit)
+}
+
+/// The steps to find the first `visits` values of some series: by a walk through all values, and from the series' keys.
+/// Assumes that the values of the series are spread evenly among all values.
+fn estimate_steps(value_count: u64, series_count: u64, visits: u64) -> (u64, u64) {
+    let distinct_count = series_count.min(value_count).max(1);
+    let visited_share = |total: u64| total * visits.min(distinct_count) / distinct_count;
+    let walk_steps = visited_share(value_count) * (VALUE_STEPS + 1);
+    let comparisons = visited_share(series_count) * u64::from(distinct_count.ilog2());
+    (
+        walk_steps,
+        series_count * KEY_STEPS + comparisons * VALUE_STEPS,
+    )
+}
+
+fn encode_text(text: &str) -> Vec<u8> {
+    let mut encoded = Vec::with_capacity(text.len() + 2);
+    push_text(&mut encoded, text);
+    encoded
+}
 
 impl SeriesIndex {
-    /// Calls `visit` for each series of a set in key order. Stops and returns false as soon as `visit` does.
+    /// Calls `visit` for each series of a set in key order. Stops and returns false as soon as `visit` does, or the
+    /// budget is exhausted.
     pub fn visit_sorted(
         &self,
         series: &SeriesSet,
+        budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
-        self.walk(series.clone(), None, visit)
+        self.walk(series, None, budget, visit)
     }
 
     /// Visits `series` in key order. They must all have the same tags up to and including the tag key `after`.
     fn walk(
         &self,
-        series: SeriesSet,
+        series: &SeriesSet,
         after: Option<&str>,
+        budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
         if series.len() <= MAX_DIRECT_SORT {
-            return self.sort_and_visit(&series, visit);
+            return self.sort_and_visit(series, budget, visit);
         }
         let keys = self.tag_index().keys_after(after);
         let mut without_more_tags = series.clone();
         for (_, values) in keys.clone() {
+            if !budget.spend(set_steps(&without_more_tags)) {
+                return false;
+            }
             without_more_tags -= values.series();
         }
-        if !self.sort_and_visit(&without_more_tags, visit) {
+        if !self.sort_and_visit(&without_more_tags, budget, visit) {
             return false;
         }
         let mut rest = series - without_more_tags;
         for (key, values) in keys {
             let with_tag = &rest & values.series();
             rest -= &with_tag;
-            if !with_tag.is_empty() && !self.walk_values(&with_tag, key, values, visit) {
+            if !budget.spend(set_steps(series))
+                || !with_tag.is_empty() && !self.walk_values(&with_tag, key, values, budget, visit)
+            {
                 return false;
             }
             if rest.is_empty() {
@@ -56,17 +107,22 @@ impl SeriesIndex {
         series: &SeriesSet,
         key: &str,
         values: &TagValues,
+        budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
         // With few series and many values, comparing keys is faster than scanning the values.
         if series.len() < values.len() as u64 / 16 {
-            return self.sort_and_visit(series, visit);
+            return self.sort_and_visit(series, budget, visit);
         }
+        let overlap = OverlapTest::new(series);
         let mut remaining = series.len();
         for (_, postings) in values.iter() {
+            if !budget.spend(VALUE_STEPS + overlap.max_steps(postings.series())) {
+                return false;
+            }
             let part = postings.intersection(series);
             remaining -= part.len();
-            if !part.is_empty() && !self.walk(part, Some(key), visit) {
+            if !part.is_empty() && !self.walk(&part, Some(key), budget, visit) {
                 return false;
             }
             if remaining == 0 {
@@ -76,38 +132,87 @@ impl SeriesIndex {
         true
     }
 
-    fn sort_and_visit(&self, series: &SeriesSet, visit: &mut dyn FnMut(SeriesId) -> bool) -> bool {
-        let mut ids: Vec<SeriesId> = series.iter().collect();
-        ids.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
-        ids.into_iter().all(visit)
+    fn sort_and_visit(
+        &self,
+        series: &SeriesSet,
+        budget: &IndexBudget,
+        visit: &mut dyn FnMut(SeriesId) -> bool,
+    ) -> bool {
+        if !budget.spend(series.len() * KEY_STEPS) {
+            return false;
+        }
+        let mut keys: Vec<_> = series.iter().map(|id| (self.key(id), id)).collect();
+        visit_ascending(&mut keys, |(_, id)| visit(*id))
     }
 
-    /// Calls `visit` for each value of a tag, in order, until it returns false. If `series` is given, only the values
-    /// that occur in those series are visited.
+    /// Calls `visit` for each value of a tag, in order, until it returns false or the budget is exhausted. If `series`
+    /// is given, only the values that occur in those series are visited.
+    ///
+    /// `expected_visits` is the least number of values after which `visit` may stop. It only decides the method: either
+    /// the values are tested against the series in order, or they are read from the keys of the series and sorted.
     pub fn visit_values(
         &self,
         key: &str,
         series: Option<&SeriesSet>,
+        expected_visits: usize,
+        budget: &IndexBudget,
         visit: &mut dyn FnMut(&str) -> bool,
     ) {
         let Some(values) = self.tag_index().values(key) else {
             return;
         };
+        let visits = values.len().min(expected_visits) as u64;
         let Some(series) = series else {
-            values.iter().all(|(value, _)| visit(value));
+            if budget.require(visits * VALUE_STEPS) {
+                let mut values = values.iter();
+                values.all(|(value, _)| budget.spend(VALUE_STEPS) && visit(value));
+            }
             return;
         };
-        if series.len() < values.len() as u64 / 16 {
-            let with_tag = (series & values.series()).into_iter();
-            let distinct_values: std::collections::BTreeSet<_> =
-                with_tag.map(|id| self.tag(id, key)).collect();
-            distinct_values.iter().all(|value| visit(value));
+        let (walk_steps, key_steps) = estimate_steps(values.len() as u64, series.len(), visits);
+        if !budget.require(walk_steps.min(key_steps)) {
             return;
         }
-        values
+        // If the estimate is wrong, the walk ends once it has cost as much as reading the keys.
+        let mut steps_left = if walk_steps < key_steps { key_steps } else { 0 };
+        let overlap = OverlapTest::new(series);
+        for (value, postings) in values.iter() {
+            if steps_left == 0 {
+                let with_tag = series & values.series();
+                return self.visit_values_in_keys(key, &with_tag, value, budget, visit);
+            }
+            let (occurs, steps) = overlap.run(postings.series());
+            steps_left = steps_left.saturating_sub(VALUE_STEPS + steps);
+            if !budget.spend(VALUE_STEPS + steps) || occurs && !visit(value) {
+                return;
+            }
+        }
+    }
+
+    /// Visits the values that a tag has in the keys of some series, in order, beginning at `first`.
+    fn visit_values_in_keys(
+        &self,
+        key: &str,
+        series: &SeriesSet,
+        first: &str,
+        budget: &IndexBudget,
+        visit: &mut dyn FnMut(&str) -> bool,
+    ) {
+        if !budget.spend(series.len() * KEY_STEPS) {
+            return;
+        }
+        let (key, first) = (encode_text(key), encode_text(first));
+        let mut values: Vec<&[u8]> = series
             .iter()
-            .filter(|(_, postings)| postings.intersects(series))
-            .all(|(value, _)| visit(value));
+            .filter_map(|id| encoded_value(self.key(id), &key))
+            .filter(|value| *value >= first.as_slice())
+            .collect();
+        values.dedup();
+        let mut previous = None;
+        visit_ascending(&mut values, |&(mut value)| {
+            previous.replace(value) == Some(value)
+                || take_text(&mut value).is_none_or(|text| visit(&text))
+        });
     }
 
     /// The number of values of a tag.

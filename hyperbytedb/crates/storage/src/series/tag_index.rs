@@ -45,6 +45,35 @@ pub enum PostingList {
     Set(SeriesSet),
 }
 
+/// Borrowed series, in either of the forms in which the index stores them.
+#[derive(Debug, Clone, Copy)]
+pub enum SeriesRef<'a> {
+    /// Sorted.
+    List(&'a [SeriesId]),
+    Set(&'a SeriesSet),
+}
+
+/// Builds a set from ids in any order.
+pub fn collect_series(mut ids: Vec<SeriesId>) -> SeriesSet {
+    // A set is built much faster from ascending ids. Many ids are sorted fastest by marking them in a bitmap.
+    let word_count = ids.iter().max().map_or(0, |max| *max as usize / 64 + 1);
+    if ids.len() <= word_count {
+        ids.sort_unstable();
+        return ids.into_iter().collect();
+    }
+    let mut words = vec![0_u64; word_count];
+    for id in ids.drain(..) {
+        words[id as usize / 64] |= 1 << (id % 64);
+    }
+    for (index, mut word) in (0..).zip(words) {
+        while word != 0 {
+            ids.push(index * 64 + word.trailing_zeros());
+            word &= word - 1;
+        }
+    }
+    ids.into_iter().collect()
+}
+
 impl TagIndex {
     /// Adds a series by its key.
     pub fn insert(&mut self, id: SeriesId, key: &[u8]) {
@@ -202,54 +231,65 @@ impl Postings {
         }
     }
 
+    /// The series with the value.
+    #[inline]
+    #[must_use]
+    pub fn series(&self) -> SeriesRef<'_> {
+        match self {
+            Postings::One(id) => SeriesRef::List(std::slice::from_ref(id)),
+            Postings::Many(ids) => match &**ids {
+                PostingList::List(list) => SeriesRef::List(list),
+                PostingList::Set(set) => SeriesRef::Set(set),
+            },
+        }
+    }
+
     /// The number of series with the value.
     #[must_use]
     pub fn len(&self) -> u64 {
-        match self {
-            Postings::One(_) => 1,
-            Postings::Many(ids) => match &**ids {
-                PostingList::List(list) => list.len() as u64,
-                PostingList::Set(set) => set.len(),
-            },
+        match self.series() {
+            SeriesRef::List(list) => list.len() as u64,
+            SeriesRef::Set(set) => set.len(),
         }
     }
 
     /// Adds the series to a set.
     pub fn add_to(&self, series: &mut SeriesSet) {
-        match self {
-            Postings::One(id) => {
-                series.insert(*id);
-            }
-            Postings::Many(ids) => match &**ids {
-                PostingList::List(list) => series.extend(list),
-                PostingList::Set(set) => *series |= set,
-            },
+        match self.series() {
+            SeriesRef::List(list) => series.extend(list),
+            SeriesRef::Set(set) => *series |= set,
         }
     }
 
     /// The series that are also in a set.
     #[must_use]
     pub fn intersection(&self, series: &SeriesSet) -> SeriesSet {
-        let is_in_set = |id: &&SeriesId| series.contains(**id);
+        match self.series() {
+            SeriesRef::List(list) => list.iter().filter(|id| series.contains(**id)).collect(),
+            SeriesRef::Set(set) => set & series,
+        }
+    }
+}
+
+impl<'a> SeriesRef<'a> {
+    /// Returns true if one of the series is in a set.
+    #[inline]
+    #[must_use]
+    pub fn intersects(self, series: &SeriesSet) -> bool {
         match self {
-            Postings::One(id) => [id].into_iter().filter(is_in_set).collect(),
-            Postings::Many(ids) => match &**ids {
-                PostingList::List(list) => list.iter().filter(is_in_set).collect(),
-                PostingList::Set(set) => set & series,
-            },
+            SeriesRef::List(list) => list.iter().any(|id| series.contains(*id)),
+            SeriesRef::Set(set) => !set.is_disjoint(series),
         }
     }
 
-    /// Returns true if one of the series is in a set.
-    #[must_use]
-    pub fn intersects(&self, series: &SeriesSet) -> bool {
-        match self {
-            Postings::One(id) => series.contains(*id),
-            Postings::Many(ids) => match &**ids {
-                PostingList::List(list) => list.iter().any(|id| series.contains(*id)),
-                PostingList::Set(set) => !set.is_disjoint(series),
-            },
-        }
+    /// The series in the reverse order of their creation.
+    pub fn newest_first(self) -> impl Iterator<Item = SeriesId> + 'a {
+        let (list, set) = match self {
+            SeriesRef::List(list) => (list, None),
+            SeriesRef::Set(set) => (&[][..], Some(set)),
+        };
+        let from_set = set.into_iter().flat_map(|set| set.iter().rev());
+        list.iter().rev().copied().chain(from_set)
     }
 }
 

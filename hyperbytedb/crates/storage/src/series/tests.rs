@@ -4,10 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use points::TagSet;
 use proptest::prelude::*;
+use proptest::test_runner::RngSeed;
 use regex::Regex;
 
+use crate::series::budget::IndexBudget;
 use crate::series::filter::{SeriesFilter, ValuePattern};
-use crate::series::tag_index::SeriesSet;
+use crate::series::tag_index::{SeriesSet, collect_series};
+use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{KEYS_READ, SeriesId, SeriesIndex, encode_key};
 
 type Tags = BTreeMap<String, String>;
@@ -18,7 +21,7 @@ const PATTERNS: [&str; 8] = ["", "x", "^x", "^(x1|y2)$", "^x.*2$", "^$", "[12]$"
 fn tags() -> impl Strategy<Value = Tags> {
     prop::collection::btree_map(
         prop::sample::select(KEYS.to_vec()).prop_map(str::to_owned),
-        "[xy]{1,2}[0-9]{0,2}",
+        "[xy]{1,2}[0-9\u{0}]{0,2}",
         0..4,
     )
 }
@@ -118,14 +121,132 @@ fn series_tags(index: &SeriesIndex, id: SeriesId) -> Tags {
 
 fn sorted_tags(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
     let mut result = Vec::new();
-    index.visit_sorted(series, &mut |id| {
+    index.visit_sorted(series, &IndexBudget::unlimited(), &mut |id| {
         result.push(series_tags(index, id));
         true
     });
     result
 }
 
+/// The first `count` values of a tag in some series.
+fn first_values(
+    index: &SeriesIndex,
+    (key, series): (&str, Option<&SeriesSet>),
+    count: usize,
+    budget: &IndexBudget,
+) -> Vec<String> {
+    let mut values = Vec::new();
+    index.visit_values(key, series, count, budget, &mut |value| {
+        values.push(value.to_owned());
+        values.len() < count
+    });
+    values
+}
+
+/// Runs a search to its end. Returns the witnesses, and the number of series that were tested.
+fn find_witnesses(
+    index: &SeriesIndex,
+    mut search: WitnessSearch<'_>,
+    test: impl Fn(SeriesSet) -> SeriesSet,
+) -> (Option<SeriesSet>, u64) {
+    let mut tested_count = 0;
+    while let Some(sample) = search.next_sample(index) {
+        tested_count += sample.len();
+        search.record(&sample, &test(sample.clone()));
+    }
+    (search.into_witnesses(), tested_count)
+}
+
+/// What a statement lists for some series, computed without the index. Keys are listed with empty values.
+fn model_listing(series: Vec<Tags>, listing: TagListing<'_>) -> Vec<(String, String)> {
+    let pairs = series.into_iter().flatten();
+    let TagListing::Values {
+        key_filter,
+        value_filter,
+        count,
+    } = listing
+    else {
+        let keys: BTreeSet<_> = pairs.map(|(key, _)| (key, String::new())).collect();
+        return keys.into_iter().collect();
+    };
+    let matching = pairs.filter(|(key, value)| key_filter(key) && value_filter(value));
+    let sorted: BTreeSet<_> = matching.collect();
+    sorted.into_iter().take(count).collect()
+}
+
+fn value_count() -> impl Strategy<Value = usize> {
+    prop_oneof![1_usize..20, Just(usize::MAX)]
+}
+
 proptest! {
+    #![proptest_config(ProptestConfig {
+        rng_seed: RngSeed::Fixed(test_support::random::seed_or(1)),
+        ..ProptestConfig::default()
+    })]
+
+    #[test]
+    fn search_is_exact_unless_its_budget_is_exhausted(
+        steps in steps(),
+        filter in filter(),
+        count in value_count(),
+        max_steps in prop_oneof![0_u64..50, 0_u64..5_000],
+    ) {
+        let (index, model) = apply_steps(&steps);
+        let expected = model.selected(&filter);
+        for key in KEYS {
+            let budget = IndexBudget::new(Some(max_steps));
+            let series = index.select_within(&filter, &budget);
+            let actual = first_values(&index, (key, Some(&series)), count, &budget);
+            let values: BTreeSet<&String> = expected.iter().filter_map(|tags| tags.get(key)).collect();
+            prop_assert!(budget.is_exhausted() || actual.iter().eq(values.into_iter().take(count)));
+        }
+        let budget = IndexBudget::new(Some(max_steps));
+        let mut actual = Vec::new();
+        index.visit_sorted(&index.select_within(&filter, &budget), &budget, &mut |id| {
+            actual.push(series_tags(&index, id));
+            true
+        });
+        prop_assert!(budget.is_exhausted() || actual == expected);
+    }
+
+    #[test]
+    fn witnesses_give_the_same_listing_as_all_matching_series(
+        steps in steps(),
+        filters in (filter(), filter()),
+        (count, skipped_key, skipped_end) in (value_count(), "[a-d]", "[1-3]"),
+        max_steps in prop_oneof![0_u64..5_000, Just(u64::MAX)],
+    ) {
+        let (index, model) = apply_steps(&steps);
+        let budget = IndexBudget::unlimited();
+        // The second filter stands for a test that the index knows nothing about, like a condition on time.
+        let (filter, opaque) = filters;
+        let (candidates, costly) = index.select_cheaply(&filter, &budget);
+        let tested = SeriesFilter::And(costly.into_iter().chain([opaque.clone()]).collect());
+        let matching = model.selected(&SeriesFilter::And(vec![filter, opaque]));
+        let values = TagListing::Values {
+            key_filter: &|key| key != skipped_key,
+            value_filter: &|value| !value.ends_with(&skipped_end),
+            count,
+        };
+        for listing in [TagListing::Keys, values] {
+            let search = WitnessSearch::new(listing, candidates.clone(), max_steps, &budget);
+            let (witnesses, _) = find_witnesses(&index, search, |sample| index.retain(sample, &tested, &budget));
+            prop_assert!(witnesses.is_some() || max_steps < u64::MAX);
+            if let Some(witnesses) = witnesses {
+                let actual = model_listing(sorted_tags(&index, &witnesses), listing);
+                prop_assert_eq!(actual, model_listing(matching.clone(), listing));
+            }
+        }
+    }
+
+    #[test]
+    fn set_is_collected_from_ids_in_any_order(
+        ids in prop_oneof![prop::collection::vec(0_u32..500, 0..50), prop::collection::vec(any::<u32>(), 0..50)],
+    ) {
+        let expected: BTreeSet<u32> = ids.iter().copied().collect();
+        prop_assert!(collect_series(ids).iter().eq(expected));
+    }
+
     #[test]
     fn index_behaves_like_a_plain_list_of_series(steps in steps(), filter in filter()) {
         let (index, model) = apply_steps(&steps);
@@ -139,11 +260,7 @@ proptest! {
         prop_assert_eq!(actual, keys.iter().collect::<Vec<_>>());
         for key in KEYS {
             let values: BTreeSet<String> = expected.iter().filter_map(|tags| tags.get(key).cloned()).collect();
-            let mut actual = Vec::new();
-            index.visit_values(key, Some(&series), &mut |value| {
-                actual.push(value.to_owned());
-                true
-            });
+            let actual = first_values(&index, (key, Some(&series)), usize::MAX, &IndexBudget::unlimited());
             prop_assert_eq!(actual, values.into_iter().collect::<Vec<_>>());
         }
         let dimensions = ["b".to_owned(), "d".to_owned(), "a".to_owned()];
@@ -220,21 +337,50 @@ fn filters_do_not_scan_series_keys() {
 #[test]
 fn few_keys_are_read_to_visit_the_first_tag_values() {
     let index = large_index();
+    let budget = IndexBudget::new(Some(2_000));
     for series in [None, Some(index.select(&equal("region", "r03")))] {
-        let mut visit_count = 0;
         let key_reads = keys_read(|| {
-            index.visit_values("host", series.as_ref(), &mut |_| {
-                visit_count += 1;
-                visit_count < 5
-            });
+            let values = first_values(&index, ("host", series.as_ref()), 5, &budget);
+            assert_eq!(values.len(), 5);
         });
-        assert_eq!((visit_count, key_reads), (5, 0));
+        assert_eq!(key_reads, 0);
     }
     // The values of a few series are read from their keys.
     let single_host = index.select(&equal("host", "host00003"));
-    let key_reads =
-        keys_read(|| index.visit_values("region", Some(&single_host), &mut |value| value == "r03"));
+    let key_reads = keys_read(|| {
+        let values = first_values(&index, ("region", Some(&single_host)), 5, &budget);
+        assert_eq!(values, ["r03"]);
+    });
     assert!(key_reads <= 1, "{key_reads}");
+    assert!(!budget.is_exhausted());
+}
+
+#[test]
+fn listing_that_exceeds_the_budget_is_not_begun() {
+    let budget = IndexBudget::new(Some(2_000));
+    let values = first_values(&large_index(), ("host", None), usize::MAX, &budget);
+    assert!(values.is_empty() && budget.is_exhausted());
+}
+
+#[test]
+fn witness_search_tests_few_series_whether_or_not_any_pass() {
+    let index = large_index();
+    let budget = IndexBudget::unlimited();
+    let listing = TagListing::Values {
+        key_filter: &|key| key == "region",
+        value_filter: &|_| true,
+        count: usize::MAX,
+    };
+    let max_steps = max_search_steps(&index, index.live());
+    let search = || WitnessSearch::new(listing, index.live().clone(), max_steps, &budget);
+    let newest: SeriesSet = (19_900..20_000).collect();
+    let (witnesses, tested_count) = find_witnesses(&index, search(), |sample| sample & &newest);
+    assert_eq!(
+        (witnesses.map(|set| set.len()), tested_count),
+        (Some(10), 10)
+    );
+    let (witnesses, tested_count) = find_witnesses(&index, search(), |_| SeriesSet::new());
+    assert!(witnesses.is_none() && tested_count < 100, "{tested_count}");
 }
 
 #[test]
@@ -242,7 +388,7 @@ fn first_series_are_visited_without_sorting_all_series() {
     let index = large_index();
     let mut first = Vec::new();
     let key_reads = keys_read(|| {
-        index.visit_sorted(index.live(), &mut |id| {
+        index.visit_sorted(index.live(), &IndexBudget::unlimited(), &mut |id| {
             first.push(id);
             first.len() < 3
         });

@@ -6,9 +6,12 @@ use std::sync::Arc;
 use points::FieldType;
 
 use crate::catalog::database::shard_group;
+use crate::error::Result;
 use crate::files::FileHandle;
+use crate::series::budget::IndexBudget;
 use crate::series::filter::SeriesFilter;
 use crate::series::tag_index::SeriesSet;
+use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::Table;
 use crate::time_span::TimeSpan;
@@ -52,20 +55,24 @@ impl Table {
         self.read().series.key(id).to_vec()
     }
 
-    /// The first `limit` series in key order, taken from `series` or, if that is `None`, from all series.
-    #[must_use]
-    pub fn first_series(&self, series: Option<&SeriesSet>, limit: usize) -> Vec<SeriesId> {
-        let mut ids = Vec::new();
-        if limit == 0 {
-            return ids;
+    /// Returns candidates that pass a test: all of them, or just enough to give the same `listing` as all of them.
+    /// `test` returns the series of a set that pass. It runs without the table lock, and may be called several times.
+    ///
+    /// # Errors
+    /// When `test` fails.
+    pub fn witnesses(
+        &self,
+        candidates: SeriesSet,
+        listing: TagListing<'_>,
+        budget: &IndexBudget,
+        test: &dyn Fn(SeriesSet) -> Result<SeriesSet>,
+    ) -> Result<SeriesSet> {
+        let max_steps = self.with_series(|index| max_search_steps(index, &candidates));
+        let mut search = WitnessSearch::new(listing, candidates.clone(), max_steps, budget);
+        while let Some(sample) = self.with_series(|index| search.next_sample(index)) {
+            search.record(&sample, &test(sample.clone())?);
         }
-        let inner = self.read();
-        let series = series.unwrap_or(inner.series.live());
-        inner.series.visit_sorted(series, &mut |id| {
-            ids.push(id);
-            ids.len() < limit
-        });
-        ids
+        search.into_witnesses().map_or_else(|| test(candidates), Ok)
     }
 
     /// The tag keys of all series, sorted.
@@ -90,7 +97,8 @@ impl Table {
         series: Option<&SeriesSet>,
         visit: &mut dyn FnMut(&str) -> bool,
     ) {
-        self.read().series.visit_values(key, series, visit);
+        let budget = IndexBudget::unlimited();
+        self.with_series(|index| index.visit_values(key, series, usize::MAX, &budget, visit));
     }
 
     /// All fields, sorted. A field with several types is listed with the type in which it is read.

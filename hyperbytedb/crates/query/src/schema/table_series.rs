@@ -1,0 +1,172 @@
+//! The series of one table that a `SHOW` statement selects.
+
+use std::sync::Arc;
+
+use storage::{
+    Engine, IndexBudget, SeriesFilter, SeriesId, SeriesSet, Table, TagListing, tag_pairs,
+};
+
+use crate::error::QueryError;
+use crate::schema::{SeriesSelection, TagPair};
+
+/// The steps of an [`IndexBudget`] that it takes to add one row to a result.
+pub const ROW_STEPS: u64 = 16;
+
+/// The number of series whose tags are read each time the lock is taken.
+const SERIES_PER_LOCK: usize = 1024;
+
+/// A subset of a table's series, or all of them if `series` is `None`.
+pub struct TableSeries<'a> {
+    pub table: Arc<Table>,
+    series: Option<SeriesSet>,
+    budget: &'a IndexBudget,
+}
+
+impl<'a> TableSeries<'a> {
+    /// The selected series of a table; `None` if it has none. For a `listing`, they may be only enough to produce it.
+    ///
+    /// # Errors
+    /// When points cannot be read.
+    pub fn select(
+        engine: &Engine,
+        table: Arc<Table>,
+        selection: SeriesSelection<'a>,
+        listing: Option<TagListing<'_>>,
+    ) -> Result<Option<Self>, QueryError> {
+        let SeriesSelection { filter, budget, .. } = selection;
+        let view = match selection.time {
+            None => None,
+            Some(time) => match engine.read_view(&table.name(), time.into())? {
+                Some(view) if !view.files.is_empty() || !view.runs.is_empty() => Some(view),
+                _ => return Ok(None),
+            },
+        };
+        let table = view.as_ref().map_or(table, |view| view.table.clone());
+        let series = if view.is_none() && matches!(filter, SeriesFilter::Const(true)) {
+            None
+        } else {
+            let (candidates, costly_filter) = table.with_series(|index| match listing {
+                Some(_) => index.select_cheaply(filter, budget),
+                None => (index.select_within(filter, budget), None),
+            });
+            let test = |mut series| {
+                if let Some(filter) = &costly_filter {
+                    series = table.with_series(|index| index.retain(series, filter, budget));
+                }
+                match &view {
+                    Some(view) => view.series_with_points_within(&series, budget),
+                    None => Ok(series),
+                }
+            };
+            let samples_save_time = match &view {
+                Some(view) => !view.has_dropped_values_in_files(),
+                None => costly_filter.is_some(),
+            };
+            Some(match listing {
+                Some(listing) if samples_save_time => {
+                    table.witnesses(candidates, listing, budget, &test)?
+                }
+                _ => test(candidates)?,
+            })
+        };
+        let selected = Self {
+            table,
+            series,
+            budget,
+        };
+        Ok((selected.len() > 0).then_some(selected))
+    }
+
+    /// The matching tag keys of the series, sorted.
+    pub fn tag_keys(&self, key_filter: &dyn Fn(&str) -> bool) -> Vec<String> {
+        self.table.with_series(|index| {
+            let key_filter = |key: &str| self.budget.spend(1) && key_filter(key);
+            let keys = index.tag_keys(self.series.as_ref(), key_filter);
+            keys.map(str::to_owned).collect()
+        })
+    }
+
+    /// Calls `visit` for each value of a tag, in order, until it returns false, which is not expected before
+    /// `expected_visits` values. The table stays locked during the calls.
+    pub fn visit_values(
+        &self,
+        key: &str,
+        expected_visits: usize,
+        visit: &mut dyn FnMut(&str) -> bool,
+    ) {
+        self.table.with_series(|index| {
+            let series = self.series.as_ref();
+            index.visit_values(key, series, expected_visits, self.budget, visit);
+        });
+    }
+
+    /// The number of values that a tag has in the series.
+    pub fn value_count(&self, key: &str) -> usize {
+        if self.series.is_none() {
+            return self.table.tag_value_count(key);
+        }
+        let mut count = 0;
+        self.visit_values(key, usize::MAX, &mut |_| {
+            count += 1;
+            true
+        });
+        count
+    }
+
+    pub fn len(&self) -> usize {
+        match &self.series {
+            Some(series) => series.len() as usize,
+            None => self.table.series_count(),
+        }
+    }
+
+    pub fn ids(&self) -> SeriesSet {
+        match &self.series {
+            Some(series) => series.clone(),
+            None => self.table.series(),
+        }
+    }
+
+    pub fn contains_key(&self, key: &[u8]) -> bool {
+        let id = self.table.find_series(key);
+        id.is_some_and(|id| self.series.as_ref().is_none_or(|set| set.contains(id)))
+    }
+
+    /// The first `limit` series in key order.
+    pub fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
+        let mut ids = Vec::new();
+        let count = limit.min(self.len()) as u64;
+        if count > 0 && self.budget.spend(count * ROW_STEPS) {
+            self.table.with_series(|index| {
+                let series = self.series.as_ref().unwrap_or(index.live());
+                index.visit_sorted(series, self.budget, &mut |id| {
+                    ids.push(id);
+                    ids.len() < limit
+                });
+            });
+        }
+        ids
+    }
+
+    /// Calls `visit` for the first `limit` series, until it returns false.
+    pub fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
+        for chunk in self.first_ids(limit).chunks(SERIES_PER_LOCK) {
+            // Copies the keys into one buffer, so that the lock is not held during the visits.
+            let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(chunk.len()));
+            self.table.with_series(|series| {
+                for id in chunk {
+                    keys.extend_from_slice(series.key(*id));
+                    ends.push(keys.len());
+                }
+            });
+            let mut start = 0;
+            for end in ends {
+                let tags: Vec<TagPair<'_>> = tag_pairs(&keys[start..end]).collect();
+                if !visit(&tags) {
+                    return;
+                }
+                start = end;
+            }
+        }
+    }
+}
