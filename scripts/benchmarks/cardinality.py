@@ -4,15 +4,16 @@ One measurement with three tags: `host` of its own for each series, `rack` with 
 values, `region` with 10.
 """
 
-import statistics
+import urllib.parse
 
-from . import generate
-from .report import Section, median
+from . import generate, interleave
+from .report import Section
 from .servers import Client, Influxd, Node, load
 
 BATCH = 10_000
 CONNECTIONS = 4
-# A statement is repeated no longer.
+# A statement is repeated no more often, and no longer once it has been timed twice.
+TURNS = 200
 STATEMENT_SECONDS_MAX = 2
 SETTINGS = "[flush]\ninterval_secs = 5\n[cardinality]\nmax_tag_values_per_measurement = 0\n"
 
@@ -20,7 +21,7 @@ SETTINGS = "[flush]\ninterval_secs = 5\n[cardinality]\nmax_tag_values_per_measur
 def run(context):
     series = context.series
     section = Section("cardinality", f"{series:,} series")
-    file = context.cached(f"series-{series}.txt", lambda out: points(out, series))
+    file = context.cached(f"cardinality-{series}.txt", lambda out: points(out, series))
     with context.servers() as start:
         node, influxd = start(Node, SETTINGS), start(Influxd)
         costs = {server.name: cost(server, file) for server in (node, influxd)}
@@ -41,13 +42,17 @@ def run(context):
                 for what, faster in [("new series/s", True), ("resident bytes a series", False)]
             ],
         )
-        times = timed_in_turn(context, (node, influxd), statements(series))
+        times = {text: timed_in_turn((node, influxd), text) for text in statements(series)}
     rows = []
     for statement, (own, other) in times.items():
-        pairs = [theirs / ours for ours, theirs in zip(own, other)]
+        ratio = interleave.median_ratio(other, own)
         cell = f"`{statement}`".replace("|", "\\|")
-        rows.append((cell, f"{statistics.median(pairs):,.1f}", median([t * 1e3 for t in own]), median([t * 1e3 for t in other])))
-    section.text("Statements over HTTP, the two servers alternating, medians; the first of each is not counted.")
+        rows.append((cell, f"{ratio:,.{2 if ratio < 10 else 0}f}", interleave.median_ms(own), interleave.median_ms(other)))
+    section.text(
+        f"Statements over HTTP, the two servers alternating: medians of {TURNS} requests, or of as many as fit into "
+        f"{STATEMENT_SECONDS_MAX} s, after one that is not counted. InfluxDB applies a condition on time to whole shards, "
+        "the node to points."
+    )
     section.table(("statement", "ratio", "hyperbytedb, ms", "InfluxDB, ms"), rows)
     return section
 
@@ -73,21 +78,21 @@ def cost(server, file):
     }
 
 
-def timed_in_turn(context, servers, texts):
-    """Seconds of each statement on each server, as many as the slower one had time for."""
-    clients = [Client(server) for server in servers]
-    times = {}
-    for text in texts:
-        own, other = [], []
-        for turn in range(context.repetitions + 1):
-            pair = [client.timed(text)[0] for client in clients]
-            if turn > 0 or sum(pair) > STATEMENT_SECONDS_MAX:
-                own.append(pair[0])
-                other.append(pair[1])
-            if sum(own) + sum(other) > STATEMENT_SECONDS_MAX:
-                break
-        times[text] = (own, other)
-    return times
+def timed_in_turn(servers, text):
+    """Seconds of a statement on each server, as many as the slower one had time for."""
+    check_answers(text, [Client(server).query(text) for server in servers])
+    # InfluxDB collects the garbage of a long statement while the next one would be timed.
+    for server in servers:
+        server.await_idle()
+    path = "/query?" + urllib.parse.urlencode({"db": "bench", "q": text, "epoch": "ns"})
+    return interleave.measure(servers, [[path] * len(servers)] * TURNS, STATEMENT_SECONDS_MAX)
+
+
+def check_answers(text, answers):
+    """An empty or a wrong answer would pass for speed. InfluxDB's estimates and times are not exact."""
+    is_exact = "time >=" not in text and text != "SHOW SERIES CARDINALITY"
+    if not all(answers) or (is_exact and answers[0] != answers[1]):
+        raise SystemExit(f"{text}: the answers are empty or differ: {[str(answer)[:300] for answer in answers]}")
 
 
 def statements(series):
@@ -106,6 +111,12 @@ def statements(series):
         "SHOW TAG VALUES WITH KEY = host WHERE rack =~ /^rack-00[0-4]$/ LIMIT 100",
         "SHOW TAG VALUES WITH KEY = rack WHERE region != 'region-3' LIMIT 100",
         f"SHOW TAG VALUES WITH KEY = host WHERE {tail} LIMIT 100",
+        # What Grafana sends for variables that depend on others or on the time range.
+        "SHOW TAG VALUES FROM cpu WITH KEY = rack WHERE region =~ /^region-3$/",
+        "SHOW TAG VALUES FROM cpu WITH KEY = host WHERE region =~ /^(region-1|region-3)$/ AND rack =~ /^(rack-001|rack-013)$/",
+        "SHOW TAG VALUES FROM cpu WITH KEY = region WHERE host =~ /^.*$/",
+        f"SHOW TAG VALUES FROM cpu WITH KEY = region WHERE time >= {generate.START_NS}",
+        f"SHOW TAG VALUES FROM cpu WITH KEY = region WHERE {tail}",
         "SHOW SERIES LIMIT 100",
         "SHOW SERIES WHERE region = 'region-3' LIMIT 100",
         f"SHOW SERIES WHERE host = '{host}'",
