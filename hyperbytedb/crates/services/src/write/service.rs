@@ -25,6 +25,9 @@ use crate::subscriber::Subscriber;
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
 const LARGE_BODY_BYTES: usize = 64 << 10;
+/// This many concurrent requests are heavy work even if each is small. They take turns, so in small pages their buffers
+/// would miss the TLB.
+const MANY_REQUESTS: u64 = 16;
 
 /// A write received over HTTP, with its body decompressed.
 #[derive(Debug, Clone)]
@@ -169,12 +172,10 @@ impl WriteState {
     /// have created it.
     async fn ensure_schema_known(
         &self,
+        cluster: &Arc<Cluster>,
         database: &str,
         policy: Option<&str>,
     ) -> Result<(), WriteError> {
-        let Some(cluster) = &self.cluster else {
-            return Ok(());
-        };
         cluster.wait_for_cluster_time().await;
         cluster.wait_for_first_catch_up().await;
         let is_known = self.engine.with_schema(|schema| {
@@ -195,11 +196,14 @@ impl WriteState {
         destination: &mut WriteDestination,
         origin: WriteOrigin,
     ) -> Result<Option<MeasurementNames>, WriteError> {
-        if let Some(cluster) = self.cluster.as_ref().filter(|_| is_new_to_cluster(origin)) {
-            cluster.check_member()?;
+        if let Some(cluster) = &self.cluster {
+            if is_new_to_cluster(origin) {
+                cluster.check_member()?;
+            }
+            let (database, policy) = (&destination.database, destination.policy.as_deref());
+            // Boxed, so that it does not enlarge the future that every write allocates.
+            Box::pin(self.ensure_schema_known(cluster, database, policy)).await?;
         }
-        self.ensure_schema_known(&destination.database, destination.policy.as_deref())
-            .await?;
         let now_ns = self.engine.now_ns();
         self.engine.with_schema(|schema| {
             destination.authorize(identity, schema, now_ns)?;
@@ -314,7 +318,7 @@ impl WriteState {
         })
     }
 
-    async fn write(&self, mut request: WriteRequest) -> Result<(), WriteError> {
+    async fn write(&self, request: &mut WriteRequest) -> Result<(), WriteError> {
         self.statistics.write_bytes.add(request.body.len() as u64);
         let database = std::mem::take(&mut request.database);
         let mut destination =
@@ -323,7 +327,7 @@ impl WriteState {
         let renames = self
             .resolve(&request.identity, &mut destination, request.origin)
             .await?;
-        let decode = || self.decode(&request, renames.as_ref());
+        let decode = || self.decode(request, renames.as_ref());
         let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
@@ -416,18 +420,22 @@ impl Service<WriteRequest> for WriteService {
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: WriteRequest) -> Self::Future {
+    fn call(&mut self, mut request: WriteRequest) -> Self::Future {
         let state = self.0.clone();
         let (bytes, started) = (request.body.len(), Instant::now());
         let span = tracing::debug_span!("write", bytes = bytes as i64);
         DetachOnDrop::new(async move {
+            if bytes >= LARGE_BODY_BYTES || state.statistics.requests_active.get() >= MANY_REQUESTS
+            {
+                crate::memory::resume_huge_pages();
+            }
             let result = if bytes >= LARGE_BODY_BYTES {
                 let (runtime, state) = (Handle::current(), state.clone());
-                let write = async move { state.write(request).await }.instrument(span);
-                let task = tokio::task::spawn_blocking(move || runtime.block_on(write));
+                let write = move || runtime.block_on(state.write(&mut request).instrument(span));
+                let task = tokio::task::spawn_blocking(write);
                 task.await.unwrap_or(Err(WriteError::Interrupted))
             } else {
-                state.write(request).instrument(span).await
+                state.write(&mut request).instrument(span).await
             };
             let write_metrics = state
                 .write_metrics
