@@ -150,10 +150,13 @@ fn truncated_key_error(description: &str) -> StorageError {
 }
 
 fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
-    serde_json::from_slice(value).map_err(|error| StorageError::CorruptRecord {
+    let corrupt = |error: &dyn std::error::Error| StorageError::CorruptRecord {
         description: description.to_string(),
         message: error.to_string(),
-    })
+    };
+    // Validating the whole record is faster than letting the parser validate each of its strings.
+    let text = std::str::from_utf8(value).map_err(|error| corrupt(&error))?;
+    serde_json::from_str(text).map_err(|error| corrupt(&error))
 }
 
 /// Receives the contents of the catalog at startup.
@@ -414,11 +417,16 @@ impl Catalog {
             self.kv.scan_prefix(&[kind], |key, value| {
                 let (table, rest) =
                     split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
-                let description = table.measurement.clone();
                 match kind {
-                    TABLE => visitor.visit_table(table, decode(&description, value)?),
+                    TABLE => {
+                        let record = decode(&table.measurement, value)?;
+                        visitor.visit_table(table, record)
+                    }
                     SERIES => visitor.visit_series(table, rest),
-                    _ => visitor.visit_file(table, decode(&description, value)?),
+                    _ => {
+                        let file = decode(&table.measurement, value)?;
+                        visitor.visit_file(table, file)
+                    }
                 }
             })?;
         }

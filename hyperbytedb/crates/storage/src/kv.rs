@@ -6,7 +6,7 @@ use std::sync::Arc;
 use rocksdb::{
     BlockBasedOptions, BoundColumnFamily, ColumnFamilyDescriptor, DBCompressionType,
     DBRecoveryMode, DBWithThreadMode, Direction, FlushOptions, IteratorMode, MultiThreaded,
-    Options, WriteBatch, WriteOptions,
+    Options, ReadOptions, WriteBatch, WriteOptions,
 };
 
 use crate::config::WAL_BUFFER_BYTES;
@@ -43,6 +43,8 @@ fn options(purpose: KvPurpose) -> Options {
     options.create_if_missing(true);
     options.set_max_manifest_file_size(1 << 20);
     options.set_max_open_files(256);
+    // By default, opening starts 15 threads for each column family, which takes longer than opening its few files.
+    options.set_max_file_opening_threads(1);
     // The default of 4 MiB is far more than a manifest with a few files needs.
     options.set_manifest_preallocation_size(64 << 10);
     match purpose {
@@ -420,14 +422,19 @@ impl KvStore {
         start: &[u8],
         mut visit: impl FnMut(&[u8], &[u8]) -> Result<bool>,
     ) -> Result<()> {
-        let from = IteratorMode::From(start, Direction::Forward);
-        for item in self.db.iterator_cf(&self.family(family)?, from) {
-            let (key, value) = item.map_err(|error| self.read_error(&error))?;
-            if !visit(&key, &value)? {
-                break;
+        // Scans mostly load records that then stay in memory, so caching their blocks would only take more of it.
+        let mut options = ReadOptions::default();
+        options.fill_cache(false);
+        let family = self.family(family)?;
+        let mut records = self.db.raw_iterator_cf_opt(&family, options);
+        records.seek(start);
+        while let Some((key, value)) = records.item() {
+            if !visit(key, value)? {
+                return Ok(());
             }
+            records.next();
         }
-        Ok(())
+        records.status().map_err(|error| self.read_error(&error))
     }
 
     /// Calls `visit` for all keys of the default column family that begin with `prefix`.

@@ -4,13 +4,18 @@
 //!
 //! Startup removes an orphan only if the WAL confirms that the catalog has lost no transaction. Otherwise it renames
 //! the file and keeps it for three days.
+//!
+//! A sweep may run after the start, while the engine already serves. It compares the directory with the catalog as it
+//! was before any worker ran, and no file is created until it ends. It thus sees only files of earlier processes, even
+//! if a new file gets the id of an orphan. Files that are removed meanwhile were in that catalog, and are skipped.
 
-use std::collections::HashSet;
 use std::fs::File;
 use std::time::{Duration, SystemTime};
 
+use crossbeam_channel::Sender;
+
 use crate::error::{Result, StorageError};
-use crate::files::{EVICTED_SUFFIX, LocalStore};
+use crate::files::{DirectoryListing, EVICTED_SUFFIX, LocalStore};
 use crate::state::EngineState;
 
 /// The file name suffix of an orphaned file that is kept for a while.
@@ -18,48 +23,72 @@ pub const ORPHAN_SUFFIX: &str = ".orphan";
 /// How long a renamed orphan is kept.
 const ORPHAN_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
 
-/// Scans the data directory at startup and removes unfinished files. Other orphans are removed if the catalog is known
-/// to be complete, and renamed otherwise. Files in `garbage` are removed separately.
+/// The paths of the files that the catalog lists at startup, as live files or as garbage.
+pub(crate) type CatalogedPaths = foldhash::HashSet<String>;
+
+/// A sweep that runs after the start. No data file is created until it has run or is dropped.
+pub(crate) struct DeferredSweep {
+    cataloged: CatalogedPaths,
+    _blocks_new_files: Sender<()>,
+}
+
+impl DeferredSweep {
+    /// Call it before any worker runs, and only if no file is evicted: their readers create files without waiting.
+    pub fn new(state: &EngineState, cataloged: CatalogedPaths) -> Self {
+        Self {
+            cataloged,
+            _blocks_new_files: state.data_files.store().begin_sweep(),
+        }
+    }
+
+    /// Sweeps the data directory. Orphans cost only disk space, so a failure is logged.
+    pub fn run(self, state: &EngineState) {
+        let listing = state.data_files.store().listing();
+        if let Err(error) = listing.and_then(|listing| sweep(state, &listing, &self.cataloged)) {
+            tracing::error!(%error, "cannot remove all files that are not in the catalog; the next start tries again");
+        }
+    }
+}
+
+/// Removes the unfinished files of a listing. Other orphans are removed if the catalog is known to be complete, and
+/// renamed otherwise.
 ///
 /// # Errors
-/// When the directory cannot be read or changed.
-pub(crate) fn sweep(state: &EngineState, garbage: &HashSet<String>) -> Result<()> {
-    let mut cataloged = HashSet::new();
-    for table in state.tables() {
-        cataloged.extend(table.read().files.iter().map(|file| file.path.clone()));
-    }
+/// When the directory cannot be changed.
+pub(crate) fn sweep(
+    state: &EngineState,
+    listing: &DirectoryListing,
+    cataloged: &CatalogedPaths,
+) -> Result<()> {
     let store = state.data_files.store();
     let is_complete = state.catalog.is_complete();
     let mut orphans = Vec::new();
-    for path in store.list()? {
+    for path in listing.paths() {
         if path.ends_with(ORPHAN_SUFFIX) {
-            orphans.push(path);
+            orphans.push(path.to_string());
             continue;
         }
         // An evicted file leaves a marker here, and possibly cached blocks of its data.
-        let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(&path);
+        let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
         let is_unfinished = file.ends_with(".parquet.tmp") || file.ends_with(".part");
-        if cataloged.contains(file)
-            || garbage.contains(file)
-            || !is_unfinished && !file.ends_with(".parquet")
-        {
+        if cataloged.contains(file) || !is_unfinished && !file.ends_with(".parquet") {
             continue;
         }
         // A complete catalog proves that the file was never committed, or has been dropped.
         if is_unfinished || is_complete {
             tracing::info!(path, "removed a file left behind by a crash");
-            store.remove(&path)?;
+            store.remove(path)?;
             continue;
         }
         tracing::error!(
             path,
             "file is not in the catalog: keeping it as *{ORPHAN_SUFFIX} for three days"
         );
-        orphans.push(rename_as_orphan(state, store, &path)?);
+        orphans.push(rename_as_orphan(state, store, path)?);
     }
     *state.inventory.orphans.lock() = orphans;
     expire(state)?;
-    store.remove_empty_directories();
+    store.remove_empty_directories(listing);
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 
 use crate::catalog::CatalogTransaction;
 use crate::error::{Result, StorageError};
-use crate::files::FileHandle;
+use crate::files::{DirectoryListing, FileHandle, SUMMARY_DIRECTORY};
 use crate::state::EngineState;
 use crate::table::Table;
 
@@ -19,19 +19,15 @@ const EIO: i32 = 5;
 const QUARANTINE_SUFFIX: &str = ".damaged";
 
 /// At startup, finds files that are missing or have the wrong length. In a cluster they are quarantined; a standalone
-/// node only records the corruption.
+/// node only records the corruption. Call [`check_mounted`] first.
 ///
 /// # Errors
-/// When the catalog cannot be written, or the whole directory is empty: an unmounted disk must not cause all its
-/// files to be dropped.
-pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
-    let tables = state.tables();
-    if tables.iter().any(|table| !table.read().files.is_empty()) {
-        check_mounted(state)?;
-    }
+/// When the catalog cannot be written.
+pub(crate) fn check_lengths(state: &EngineState, listing: &DirectoryListing) -> Result<()> {
     for table in state.tables() {
-        let files = table.read().files.clone();
-        for file in files {
+        let mut suspects = table.read().files.clone();
+        suspects.retain(|file| listing.length(&file.path) != Some(file.bytes));
+        for file in suspects {
             match state.data_files.check_length(&file) {
                 Err(error) if state.replication.source.is_some() => {
                     quarantine_file(state, &table, &file, &error.to_string())?;
@@ -43,15 +39,19 @@ pub(crate) fn check_lengths(state: &EngineState) -> Result<()> {
     Ok(())
 }
 
-/// Fails when the data directory is empty: an unmounted disk must not cause all its files to be dropped.
-fn check_mounted(state: &EngineState) -> Result<()> {
+/// Checks that the data directory is not empty: an unmounted disk must not cause all its files to be dropped.
+/// Summaries do not count, since their worker may have created its directory in the mount point.
+///
+/// # Errors
+/// When the directory is empty or cannot be read.
+pub(crate) fn check_mounted(state: &EngineState) -> Result<()> {
     let root = state.data_files.store().path("");
     let mut entries = std::fs::read_dir(&root)
         .map_err(|error| StorageError::io("cannot list directory", &root, error))?;
-    match entries.next() {
-        Some(_) => Ok(()),
-        None => Err(StorageError::EmptyDataDirectory { path: root }),
+    if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == SUMMARY_DIRECTORY)) {
+        return Err(StorageError::EmptyDataDirectory { path: root });
     }
+    Ok(())
 }
 
 /// Verifies a file against its checksums, unless it was verified before. A file without checksums is accepted.

@@ -1,22 +1,30 @@
 //! Opens the engine's data at startup: catalog, WAL and orphaned files.
+//!
+//! The data files are checked on another thread while the WAL is replayed. The replay touches no data file, no worker
+//! runs yet, and the lock on the catalog keeps other nodes out, so the result is still current when it is used.
+//!
+//! Listing a large data directory takes longer than all the rest of a start. If the catalog is complete and all its
+//! files are on this disk with the right lengths, no result depends on the listing, so it is left to a deferred sweep.
 
-use std::collections::HashSet;
 use std::hash::{BuildHasher, RandomState};
+use std::panic::resume_unwind;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
-use crate::catalog::{CatalogIdentity, CatalogTransaction, CatalogVisitor, TableRecord};
+use crate::catalog::{
+    CatalogIdentity, CatalogTransaction, CatalogVisitor, FlushPosition, TableRecord,
+};
 use crate::clock::Version;
 use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::error::{Result, StorageError};
-use crate::files::{EVICTED_SUFFIX, FileHandle, PurgeMessage, PurgeQueue};
+use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeMessage, PurgeQueue};
 use crate::flush::merger::merge_table;
 use crate::memtable::run::SortedRun;
-use crate::orphans;
+use crate::orphans::{self, CatalogedPaths, DeferredSweep};
 use crate::quarantine;
 use crate::rows::Versions;
 use crate::rows::merge::TombstoneFilter;
@@ -27,11 +35,64 @@ use crate::wal::{EntryRing, WalEntry};
 use crate::write::admit::policy_creation_version;
 use crate::write::prepare::{prepare, prepare_rows};
 
-/// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files.
-pub(crate) fn recover(state: &EngineState) -> Result<()> {
+/// With fewer files, a sweep takes only a few milliseconds and is not deferred.
+const MIN_FILES_TO_DEFER_SWEEP: usize = 500;
+
+/// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files. If it returns a
+/// sweep, the caller must run it to remove them.
+pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
     let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
+    if !state.catalog.is_complete() {
+        // A start that is refused for evicted files must not make the WAL confirm this catalog first.
+        let data = &state.data_files;
+        data.set_evicted(data.store().evicted_files()?)?;
+    }
     let is_matching_wal = load_or_create_identity(state)?;
+    let mut cataloged = load_catalog(state, position)?;
+    let mut files = Vec::new();
+    for table in state.tables() {
+        files.extend_from_slice(&table.read().files);
+    }
+    let listing = std::thread::scope(|scope| {
+        let thread =
+            std::thread::Builder::new().spawn_scoped(scope, || list_if_needed(state, &files));
+        let thread = thread.map_err(|error| {
+            StorageError::io("cannot list directory", &state.config.data_dir, error)
+        })?;
+        replay(state, position.flushed, is_matching_wal)?;
+        cataloged.extend(files.iter().map(|file| file.path.clone()));
+        thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+    })?;
+    state.resume_clock()?;
+    if let Some(listing) = &listing {
+        state.data_files.set_evicted(listing.evicted_files())?;
+        if !files.is_empty() {
+            quarantine::check_mounted(state)?;
+        }
+        orphans::sweep(state, listing, &cataloged)?;
+        quarantine::check_lengths(state, listing)?;
+    }
+    clean_up_deletes(state);
+    Ok(listing
+        .is_none()
+        .then(|| DeferredSweep::new(state, cataloged)))
+}
+
+/// Lists the data directory, unless startup does not need the listing. `files` are those of the catalog.
+fn list_if_needed(
+    state: &EngineState,
+    files: &[Arc<FileHandle>],
+) -> Result<Option<DirectoryListing>> {
+    let store = state.data_files.store();
+    let can_defer = files.len() >= MIN_FILES_TO_DEFER_SWEEP
+        && state.catalog.is_complete()
+        && store.has_files(files.iter().map(|file| (file.path.as_str(), file.bytes)));
+    (!can_defer).then(|| store.listing()).transpose()
+}
+
+/// Loads the catalog into the state. Returns the paths of the files that it lists as garbage.
+fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<CatalogedPaths> {
     let (applied, results) = state.catalog.applied()?;
     state.clock.observe(applied.version);
     state.applied.set(applied, results);
@@ -53,7 +114,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         max_file_version: Version::ZERO,
         max_file_id: 0,
         max_tombstone_seq: 0,
-        garbage: HashSet::new(),
+        garbage: CatalogedPaths::default(),
         purge: state.inventory.purge.clone(),
     };
     for database in state.catalog.databases()? {
@@ -99,11 +160,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<()> {
         .last_tombstone
         .store(loader.max_tombstone_seq, Ordering::Relaxed);
     *state.schema.write() = loader.schema;
-    replay(state, position.flushed, is_matching_wal)?;
-    state.resume_clock()?;
-    quarantine::check_lengths(state)?;
-    clean_up_deletes(state);
-    orphans::sweep(state, &loader.garbage)
+    Ok(loader.garbage)
 }
 
 /// Fails if the catalog is new but points already exist. Otherwise all data files would be removed as orphans, and the
@@ -165,7 +222,7 @@ struct CatalogLoader {
     max_file_id: u64,
     max_tombstone_seq: u64,
     /// Files that the purger removes as soon as it starts.
-    garbage: HashSet<String>,
+    garbage: CatalogedPaths,
     purge: PurgeQueue,
 }
 

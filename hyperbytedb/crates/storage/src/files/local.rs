@@ -3,18 +3,24 @@
 //! A data file appears under its name either complete or not at all: it is written under a temporary name, synced and
 //! renamed. The name is durable after [`LocalStore::sync_directories`], which a flush calls once for all its files.
 
+mod listing;
+
 use std::collections::{BTreeSet, HashSet};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
+use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
+use rustix::fs::{AtFlags, statat};
 
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 use crate::files::ReadAt;
+
+pub use listing::DirectoryListing;
 
 /// Data files below one local directory.
 pub struct LocalStore {
@@ -22,13 +28,16 @@ pub struct LocalStore {
     faults: Arc<dyn FaultInjector>,
     /// Held while a file is created in its directory, and while empty directories are removed.
     directory_lock: Mutex<()>,
+    /// Disconnects when the sweep of [`LocalStore::begin_sweep`] ends.
+    sweep_end: OnceLock<Receiver<()>>,
 }
 
 /// The suffix of the marker file that stays on disk when a data file is evicted to the bucket.
 pub const EVICTED_SUFFIX: &str = ".away";
 
-/// The depth of the directories that contain data files: database, policy, measurement, day.
-const DAY_DIRECTORY_DEPTH: usize = 4;
+/// The directory of summaries, below the root. Its worker alone manages it, so listings leave it out. No database has
+/// this directory name, since a leading dot is percent-encoded.
+pub const SUMMARY_DIRECTORY: &str = ".summaries";
 
 /// A file being written; nothing is visible before [`PendingFile::publish`].
 pub struct PendingFile {
@@ -54,6 +63,7 @@ impl LocalStore {
             root,
             faults,
             directory_lock: Mutex::default(),
+            sweep_end: OnceLock::new(),
         })
     }
 
@@ -67,6 +77,7 @@ impl LocalStore {
             root: root.canonicalize().map_err(io_error)?,
             faults: Arc::new(NoFaults),
             directory_lock: Mutex::default(),
+            sweep_end: OnceLock::new(),
         })
     }
 
@@ -76,11 +87,38 @@ impl LocalStore {
         self.root.join(relative_path)
     }
 
+    /// Makes the creation and eviction of files wait until the result is dropped, so that a sweep cannot mistake a new
+    /// file for an orphan. Call it at most once, before other threads use the store.
+    #[must_use]
+    pub fn begin_sweep(&self) -> Sender<()> {
+        let (sender, receiver) = crossbeam_channel::bounded(0);
+        self.sweep_end.get_or_init(|| receiver);
+        sender
+    }
+
+    /// Waits until a deferred sweep for orphans has ended.
+    pub fn await_sweep(&self) {
+        if let Some(sweep_end) = self.sweep_end.get() {
+            let _disconnected = sweep_end.recv();
+        }
+    }
+
+    /// Returns true if all the files are on this disk and have the given lengths in bytes.
+    pub fn has_files<'a>(&self, mut files: impl Iterator<Item = (&'a str, u64)>) -> bool {
+        File::open(&self.root).is_ok_and(|root| {
+            files.all(|(path, bytes)| {
+                let stat = statat(&root, path, AtFlags::empty());
+                stat.is_ok_and(|stat| u64::try_from(stat.st_size) == Ok(bytes))
+            })
+        })
+    }
+
     /// Starts to write a file.
     ///
     /// # Errors
     /// When its directory or the temporary file cannot be created.
     pub fn create(&self, relative_path: &str) -> Result<(PendingFile, File)> {
+        self.await_sweep();
         let target = self.path(relative_path);
         let temp_path = target.with_extension("parquet.tmp");
         self.faults
@@ -178,18 +216,10 @@ impl LocalStore {
         }
     }
 
-    /// Removes empty day directories and their empty parents, which a crash may leave behind.
-    pub fn remove_empty_directories(&self) {
-        let mut directories = vec![PathBuf::new()];
-        while let Some(directory) = directories.pop() {
-            if directory.components().count() == DAY_DIRECTORY_DEPTH {
-                self.remove_if_empty(&directory);
-                continue;
-            }
-            // Reading a path that is not a directory yields no entries.
-            let entries = fs::read_dir(self.root.join(&directory)).into_iter();
-            let names = entries.flatten().flatten().map(|entry| entry.file_name());
-            directories.extend(names.map(|name| directory.join(name)));
+    /// Removes the empty day directories of a listing and their empty parents, which a crash may leave behind.
+    pub fn remove_empty_directories(&self, listing: &DirectoryListing) {
+        for directory in &listing.empty_day_directories {
+            self.remove_if_empty(directory);
         }
     }
 
@@ -224,6 +254,8 @@ impl LocalStore {
     /// # Errors
     /// When the file cannot be removed.
     pub fn evict(&self, relative_path: &str) -> Result<()> {
+        // Reading an evicted file creates a partial copy, which a sweep would remove.
+        self.await_sweep();
         let path = self.path(relative_path);
         fs::remove_file(&path).map_err(|error| StorageError::io("cannot remove file", path, error))
     }
@@ -233,39 +265,25 @@ impl LocalStore {
     /// # Errors
     /// As [`LocalStore::list`].
     pub fn evicted_files(&self) -> Result<HashSet<String>> {
-        let listed = self.list()?.into_iter();
-        let marked = listed.filter_map(|path| Some(path.strip_suffix(EVICTED_SUFFIX)?.to_string()));
-        Ok(marked.filter(|path| !self.path(path).exists()).collect())
+        Ok(self.listing()?.evicted_files())
     }
 
-    /// All files below the root, as relative paths like those in the catalog. Tolerates directories that disappear.
+    /// The paths of all files in the [`LocalStore::listing`], sorted.
     ///
     /// # Errors
     /// When a directory cannot be read.
     pub fn list(&self) -> Result<Vec<String>> {
-        let mut paths = Vec::new();
-        let mut directories = vec![self.root.clone()];
-        while let Some(directory) = directories.pop() {
-            let is_not_found = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-            let entries = match fs::read_dir(&directory) {
-                Err(error) if is_not_found(&error) && directory != self.root => continue,
-                Err(error) => {
-                    return Err(StorageError::io("cannot list directory", directory, error));
-                }
-                Ok(entries) => entries,
-            };
-            for entry in entries {
-                let path = entry
-                    .map_err(|error| StorageError::io("cannot list directory", &directory, error))?
-                    .path();
-                if path.is_dir() {
-                    directories.push(path);
-                } else if let Ok(relative) = path.strip_prefix(&self.root) {
-                    paths.push(relative.to_string_lossy().into_owned());
-                }
-            }
-        }
+        let mut paths: Vec<String> = self.listing()?.paths().map(str::to_string).collect();
+        paths.sort_unstable();
         Ok(paths)
+    }
+
+    /// Lists everything below the root, except the summaries. Tolerates directories that disappear.
+    ///
+    /// # Errors
+    /// When a directory cannot be read.
+    pub fn listing(&self) -> Result<DirectoryListing> {
+        DirectoryListing::read(&self.root)
     }
 }
 
@@ -361,21 +379,45 @@ mod tests {
         });
         assert!(!store.path("db").exists());
         // Files of other programs stay.
-        let empty = ["db/rp/m/2024-01-01", "db/rp/n/2024-01-01", "lost+found"];
+        let empty = [
+            "db/rp/m/2024-01-01",
+            "db/rp/n/2024-01-01",
+            "lost+found",
+            SUMMARY_DIRECTORY,
+        ];
         for directory in empty {
             fs::create_dir_all(store.path(directory)).unwrap();
         }
         fs::write(store.path("db/rp/n/kept"), "").unwrap();
-        store.remove_empty_directories();
+        store.remove_empty_directories(&store.listing().unwrap());
         let paths = [
             "db/rp/m",
             "db/rp/n/2024-01-01",
             "db/rp/n/kept",
             "lost+found",
+            SUMMARY_DIRECTORY,
         ];
         let exists = paths.map(|name| store.path(name).exists());
-        assert_eq!(exists, [false, false, true, true]);
+        assert_eq!(exists, [false, false, true, true, true]);
         assert_eq!(store.list().unwrap(), ["db/rp/n/kept"]);
+    }
+
+    #[test]
+    fn no_file_is_created_during_a_sweep() {
+        let root = tempfile::tempdir().unwrap();
+        let store = LocalStore::open(root.path(), Arc::new(NoFaults)).unwrap();
+        let sweep = store.begin_sweep();
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| store.create("1.parquet").unwrap());
+            // A channel without capacity accepts a message only from a thread that waits for it.
+            while sweep.try_send(()).is_err() {
+                assert!(!writer.is_finished(), "the writer did not wait");
+                std::thread::yield_now();
+            }
+            writer.join().unwrap();
+        });
+        drop(sweep);
+        store.create("2.parquet").unwrap();
     }
 
     #[test]
