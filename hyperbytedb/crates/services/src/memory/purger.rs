@@ -30,6 +30,8 @@ const CHECKS_UNTIL_IDLE: u64 = 2;
 const CHECKS_BETWEEN_RELEASES: u64 = 10;
 /// Long enough for the runtime to wake another thread for the next task.
 const WAKE_UP_TIME: Duration = Duration::from_millis(1);
+/// More threads than periodic work keeps alive in the blocking pool. The others end by themselves.
+const MAX_IDLE_BLOCKING_THREADS: usize = 16;
 
 /// Large enough that mimalloc gives the allocation a page of its own.
 const PAGE_BYTES: usize = 1 << 20;
@@ -48,11 +50,15 @@ thread_local! {
 pub fn release_thread_memory_if_requested() {
     let requests = RELEASE_REQUESTS.load(Ordering::Relaxed);
     if SEEN_REQUESTS.replace(requests) != requests {
-        // `mi_collect` has no safe wrapper, but mimalloc calls it before it lets an allocation fail.
-        let mut buffer = Vec::<u8>::new();
-        let _refused = buffer.try_reserve_exact(IMPOSSIBLE_BYTES);
-        black_box(buffer);
+        release_thread_memory();
     }
+}
+
+fn release_thread_memory() {
+    // `mi_collect` has no safe wrapper, but mimalloc calls it before it lets an allocation fail.
+    let mut buffer = Vec::<u8>::new();
+    let _refused = buffer.try_reserve_exact(IMPOSSIBLE_BYTES);
+    black_box(buffer);
 }
 
 /// Returns free memory to the system, and pauses huge pages while the node is idle.
@@ -98,6 +104,13 @@ fn request_release() {
         // Each task blocks its thread, or else one thread would run them all.
         runtime.spawn(async { std::thread::sleep(WAKE_UP_TIME) });
     }
+    // Idle threads of the blocking pool never park. They take tasks in turn, so consecutive tasks reach each of them.
+    runtime.spawn(async {
+        for _ in 0..MAX_IDLE_BLOCKING_THREADS {
+            // Fails only when the runtime shuts down.
+            let _cancelled = tokio::task::spawn_blocking(release_thread_memory).await;
+        }
+    });
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
