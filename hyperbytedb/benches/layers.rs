@@ -227,7 +227,7 @@ async fn main() {
     // Run the memory purger, as a node does. It also keeps a timer pending. Without that timer, each write's timeout
     // would become the earliest timer, and registering it would wake a thread.
     let mut workers = Workers::default();
-    workers.start(MemoryPurger);
+    workers.start(MemoryPurger::default());
     let services = NodeServices::open(&config, None).unwrap();
     let routes = services
         .routes(&config, &mut workers, MirrorStatus::default())

@@ -123,7 +123,7 @@ impl App {
         if let Some(reaper) = sql.reaper() {
             workers.start(reaper);
         }
-        workers.start(MemoryPurger);
+        workers.start(MemoryPurger::default());
         workers.start(MemoryWatchdog::new(query.clone(), config.memory().bytes));
         let mut replication_server = None;
         if let Some(cluster) = &components.cluster {

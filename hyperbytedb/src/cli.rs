@@ -211,6 +211,10 @@ fn run_subcommand() -> ExitCode {
     ) {
         set_private_umask();
     }
+    if !matches!(arguments.command, None | Some(Command::Serve)) {
+        // Only the server is ever idle, so other commands keep huge pages on.
+        services::memory::resume_huge_pages();
+    }
     let config = arguments.config.as_deref();
     match &arguments.command {
         Some(Command::Version { json }) => {
@@ -310,7 +314,10 @@ fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) ->
     for directory in [&storage.data_dir, &storage.wal_dir, &storage.meta_dir] {
         make_private(Path::new(directory));
     }
+    let recovered = [&storage.wal_dir, &storage.meta_dir].map(Path::new);
+    services::memory::resume_huge_pages_for_recovery(&recovered);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.on_thread_park(services::memory::release_thread_memory_if_requested);
     if is_small {
         runtime.thread_keep_alive(services::memory::LOW_MEMORY_THREAD_KEEP_ALIVE);
     }

@@ -6,7 +6,8 @@ BUILT=$TARGET/${CROSS:+$MACHINE-unknown-linux-gnu/}release
 COUNTS=$TARGET/counts/$(rustc -vV | sha256sum | cut -c 1-16).profdata
 
 # build NAME FLAG ARGUMENT…: the arguments tell cargo which programs to build. Dependencies are those of the usual build;
-# of our own crates, cargo keeps what each NAME gives apart.
+# of our own crates, cargo keeps what each NAME gives apart. LINK_DATABASE is a command that runs the compiler for the
+# program hyperbytedb.
 build() {
     local wrapper=$TARGET/counts/$1/rustc arguments=("${@:3}")
     mkdir -p "$(dirname "$wrapper")"
@@ -14,6 +15,7 @@ build() {
     cat >"$wrapper" <<END
 #!/bin/sh
 case " \$* " in *" build_script_build "*) exec "\$@" ;; esac
+case " \$* " in *" hyperbytedb/src/main.rs "*) set -- ${LINK_DATABASE:-} "\$@" ;; esac
 exec "\$@" '$2' -Cllvm-args=-no-pgo-warn-mismatch
 END
     chmod +x "$wrapper"

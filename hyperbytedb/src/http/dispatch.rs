@@ -166,7 +166,7 @@ impl RouteBackends {
     }
 
     /// Handlers that wait are boxed, because otherwise the future of every request would have to reserve space for the
-    /// largest of them. That of line protocol is small.
+    /// largest of them. The line protocol handler is small, so it is not boxed.
     async fn dispatch(
         &self,
         route: &Route,

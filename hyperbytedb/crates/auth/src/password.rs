@@ -4,9 +4,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use argon2::Argon2;
 use argon2::password_hash::rand_core::{OsRng, RngCore};
 use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
+use argon2::{Argon2, Params};
 use blake2::Blake2sMac256;
 use blake2::digest::{FixedOutput, KeyInit, Mac};
 use parking_lot::Mutex;
@@ -29,6 +29,16 @@ pub fn hash_password(password: &str) -> Result<String, String> {
         .hash_password(password.as_bytes(), &salt)
         .map(|hash| hash.to_string())
         .map_err(|error| error.to_string())
+}
+
+/// A hash that takes as long to check as one from [`hash_password`]. Its salt and output are zeros, because computing a
+/// real one would cost each start 19 MiB and the time of a check.
+fn dummy_hash() -> String {
+    let (memory, passes) = (Params::DEFAULT_M_COST, Params::DEFAULT_T_COST);
+    let lanes = Params::DEFAULT_P_COST;
+    // 16 and 32 bytes in Base64.
+    let (salt, output) = ("A".repeat(22), "A".repeat(43));
+    format!("$argon2id$v=19$m={memory},t={passes},p={lanes}${salt}${output}")
 }
 
 /// The highest accepted bcrypt cost, at which a check takes a few seconds. InfluxDB uses 10.
@@ -107,7 +117,7 @@ impl PasswordChecker {
             cache: Mutex::default(),
             running_checks: Arc::new(Semaphore::new(running_max.max(1))),
             pending_checks: Semaphore::new(MAX_PENDING_CHECKS),
-            dummy_hash: hash_password("").unwrap_or_default(),
+            dummy_hash: dummy_hash(),
         }
     }
 
@@ -284,6 +294,17 @@ mod tests {
             let rehash_started = passwords.try_begin_rehash("me", &attempt, &hash);
             assert_eq!(rehash_started, expected, "{attempt:?}");
         }
+    }
+
+    #[test]
+    fn dummy_hash_has_the_parameters_of_a_real_hash() {
+        let cost = |text: &str| {
+            let hash = PasswordHash::new(text).unwrap();
+            let salt_bytes = hash.salt.unwrap().decode_b64(&mut [0; 64]).unwrap().len();
+            let params = Params::try_from(&hash).unwrap();
+            (hash.algorithm.to_string(), hash.version, params, salt_bytes)
+        };
+        assert_eq!(cost(&dummy_hash()), cost(&hash_password("a").unwrap()));
     }
 
     #[tokio::test]

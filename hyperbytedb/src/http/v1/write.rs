@@ -21,7 +21,7 @@ use crate::http::common::target::RequestTarget;
 
 /// The header that marks an import of historical data from another database.
 pub const IMPORT_HEADER: HeaderName = HeaderName::from_static("x-hyperbytedb-import");
-/// A name that is given as text is parsed again for each lookup.
+/// Parsed once, because a `&str` name is parsed on each lookup.
 const DELIVERED_BY: HeaderName = HeaderName::from_static(DELIVERED_BY_HEADER);
 
 /// Stores the points of an InfluxDB 1.x request.

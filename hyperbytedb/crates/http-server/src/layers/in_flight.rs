@@ -15,7 +15,7 @@ use super::{AttachGuard, FinishFuture, GuardedBody, RequestId};
 #[derive(Clone, Default)]
 pub struct InFlightRequests(Arc<Mutex<RequestSlots>>);
 
-/// Every request takes the lock around this twice, so adding and removing one neither search nor allocate. There are as
+/// Each request locks this twice, so adding and removing an entry must be cheap. There are as
 /// many slots as requests have ever run at once.
 #[derive(Default)]
 struct RequestSlots {

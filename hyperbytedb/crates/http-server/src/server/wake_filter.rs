@@ -1,10 +1,10 @@
-//! Saves the polls that a connection's task would make in vain.
+//! Avoids needless polls in a connection's task.
 //!
 //! A task that waits for several futures polls all of them whenever one wakes it. The futures that end a connection,
 //! such as its timer and the server's stop signal, would then take their locks several times for each request.
 //!
 //! The HTTP library also wakes the task while it is being polled, because it passes request bodies through a channel
-//! whose two ends belong to that task. Tokio takes such a wake-up for a yield: it queues the task behind all others,
+//! whose two ends belong to that task. Tokio treats such a wake-up as a yield: it queues the task behind all others,
 //! by which time its state has left the CPU cache, and wakes another thread to steal it.
 //!
 //! A [`WakeFilter`] gives a future a waker of its own. The future is polled only after that waker was used, and at

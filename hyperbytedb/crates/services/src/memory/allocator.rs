@@ -43,7 +43,7 @@ pub fn restart_with_low_memory_allocator() -> io::Result<()> {
     }
     let variables = LOW_MEMORY_VARIABLES.into_iter();
     let unset = variables.filter(|(name, _)| env::var_os(name).is_none());
-    // The new program would take the inherited pause for the user's choice.
+    // The new program would mistake the inherited pause for the user's choice.
     resume_huge_pages();
     Err(command.args(arguments).envs(unset).exec())
 }

@@ -25,8 +25,8 @@ use crate::subscriber::Subscriber;
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
 const LARGE_BODY_BYTES: usize = 64 << 10;
-/// This many concurrent requests are heavy work even if each is small. They take turns, so in small pages their buffers
-/// would miss the TLB.
+/// This many concurrent requests are heavy work even if each is small. Without huge pages, switching between their
+/// buffers causes TLB misses.
 const MANY_REQUESTS: u64 = 16;
 
 /// A write received over HTTP, with its body decompressed.
