@@ -29,6 +29,9 @@ run: setup ## build and start a node
 	$(BUILD:--bins=--bin hyperbytedb) $(or $(WITHOUT_ENGINE),--bin hyperbytedb-engine)
 	@scripts/run $(TARGET)/release/hyperbytedb
 
+# Compares a node that has summaries with one that has none.
+FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
+
 # Builds the programs as well. Tests that need root would fail much later, so this says it first.
 test: ## all tests, with real clients, containers and crashes; needs root
 	@[ "$$(id -u)" = 0 ] || [ "$$HYPERBYTEDB_UNPRIVILEGED" = 1 ] || { \
@@ -36,6 +39,7 @@ test: ## all tests, with real clients, containers and crashes; needs root
 	@scripts/setup tests
 	cargo test --release --workspace
 	COMPAT_ONLY=fuzz scripts/compat
+	$(FUZZ_SUMMARIES)
 
 test-quick: build ## unit and API tests; needs neither root nor Docker
 	cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test layout --test api
@@ -58,7 +62,7 @@ audit: ## known vulnerabilities of dependencies; needs the network
 	@scripts/setup deny
 	@scripts/deny advisories
 
-bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (an hour)
+bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (over an hour)
 	@scripts/setup tests
 	@scripts/dist
 	@scripts/bench
@@ -76,6 +80,8 @@ compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
 	@scripts/setup tests
 	$(BUILD)
 	@scripts/compat
+	cargo test --release --workspace --quiet --test storage summaries::
+	$(FUZZ_SUMMARIES) --seeds $${COMPAT_SEEDS:-2-8} --rounds 6 --queries $${COMPAT_QUERIES:-1500}
 
 # Clusters under faults for long; scripts/cluster tells what makes it longer.
 cluster: ## three nodes under killed processes and network failures (an hour)

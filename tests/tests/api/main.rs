@@ -20,5 +20,6 @@ mod request_heads;
 mod scans;
 mod select_into;
 mod statements;
+mod tag_listings;
 mod udp;
 mod unix_socket;

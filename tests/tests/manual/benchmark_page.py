@@ -107,6 +107,17 @@ class BenchmarkPage(unittest.TestCase):
         self.assertEqual([row[2] for row in self.rows("other") if row[0] == "`migration`"], ["7.5", "44", "0.25"])
         self.assertEqual(self.rows("writes"), page.read_block(before, "writes"))
 
+    def test_lowest_show_ratios_are_selected_per_kind_even_with_a_bar_in_the_statement(self):
+        filtered = r"`SHOW TAG VALUES WITH KEY = a WHERE b =~ /c\|d/`"
+        ratios = {"`SHOW SERIES LIMIT 100`": 9, "`SHOW TAG KEYS`": 2, "`SHOW TAG KEYS WHERE a = 'b'`": 4, filtered: 3}
+        text = "## 10 series\n\n|  | ratio | hyperbytedb | InfluxDB |\n"
+        text += "| new series/s | 1 | 1 | 1 |\n| resident bytes a series | 1 | 1 | 1 |\n\n"
+        text += "| statement | ratio | hyperbytedb, ms | InfluxDB, ms |\n"
+        text += "".join(f"| {statement} | {ratio} | 1 | {ratio} |\n" for statement, ratio in ratios.items())
+        self.assertEqual(self.update(block("cardinality", text + "\n2001-01-01, a machine.\n"), "cardinality"), [])
+        lowest = [(row[1].partition(": ")[2], row[4]) for row in self.rows("queries")[1:]]
+        self.assertEqual(lowest, [(f"{filtered}, ms", "3"), ("`SHOW TAG KEYS`, ms", "2")])
+
     def test_ratio_of_one_round_has_no_range(self):
         self.assertEqual(report.ratio([1.61]), "1.61")
         self.assertEqual(report.ratio([3, 1, 2]), "2.00 (1.00 to 3.00)")

@@ -184,6 +184,9 @@ section! {
         /// Minimum free space in MiB on the disks that hold the WAL and the data files. If less space is free, writes
         /// get 503 and `/health` reports the problem, but queries still work. 0 = no limit.
         pub disk_min_free_mb: u64 = 256,
+        /// Maximum size of a data file's [summary](long-ranges.md), in percent of the file's size. More space
+        /// allows shorter blocks, which serve more queries. 0 = no summaries.
+        pub summary_max_percent: u32 = 15,
         /// The S3 bucket.
         pub s3: S3 = S3::default(),
     }

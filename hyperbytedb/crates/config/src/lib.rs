@@ -140,6 +140,7 @@ impl Config {
         engine.disk_free_bytes_min = self.storage.disk_min_free_mb << 20;
         engine.footer_cache_bytes = self.query.footer_cache_mb << 20;
         engine.page_cache_bytes = self.query.page_cache_mb << 20;
+        engine.summary_percent_max = self.storage.summary_max_percent;
         engine.layout = FileLayout {
             partition_ns: match self.flush.time_bucket_duration.as_str() {
                 "1h" => 3_600_000_000_000,

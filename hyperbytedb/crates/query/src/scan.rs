@@ -7,46 +7,16 @@ use std::fmt;
 
 use arrow_array::RecordBatch;
 use influxql::ast::Expr;
-use storage::TimeSpan;
 
 use crate::context::QueryContext;
 use crate::distinct::Named;
 use crate::error::QueryError;
 
+pub use crate::window::{BucketInterval, ScanWindow, TimeBounds};
 /// The type of a field.
 pub use points::FieldType;
 /// One measurement in one retention policy of a database.
 pub use storage::TableName;
-
-/// A time range in nanoseconds, both ends included.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TimeBounds {
-    pub min: i64,
-    pub max: i64,
-}
-
-impl TimeBounds {
-    /// Every time that a point can have.
-    pub const ALL: Self = Self {
-        min: influxql::TIME_MIN,
-        max: influxql::TIME_MAX,
-    };
-}
-
-impl From<TimeSpan> for TimeBounds {
-    fn from(span: TimeSpan) -> Self {
-        Self {
-            min: span.first,
-            max: span.last,
-        }
-    }
-}
-
-impl From<TimeBounds> for TimeSpan {
-    fn from(bounds: TimeBounds) -> Self {
-        Self::new(bounds.min, bounds.max)
-    }
-}
 
 /// A field and the type to read it as.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -91,7 +61,7 @@ pub enum ScanOutput {
     /// One row for each group. With a window, one row for each bucket of a group in which any call has a value. `time`
     /// is the start of the bucket, or `TimeBounds::min` without a window. A call without a value in the bucket is null.
     Aggregates {
-        window: Option<BucketInterval>,
+        window: Option<ScanWindow>,
         calls: Vec<AggregateCall>,
     },
 }
@@ -126,15 +96,6 @@ pub struct TopN {
     pub count: usize,
     pub bottom: bool,
     pub window: Option<BucketInterval>,
-}
-
-/// `GROUP BY time(every, offset)`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BucketInterval {
-    /// In nanoseconds, positive.
-    pub every: i64,
-    /// In nanoseconds, in `0..every`.
-    pub offset: i64,
 }
 
 /// One aggregate or selector over one field.
@@ -256,6 +217,8 @@ pub struct ScanPlan {
     pub total_series: u64,
     pub files: u64,
     pub file_bytes: u64,
+    /// The block length of each file that has a summary, in nanoseconds.
+    pub summary_blocks_ns: Vec<i64>,
     /// The number of sorted runs in memory.
     pub runs: u64,
     /// The number of time ranges in which sources overlap, so that their rows must be merged.

@@ -12,6 +12,7 @@ use crate::scan_stats::ScanStats;
 pub struct ScanBudget {
     rows: AtomicU64,
     bytes: AtomicU64,
+    summarized_rows: AtomicU64,
     /// The maximum number of rows of one scan.
     max_rows: Option<u64>,
     /// Set when a scan or a result exceeds the limit.
@@ -71,6 +72,12 @@ impl ScanBudget {
         self.reads_expired
     }
 
+    /// The maximum number of rows of one scan; `None` for no limit.
+    #[must_use]
+    pub fn max_rows(&self) -> Option<u64> {
+        self.max_rows
+    }
+
     /// Must be called before a scan reads and returns about `rows` rows.
     ///
     /// # Errors
@@ -100,6 +107,16 @@ impl ScanBudget {
         if let Some(stats) = &self.stats {
             stats.add(rows, bytes);
         }
+    }
+
+    /// Counts rows that were not read, because summaries stood in for them.
+    pub fn add_summarized_rows(&self, rows: u64) {
+        self.summarized_rows.fetch_add(rows, Ordering::Relaxed);
+    }
+
+    #[must_use]
+    pub fn summarized_rows(&self) -> u64 {
+        self.summarized_rows.load(Ordering::Relaxed)
     }
 
     /// Adds time that the statement spent waiting for the client to read.

@@ -4,12 +4,13 @@
 //! and filling missing rows all use it, so they always agree.
 
 pub mod months;
+mod scan_window;
 
 use chrono_tz::Tz;
 
 use months::MonthBuckets;
+pub use scan_window::{BucketInterval, ScanWindow, TimeBounds};
 
-use crate::scan::{BucketInterval, TimeBounds};
 use crate::zone::{ClockChange, ZoneOffsets};
 
 /// The earliest time that InfluxDB supports; also means "no lower bound".
@@ -343,15 +344,14 @@ impl TimeBuckets {
         }
     }
 
-    /// Converts the buckets to a fixed interval for a scan reader, which does not support time zones. Returns `None`
-    /// for months, and if a clock change in the range shifts the buckets.
+    /// The buckets for a scan reader, as a fixed interval if possible; `None` if the whole range is one bucket.
     #[must_use]
-    pub fn as_scan_window(&self) -> Option<Option<BucketInterval>> {
+    pub fn scan_window(&self) -> Option<ScanWindow> {
         if self.every == 0 {
-            return Some(None);
+            return None;
         }
         if self.months > 0 {
-            return None;
+            return Some(ScanWindow::Calendar(*self));
         }
         let mut utc_offset = 0;
         if let Some(zone) = self.timezone.map(ZoneOffsets::get) {
@@ -365,10 +365,10 @@ impl TimeBuckets {
                 .take_while(|change| change.time <= self.time.max)
                 .any(|change| !matches!(self.change_effect(change), ClockChangeEffect::Unaffected));
             if moves_buckets {
-                return None;
+                return Some(ScanWindow::Calendar(*self));
             }
         }
-        Some(Some(BucketInterval {
+        Some(ScanWindow::Fixed(BucketInterval {
             every: self.every,
             offset: (self.offset - utc_offset).rem_euclid(self.every),
         }))

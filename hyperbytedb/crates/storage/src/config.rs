@@ -183,6 +183,8 @@ pub struct EngineConfig {
     pub footer_cache_bytes: usize,
     /// The size of the cache of pages that queries have read, in bytes.
     pub page_cache_bytes: usize,
+    /// The maximum size of a summary, in percent of the size of its data file; 0 = no summaries.
+    pub summary_percent_max: u32,
 }
 
 impl EngineConfig {
@@ -214,6 +216,7 @@ impl EngineConfig {
             disk_free_bytes_min: 0,
             footer_cache_bytes: 256 << 20,
             page_cache_bytes: 64 << 20,
+            summary_percent_max: 15,
         }
     }
 }

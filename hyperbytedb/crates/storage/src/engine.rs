@@ -55,6 +55,8 @@ use crate::state::{
     CompactionState, DeleteQueue, EnginePositions, EngineState, FileInventory, FlushState,
     ReplicationState, RetentionState,
 };
+use crate::summarize::{summarize_now, summary_loop};
+use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
@@ -120,7 +122,7 @@ impl Engine {
         let (deletes, delete_queue) = unbounded();
         let deletes = DeleteQueue::new(deletes);
         let state = Arc::new(build_state(config, environment, (merges, purge, deletes))?);
-        recovery::recover(&state)?;
+        let sweep = recovery::recover(&state)?;
         let panicked = PanickedWorkers::default();
         let mut engine = Self {
             state,
@@ -129,6 +131,9 @@ impl Engine {
             workers: Vec::new(),
             panicked,
         };
+        if let Some(sweep) = sweep {
+            engine.start_worker("orphan-sweep", move |state| sweep.run(state))?;
+        }
         engine.start_worker("memtable-merge", move |state| {
             merge_loop(state, &merge_queue);
         })?;
@@ -144,6 +149,7 @@ impl Engine {
         }
         engine.start_worker("retention", retention_loop)?;
         engine.start_worker("scrub", scrub_loop)?;
+        engine.start_worker("summaries", summary_loop)?;
         engine.start_worker("file-purger", move |state| purge_loop(state, &purge_queue))?;
         Ok(engine)
     }
@@ -214,8 +220,8 @@ impl Engine {
             time_range.first.max(earliest_time(&policy)),
             time_range.last,
         );
-        let data = self.state.data_files.clone();
-        Ok(Some(ReadView::new(table, time, data)))
+        let (data, summaries) = (self.state.data_files.clone(), self.state.summaries.clone());
+        Ok(Some(ReadView::new(table, time, data, summaries)))
     }
 
     /// Calls `read` with the schema.
@@ -234,10 +240,10 @@ impl Engine {
     }
 
     /// Compacts the files of all measurements, or those of one database, until each partition consists of one file, or
-    /// of as few as the maximum size allows. Writes continue meanwhile.
+    /// of as few as the maximum size allows. Then writes the missing summaries of local files. Writes continue meanwhile.
     ///
     /// # Errors
-    /// When a file is corrupt, or a file or the catalog cannot be written. No data is lost.
+    /// When a file is corrupt, or a file, a summary or the catalog cannot be written. No data is lost.
     pub fn compact(&self, database: Option<&str>) -> Result<()> {
         self.compact_tables(|table| database.is_none_or(|name| name == table.name().database))
     }
@@ -249,7 +255,10 @@ impl Engine {
     pub fn compact_tables(&self, is_selected: impl Fn(&Table) -> bool) -> Result<()> {
         // Remove deleted files first, since that frees the disk space that compaction needs.
         expire(&self.state, RemovalScope::Deleted).1?;
-        compact_fully(&self.state, is_selected)
+        let compacted = compact_fully(&self.state, &is_selected);
+        let mut tables = self.state.tables();
+        tables.retain(|table| is_selected(table));
+        compacted.and(summarize_now(&self.state, &tables))
     }
 
     /// Runs the compactions that are due, as the background workers do. Returns false if none is due.
@@ -346,7 +355,12 @@ fn build_state(
     let faults = environment.faults;
     let store = LocalStore::open(&config.data_dir, faults.clone())?;
     let data = DataFiles::new(store, config.footer_cache_bytes, config.page_cache_bytes);
-    let data = data.with_remote(environment.remote)?;
+    let data = Arc::new(data.with_remote(environment.remote));
+    let summaries = SummaryStore::new(
+        data.clone(),
+        config.summary_percent_max,
+        config.footer_cache_bytes / 4,
+    );
     let wal = Wal::open(&config.wal_dir, faults.clone())?;
     let wal = Arc::new(wal.with_buffer_bytes(config.wal_buffer_bytes));
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, faults.clone())?;
@@ -374,7 +388,8 @@ fn build_state(
         catalog,
         wal,
         faults,
-        data_files: Arc::new(data),
+        data_files: data,
+        summaries: Arc::new(summaries),
         inventory: FileInventory::new(purge),
         wal_entries_lost: AtomicU64::new(0),
         schema: RwLock::new(Schema::default()),
@@ -405,6 +420,7 @@ impl Drop for Engine {
         self.state.compaction.signal.stop();
         self.state.retention.signal.stop();
         self.state.scrub.stop();
+        self.state.summaries.signal.stop();
         self.state.deletes.stop();
         let _ended = self.state.merge_queue.send(None);
         let _ended = self.state.inventory.purge.send(PurgeMessage::Stop);

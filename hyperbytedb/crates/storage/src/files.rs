@@ -14,14 +14,16 @@ mod name;
 mod open_cache;
 mod remote;
 mod slot;
+mod summary_status;
 
 pub use checksum::{ChecksumWriter, first_corrupt_offset};
 pub use handle::{FileHandle, PurgeMessage, PurgeQueue};
-pub use local::{EVICTED_SUFFIX, LocalStore, PendingFile};
+pub use local::{DirectoryListing, EVICTED_SUFFIX, LocalStore, PendingFile, SUMMARY_DIRECTORY};
 pub use name::{data_file_path, parse_file_id};
 pub use open_cache::OpenFileCache;
 pub use remote::{PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
 pub use slot::{FAN_OUT, TimeSlot};
+pub use summary_status::SummaryStatus;
 
 use std::io;
 

@@ -3,7 +3,8 @@
 //!
 //! Reading order: `engine` (the public interface), `write` and `wal` (the write path), `memtable` and `flush` (from
 //! memory to files), `parquet` and `files` (the files), `read` (the read path), `rows::merge` (the rule that decides
-//! between several values of one point), `engine::recovery` (startup), `ddl` (schema changes and deletes).
+//! between several values of one point), `summary` (long ranges), `engine::recovery` (startup), `ddl` (schema changes
+//! and deletes).
 //!
 //! The engine knows nothing of HTTP, gRPC or InfluxQL.
 //!
@@ -43,6 +44,8 @@ mod scrub;
 mod series;
 pub mod simd;
 mod state;
+mod summarize;
+mod summary;
 mod table;
 mod time_span;
 mod wal;
@@ -90,13 +93,18 @@ pub use read::file_part::{ColumnPresence, FilePart};
 pub use read::merge_part::{MergePart, ReadPlan};
 pub use read::page_bounds::PageBounds;
 pub use read::run_part::RunPart;
+pub use read::summary_part::{BlockValues, SummaryBlocks, SummaryPart};
+pub use read::summary_plan::{SummaryCall, SummaryPlan, SummaryQuery};
 pub use read::view::ReadView;
 pub use rows::convert::{coalesce, convert};
 pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
+pub use series::budget::IndexBudget;
 pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::tag_index::SeriesSet;
+pub use series::witness::TagListing;
 pub use series::{SeriesId, SeriesIndex, tag_pairs};
 pub use state::EnginePositions;
+pub use summary::Statistic;
 pub use table::Table;
 pub use table::schema::Schema;
 pub use time_span::TimeSpan;

@@ -19,6 +19,7 @@ pub(crate) fn purge_loop(state: &EngineState, files: &Receiver<PurgeMessage>) {
 
 fn purge(state: &EngineState, file: &FileEntry) -> Result<()> {
     state.data_files.remove(file)?;
+    state.summaries.remove(file)?;
     let mut changes = CatalogTransaction::default();
     changes.remove_garbage(file);
     // Losing this change in a crash is harmless: the next startup finds that the file is already gone.

@@ -15,9 +15,9 @@
 //! - values must be cast to a declared type.
 //!
 //! Rows inside a window must be merged. Rows outside are read straight from their source, so that queries can
-//! aggregate them in place or count them from file footers. A window that is too wide only costs time, while one that
-//! is too narrow would return overwritten or deleted values. It is therefore safe for `overlap` to join windows in
-//! order to limit their number.
+//! aggregate them in place, count them from file footers, or use summaries instead. A window that is too wide only
+//! costs time, while one that is too narrow would return overwritten or deleted values. It is therefore safe for
+//! `overlap` to join windows in order to limit their number.
 //!
 //! Consecutive flushes usually overlap in time without sharing a point, because clients write concurrently.
 //! `duplicates` checks this by reading only series and timestamps. The table caches the result, and later reads skip
@@ -44,4 +44,6 @@ pub mod page_bounds;
 pub mod run_part;
 pub mod series_merge;
 pub mod series_with_points;
+pub mod summary_part;
+pub mod summary_plan;
 pub mod view;

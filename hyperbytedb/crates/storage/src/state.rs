@@ -2,7 +2,7 @@
 //!
 //! Take locks in this order:
 //!
-//! 1. `FlushState::running`, `RetentionState::running` or a compaction claim
+//! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing` or a compaction claim
 //! 2. `positions` or `FileInventory::orphans`
 //! 3. `schema`
 //! 4. `series_bounds`
@@ -34,6 +34,7 @@ use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
+use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
@@ -88,6 +89,7 @@ pub(crate) struct EngineState {
     pub replication: ReplicationState,
     pub applied: AppliedState,
     pub data_files: Arc<DataFiles>,
+    pub summaries: Arc<SummaryStore>,
     pub inventory: FileInventory,
     /// The number of WAL entries that were unreadable at the last startup.
     pub wal_entries_lost: AtomicU64,

@@ -56,6 +56,27 @@ impl TimeSpan {
         Self::new(self.first.max(other.first), self.last.min(other.last))
     }
 
+    /// The parts of this span outside `holes`, which must be sorted and disjoint.
+    #[must_use]
+    pub fn subtract(self, holes: &[Self]) -> Vec<Self> {
+        let mut rest = Vec::new();
+        let mut from = Some(self.first).filter(|_| !self.is_empty());
+        for hole in holes.iter().filter(|hole| hole.overlaps(self)) {
+            let Some(start) = from else {
+                break;
+            };
+            if start < hole.first {
+                rest.push(Self::new(start, hole.first - 1));
+            }
+            from = hole.last.checked_add(1);
+        }
+        rest.extend(
+            from.filter(|from| *from <= self.last)
+                .map(|from| Self::new(from, self.last)),
+        );
+        rest
+    }
+
     /// The span from the earlier start to the later end.
     #[inline]
     #[must_use]

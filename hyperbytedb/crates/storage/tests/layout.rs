@@ -28,6 +28,7 @@ const LEVELS: &[&[&str]] = &[
     &["kv", "lock", "rows", "worker"],
     &["catalog", "files", "memtable", "wal"],
     &["digest", "parquet", "table"],
+    &["summary"],
     &["read", "state"],
     &[
         "compaction",
@@ -38,7 +39,7 @@ const LEVELS: &[&[&str]] = &[
         "quarantine",
         "write",
     ],
-    &["anti_entropy", "inspect", "retention", "scrub"],
+    &["anti_entropy", "inspect", "retention", "scrub", "summarize"],
     &["migration"],
     &["engine"],
     &["backup"],

@@ -1,5 +1,6 @@
 //! `EXPLAIN` and `EXPLAIN ANALYZE`: list the scans of a `SELECT` and how they are executed.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,6 +17,7 @@ use crate::error::QueryError;
 use crate::output::SeriesChunk;
 use crate::scan::{
     AggregateCall, AggregateFunction, BatchStream, Scan, ScanOutput, ScanPlan, ScanReader,
+    ScanWindow,
 };
 use crate::schema::SchemaView;
 use crate::show::{result_chunk, string_column};
@@ -60,6 +62,10 @@ pub fn explain(
             "read: {} rows, {} bytes",
             context.scan_budget.rows(),
             context.scan_budget.bytes()
+        ));
+        lines.push(format!(
+            "summarized_rows: {}",
+            context.scan_budget.summarized_rows()
         ));
         lines.push(format!(
             "result: {rows} rows in {series} series, planned in {planning_time:.1?}, total time {:.1?}",
@@ -179,6 +185,9 @@ impl RecordedScan {
                     "sources: {} files ({} bytes), {} memtable runs, about {} rows, {} merge windows",
                     plan.files, plan.file_bytes, plan.runs, plan.rows, plan.merge_windows
                 ));
+                if plan.files > 0 && matches!(scan.output, ScanOutput::Aggregates { .. }) {
+                    line(describe_summaries(plan));
+                }
             }
         }
         if analyze {
@@ -192,6 +201,23 @@ impl RecordedScan {
         }
         lines
     }
+}
+
+/// Tells how many files have a summary of each block length, whether or not the scan uses it.
+fn describe_summaries(plan: &ScanPlan) -> String {
+    let mut files_by_length = BTreeMap::<i64, u64>::new();
+    for block_ns in &plan.summary_blocks_ns {
+        *files_by_length.entry(*block_ns).or_default() += 1;
+    }
+    let describe = |(block_ns, files)| {
+        format!(
+            "{files} files with blocks of {}, ",
+            format_duration(block_ns)
+        )
+    };
+    let with_summary: String = files_by_length.into_iter().map(describe).collect();
+    let without = plan.files - plan.summary_blocks_ns.len() as u64;
+    format!("summaries: {with_summary}{without} files without")
 }
 
 fn describe_output(output: &ScanOutput) -> String {
@@ -230,7 +256,12 @@ fn describe_output(output: &ScanOutput) -> String {
                 .collect::<Vec<_>>()
                 .join(", ");
             if let Some(window) = window {
-                let every = format_duration(window.every);
+                let every = match window {
+                    ScanWindow::Calendar(buckets) if buckets.months > 0 => {
+                        format!("{}mo", buckets.months)
+                    }
+                    _ => format_duration(window.every()),
+                };
                 let _infallible = write!(text, " per {every}");
             }
             text

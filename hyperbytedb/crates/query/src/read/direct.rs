@@ -16,6 +16,7 @@ mod ranges;
 mod rows;
 mod slots;
 mod statistics;
+mod summaries;
 mod table_scan;
 mod top_n;
 mod units;
@@ -116,9 +117,13 @@ impl ScanReader for DirectReader {
             executor: "direct",
             reason: match scan.output {
                 ScanOutput::Rows { .. } => "raw points are read in storage order",
+                ScanOutput::Aggregates { .. } if !units.summaries.is_empty() => {
+                    "summaries replace rows where possible"
+                }
                 ScanOutput::Aggregates { .. } => "sorted rows are aggregated in place",
             },
             rows: units.rows,
+            summary_blocks_ns: units.view.summary_block_lengths().collect(),
             ..base_plan(&units.view)
         }))
     }

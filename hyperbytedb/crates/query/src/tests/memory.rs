@@ -13,8 +13,8 @@ use crate::expression::Expression;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::scan::{
-    AggregateCall, AggregateFunction, BatchStream, BucketInterval, FieldType, Scan, ScanOutput,
-    ScanPlan, ScanReader, TableName, TimeBounds,
+    AggregateCall, AggregateFunction, BatchStream, FieldType, Scan, ScanOutput, ScanPlan,
+    ScanReader, ScanWindow, TableName, TimeBounds,
 };
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
@@ -158,10 +158,6 @@ fn shard_start(time: i64, duration: i64) -> i64 {
 }
 
 impl SchemaView for MemoryDatabase {
-    fn total_series(&self) -> u64 {
-        0
-    }
-
     fn databases(&self) -> Vec<String> {
         self.databases.keys().cloned().collect()
     }
@@ -500,12 +496,13 @@ impl ResultBuilder {
         &mut self,
         key: &[String],
         group: &[&Row],
-        window: Option<BucketInterval>,
+        window: Option<ScanWindow>,
         calls: &[AggregateCall],
         scan: &Scan,
     ) {
         let start = |time: i64| match window {
-            Some(w) => time - (time - w.offset).rem_euclid(w.every),
+            Some(ScanWindow::Fixed(w)) => time - (time - w.offset).rem_euclid(w.every),
+            Some(ScanWindow::Calendar(buckets)) => buckets.window(time).0,
             None => scan.time.min,
         };
         let mut buckets: BTreeMap<i64, Vec<&Row>> = BTreeMap::new();

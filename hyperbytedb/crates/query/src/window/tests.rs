@@ -97,10 +97,9 @@ fn boundaries_do_not_move_when_clocks_change_by_whole_buckets() {
             min: MARCH_25,
             max: MARCH_25 + 20 * DAY,
         };
-        let window = buckets
-            .as_scan_window()
-            .flatten()
-            .expect("the clock change does not shift any bucket");
+        let Some(ScanWindow::Fixed(window)) = buckets.scan_window() else {
+            panic!("the clock change does not shift any bucket");
+        };
         for minutes in 0..14 * 24 * 60 {
             let time = MARCH_25 + minutes * MINUTE;
             let elapsed = (time - window.offset).rem_euclid(window.every);
@@ -247,7 +246,7 @@ proptest! {
     ) {
         let mut buckets = buckets(every, offset, zone, true);
         buckets.time = TimeBounds { min: time, max: time + range };
-        if let Some(Some(window)) = buckets.as_scan_window() {
+        if let Some(ScanWindow::Fixed(window)) = buckets.scan_window() {
             for time in [time, time + range / 3, time + range] {
                 let elapsed = (time - window.offset).rem_euclid(window.every);
                 prop_assert_eq!(buckets.label(time), time - elapsed);

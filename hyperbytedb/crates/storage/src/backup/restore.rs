@@ -71,7 +71,8 @@ pub fn restore_from(
         let files: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
         store.write_eviction_markers(&files)?;
     }
-    let data = DataFiles::new(store, 0, 0).with_remote(remote)?;
+    let data = DataFiles::new(store, 0, 0).with_remote(remote);
+    data.set_evicted(data.store().evicted_files()?)?;
     let mut transaction = CatalogTransaction::default();
     for table in &manifest.tables {
         transaction.put_table(

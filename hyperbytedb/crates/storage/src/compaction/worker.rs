@@ -167,6 +167,7 @@ fn compact_once(
     match &result {
         Ok(stats) => {
             state.compaction.record_success(&table.stored_name);
+            state.summaries.signal.notify();
             state.background_counters.record_compaction(
                 job.kind.name(),
                 state.elapsed_since(started),

@@ -1,16 +1,22 @@
 //! Evicts local copies of files that are mirrored in S3.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::catalog::file::FileEntry;
 use crate::engine::Engine;
 use crate::error::Result;
-use crate::files::FileHandle;
+use crate::files::{FileHandle, SummaryStatus};
+use crate::summarize::summarize;
 use crate::table::Table;
+
+/// How long one eviction writes summaries. Uploads and shutdown wait for it, so the remaining files wait for the next.
+const SUMMARY_TIME: Duration = Duration::from_secs(3);
 
 impl Engine {
     /// Removes local copies of files that are mirrored in S3, oldest points first, until the remaining copies take at
-    /// most `max_bytes` bytes. Files that are being read are kept. Returns the size of the remaining copies in bytes.
+    /// most `max_bytes` bytes. Files that are being read are kept, and so are those for whose summary there is no
+    /// time. Returns the size of the remaining copies in bytes.
     ///
     /// # Errors
     /// When a file cannot be removed.
@@ -20,6 +26,9 @@ impl Engine {
         is_mirrored: &dyn Fn(&FileEntry) -> bool,
     ) -> Result<u64> {
         let data = &self.state.data_files;
+        // Waiting for it under a table's lock would stall writes.
+        data.store().await_sweep();
+        let started = self.state.monotonic.now();
         let mut local_files: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
         for table in self.state.tables() {
             let files = table.read().files.clone().into_iter();
@@ -36,6 +45,16 @@ impl Engine {
             let is_unused = || Arc::strong_count(&file) == 2;
             if !is_unused() {
                 continue;
+            }
+            // Summarizing the file later would mean downloading it.
+            if self.state.summaries.status(&file).is_pending() {
+                if self.state.elapsed_since(started) > SUMMARY_TIME {
+                    continue;
+                }
+                if summarize(&self.state, &file).is_err() {
+                    // A retry would download the file, so it must wait until a query asks for it.
+                    file.set_summary(SummaryStatus::Missing);
+                }
             }
             data.store().write_eviction_markers(&[&file.path])?;
             let inner = table.write();

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::catalog::CatalogTransaction;
 use crate::engine::{COMMIT_QUEUE_CAPACITY, Engine};
 use crate::error::Result;
+use crate::files::SummaryStatus;
 use crate::metrics::BackgroundStats;
 use crate::parquet::page_cache::PageCacheStatus;
 use crate::state::EnginePositions;
@@ -60,6 +61,9 @@ pub struct ContentStats {
     pub max_series_per_database: u64,
     pub files: u64,
     pub file_bytes: u64,
+    pub summary_bytes: u64,
+    /// Files that may still get a summary.
+    pub summary_pending_files: u64,
     pub tombstones: u64,
     /// Files that may contain deleted points, which compaction will remove.
     pub tombstone_files: u64,
@@ -110,7 +114,7 @@ impl Engine {
             cached_footers,
             footer_bytes,
             footer_bytes_max: state.config.footer_cache_bytes,
-            page_cache: state.data_files.page_cache_status(),
+            page_cache: state.data_files.page_cache().status(),
             series_max: state.config.series_max,
             content_stats: self.content_stats(),
         }
@@ -153,6 +157,16 @@ impl Engine {
                 .or_default() += series;
             contents.files += inner.files.len() as u64;
             contents.file_bytes += inner.files.iter().map(|file| file.bytes).sum::<u64>();
+            for file in inner
+                .files
+                .iter()
+                .filter(|file| self.state.summaries.is_eligible(file))
+            {
+                match file.summary() {
+                    SummaryStatus::Ready { bytes, .. } => contents.summary_bytes += bytes,
+                    status => contents.summary_pending_files += u64::from(status.is_pending()),
+                }
+            }
             for file in inner.files.iter().filter(|file| inner.has_deletes_in(file)) {
                 contents.tombstone_files += 1;
                 contents.tombstone_file_bytes += file.bytes;

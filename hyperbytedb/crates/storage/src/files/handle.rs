@@ -4,8 +4,10 @@ use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crossbeam_channel::Sender;
+use parking_lot::Mutex;
 
 use crate::catalog::file::FileEntry;
+use crate::files::SummaryStatus;
 
 /// The queue of files that are no longer needed. Sending never blocks, since files are released under locks and by
 /// readers. The queue holds at most as many entries as there were files.
@@ -30,6 +32,7 @@ pub struct FileHandle {
     deleted_since: AtomicU64,
     /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the engine started.
     flushed_ms: AtomicU64,
+    summary: Mutex<SummaryStatus>,
     purge_queue: PurgeQueue,
 }
 
@@ -42,6 +45,7 @@ impl FileHandle {
             obsolete: AtomicBool::new(false),
             deleted_since: AtomicU64::new(u64::MAX),
             flushed_ms: AtomicU64::new(0),
+            summary: Mutex::new(SummaryStatus::Unknown),
             purge_queue,
         }
     }
@@ -81,6 +85,28 @@ impl FileHandle {
         self.flushed_ms.store(millis, Ordering::Relaxed);
     }
 
+    pub(crate) fn summary(&self) -> SummaryStatus {
+        *self.summary.lock()
+    }
+
+    pub(crate) fn set_summary(&self, status: SummaryStatus) {
+        *self.summary.lock() = status;
+    }
+
+    /// Changes the status of the summary if it is still `from`. Returns false if it is not.
+    pub(crate) fn update_summary(&self, from: SummaryStatus, to: SummaryStatus) -> bool {
+        let mut status = self.summary.lock();
+        let is_unchanged = *status == from;
+        if is_unchanged {
+            *status = to;
+        }
+        is_unchanged
+    }
+
+    pub(crate) fn is_obsolete(&self) -> bool {
+        self.obsolete.load(Ordering::Acquire)
+    }
+
     /// Marks the file as no longer in the catalog, so that it is removed after its last handle is dropped.
     pub fn mark_obsolete(&self) {
         self.obsolete.store(true, Ordering::Release);
@@ -97,7 +123,7 @@ impl Deref for FileHandle {
 
 impl Drop for FileHandle {
     fn drop(&mut self) {
-        if self.obsolete.load(Ordering::Acquire) {
+        if self.is_obsolete() {
             // Sending fails only if the engine has stopped. The next start removes the file, since the catalog lists
             // it as garbage.
             let _stopped = self

@@ -1,7 +1,7 @@
 //! Runs the work of a long-lived thread on a short-lived one.
 //!
 //! The allocator keeps a reserve for each thread, and what other threads free of that thread's memory, until the thread
-//! allocates again or ends. An idle worker would hold 10 to 20 MiB for good.
+//! allocates again or ends. An idle worker would hold 10 to 20 MiB indefinitely.
 
 use std::panic::resume_unwind;
 

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 
 use super::corrupt_files::CorruptFiles;
 use super::footer::{Footer, FooterCache, corruption_error};
-use super::page_cache::PageCacheStatus;
+use super::page_cache::PageCache;
 use super::read::{self, ReadMode, RowRange};
 use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
@@ -45,20 +45,31 @@ impl DataFiles {
         }
     }
 
-    /// Sets the remote storage from which evicted files are read.
+    /// Sets the remote storage from which evicted files are read. [`DataFiles::set_evicted`] says which those are.
+    #[must_use]
+    pub fn with_remote(mut self, remote: Option<Arc<dyn RemoteStore>>) -> Self {
+        self.remote = remote;
+        self
+    }
+
+    /// Sets the paths of the files that are only in the remote storage. Call it before any file is read.
     ///
     /// # Errors
-    /// When there are evicted files but `remote` is `None`, or the directory cannot be read.
-    pub fn with_remote(mut self, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self> {
-        let evicted = self.store.evicted_files()?;
-        if remote.is_none() && !evicted.is_empty() {
+    /// When there are evicted files but no remote storage.
+    pub fn set_evicted(&self, evicted: HashSet<String>) -> Result<()> {
+        if self.remote.is_none() && !evicted.is_empty() {
             return Err(StorageError::EvictedFiles {
                 files: evicted.len(),
             });
         }
-        self.remote = remote;
         *self.evicted.write() = evicted;
-        Ok(self)
+        Ok(())
+    }
+
+    /// Returns true if the footer of a file need not be read and parsed.
+    #[must_use]
+    pub fn has_cached_footer(&self, file: &FileEntry) -> bool {
+        self.footers.contains(&file.path)
     }
 
     /// Returns true if a file has to be fetched before it is read.
@@ -291,7 +302,13 @@ impl DataFiles {
     }
 
     #[must_use]
-    pub fn page_cache_status(&self) -> PageCacheStatus {
-        self.footers.page_cache().status()
+    pub fn page_cache(&self) -> &PageCache {
+        self.footers.page_cache()
+    }
+
+    /// A new id for entries in the page cache.
+    #[must_use]
+    pub fn allocate_cache_id(&self) -> u64 {
+        self.footers.allocate_cache_id()
     }
 }

@@ -13,6 +13,7 @@ use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
 use super::chunk_reader::FileChunkReader;
 use super::dictionary_cache::DictionaryCache;
+use super::file_series::FileSeries;
 use super::intervals::RegularIntervals;
 use super::page_cache::PageCache;
 use super::series_ranges::{self, SeriesList, SeriesReader, SeriesSpan};
@@ -28,10 +29,7 @@ pub struct Footer {
     /// The indices of the columns, sorted by their names.
     leaves_by_name: Vec<usize>,
     /// Empty if the footer is read only once: see [`Footer::series_reader`].
-    series: SeriesList,
-    /// Whether the series are in the order of their keys.
-    sorted: bool,
-    series_ids: Mutex<Option<Arc<FileSeriesIds>>>,
+    series: FileSeries,
     /// The pages of the column `time`, over all row groups.
     pub pages: Vec<TimePage>,
     pub intervals: RegularIntervals,
@@ -43,19 +41,6 @@ pub struct Footer {
     /// The approximate size in memory in bytes.
     bytes: usize,
 }
-
-/// The series ids of a file, valid until the index changes them.
-struct FileSeriesIds {
-    /// [`NO_SERIES`] for series that are missing in the index.
-    ids: Vec<SeriesId>,
-    /// The state of the index when `ids` was computed. `drop_count` is its number of dropped series. `issued_ids` is
-    /// its number of issued ids, and is set only if one of the file's series was missing from the index.
-    drop_count: u64,
-    issued_ids: Option<usize>,
-}
-
-/// Higher than any series id.
-const NO_SERIES: SeriesId = SeriesId::MAX;
 
 impl Footer {
     /// Reads the series of the file one by one; `None` if their list is corrupt.
@@ -82,7 +67,7 @@ impl Footer {
     /// Returns true if the series are sorted by key. Only files from older releases are unsorted.
     #[must_use]
     pub fn is_sorted(&self) -> bool {
-        self.sorted
+        self.series.is_sorted()
     }
 
     /// Estimates the in-memory size of a row in bytes, based on the row group with the largest rows.
@@ -125,47 +110,8 @@ impl Footer {
         selection: Option<&SeriesSet>,
         visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {
-        match selection {
-            Some(selection) if self.sorted && selection.len() < self.series.count() as u64 / 32 => {
-                let locate = |id| Some((self.series.find(index.key(id))?, id));
-                let live = selection.iter().filter(|id| index.is_live(*id));
-                let mut positions: Vec<(usize, SeriesId)> = live.filter_map(locate).collect();
-                positions.sort_unstable();
-                for (position, id) in positions {
-                    visit(self.series.span(position), id);
-                }
-            }
-            selection => {
-                let series_ids = self.series_ids(index);
-                for (position, id) in series_ids.ids.iter().enumerate() {
-                    if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id))
-                    {
-                        visit(self.series.span(position), *id);
-                    }
-                }
-            }
-        }
-    }
-
-    fn series_ids(&self, index: &SeriesIndex) -> Arc<FileSeriesIds> {
-        if let Some(series_ids) = &*self.series_ids.lock()
-            && series_ids.drop_count == index.drop_count()
-            && series_ids
-                .issued_ids
-                .is_none_or(|count| count == index.issued_ids())
-        {
-            return series_ids.clone();
-        }
-        let find = |position| index.find(self.series.key(position)).unwrap_or(NO_SERIES);
-        let ids: Vec<SeriesId> = (0..self.series.count()).map(find).collect();
-        let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
-        let series_ids = Arc::new(FileSeriesIds {
-            ids,
-            drop_count: index.drop_count(),
-            issued_ids,
-        });
-        *self.series_ids.lock() = Some(series_ids.clone());
-        series_ids
+        let visit_position = |position, id| visit(self.series.span(position), id);
+        self.series.visit(index, selection, visit_position);
     }
 }
 
@@ -208,6 +154,12 @@ impl FooterCache {
     #[must_use]
     pub fn page_cache(&self) -> &PageCache {
         &self.page_cache
+    }
+
+    /// A new id for entries in the page cache.
+    #[must_use]
+    pub fn allocate_cache_id(&self) -> u64 {
+        self.dictionaries.allocate_file_id()
     }
 
     fn read(&self, local_path: &Path, open: &OpenFileFn<'_>, with_series: bool) -> Result<Footer> {
@@ -264,6 +216,12 @@ impl FooterCache {
         let entries = self.footers.lock().len();
         let bytes = self.bytes.load(Ordering::Relaxed) + self.dictionaries.bytes();
         (entries, bytes)
+    }
+
+    /// Returns true if the footer of a file is in the cache.
+    #[must_use]
+    pub fn contains(&self, path: &str) -> bool {
+        self.footers.lock().contains(path)
     }
 
     /// Removes the footer of a file from the cache.
@@ -336,19 +294,16 @@ fn read_footer(
     let leaves = metadata.parquet_schema().columns();
     let mut leaves_by_name: Vec<usize> = (0..leaves.len()).collect();
     leaves_by_name.sort_by_key(|leaf| leaves[*leaf].name());
+    let series = FileSeries::new(series, sorted);
     let bytes = metadata.metadata().memory_size()
         + size_of_val(leaves_by_name.as_slice())
         + series.bytes()
         + intervals.bytes()
-        + pages.len() * size_of::<TimePage>()
-        // The ids of the series, which are looked up by the first read.
-        + series.count() * size_of::<SeriesId>();
+        + pages.len() * size_of::<TimePage>();
     Ok(Footer {
         metadata,
         leaves_by_name,
         series,
-        sorted,
-        series_ids: Mutex::new(None),
         pages,
         intervals,
         cache_id: dictionaries.allocate_file_id(),

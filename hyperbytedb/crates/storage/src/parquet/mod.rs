@@ -14,6 +14,7 @@ mod corrupt_files;
 pub mod delta;
 pub mod dictionary_cache;
 pub mod encoding;
+pub mod file_series;
 pub mod footer;
 pub mod intervals;
 pub mod numeric_reader;

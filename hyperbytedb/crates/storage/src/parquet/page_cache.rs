@@ -84,7 +84,13 @@ impl PageCache {
 
     pub fn insert(&self, key: PageCacheKey, values: &[i64]) {
         if self.is_enabled() {
-            self.pages.insert(key, Arc::new(PackedNumbers::new(values)));
+            self.insert_packed(key, Arc::new(PackedNumbers::new(values)));
+        }
+    }
+
+    pub fn insert_packed(&self, key: PageCacheKey, values: Arc<PackedNumbers>) {
+        if self.is_enabled() {
+            self.pages.insert(key, values);
         }
     }
 

@@ -37,6 +37,8 @@ pub enum ReadMode {
     WithVersions,
     /// Reads values and their versions, and bypasses the page cache. Used by background work.
     Uncached,
+    /// Reads values only, and bypasses the page cache.
+    UncachedValues,
 }
 
 /// Rows of one series to read.
@@ -151,8 +153,9 @@ pub fn read_rows(
         file,
         footer,
         buffers: &mut buffers,
-        use_cache: mode != ReadMode::Uncached,
-        with_versions: mode != ReadMode::ValuesOnly && entry.has_versions,
+        use_cache: matches!(mode, ReadMode::ValuesOnly | ReadMode::WithVersions),
+        with_versions: matches!(mode, ReadMode::WithVersions | ReadMode::Uncached)
+            && entry.has_versions,
     };
     let rows = reader.read_rows(entry, columns, ranges, time);
     buffers.release();

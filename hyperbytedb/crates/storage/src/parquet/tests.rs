@@ -392,7 +392,9 @@ fn failed_remote_read_is_not_corruption() {
             file: std::fs::read(data.local_path(&entry)).unwrap(),
             requests_until_failure: AtomicUsize::new(failing_request),
         };
-        let data = data.with_remote(Some(Arc::new(remote))).unwrap();
+        let data = data.with_remote(Some(Arc::new(remote)));
+        let evicted = data.store().evicted_files().unwrap();
+        data.set_evicted(evicted).unwrap();
         data.evict(&entry).unwrap();
         let result = data.footer(&entry).and_then(|footer| {
             let time = TimeSpan::ALL;

@@ -23,6 +23,7 @@ use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::retyped::MultiTypeFields;
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::tag_index::SeriesSet;
+use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
 use crate::time_span::TimeSpan;
@@ -53,10 +54,16 @@ pub struct ReadView {
     selection: Option<SeriesSet>,
     pub(crate) keep_empty_rows: bool,
     pub(crate) data_files: Arc<DataFiles>,
+    pub(crate) summaries: Arc<SummaryStore>,
 }
 
 impl ReadView {
-    pub(crate) fn new(table: Arc<Table>, time: TimeSpan, data_files: Arc<DataFiles>) -> Self {
+    pub(crate) fn new(
+        table: Arc<Table>,
+        time: TimeSpan,
+        data_files: Arc<DataFiles>,
+        summaries: Arc<SummaryStore>,
+    ) -> Self {
         let inner = table.read();
         let files: Vec<Arc<FileHandle>> = inner
             .files
@@ -87,6 +94,7 @@ impl ReadView {
             overlaps: Vec::new(),
             windows: Vec::new(),
             data_files,
+            summaries,
             table: table.clone(),
         };
         drop(inner);
@@ -310,12 +318,28 @@ impl ReadView {
     /// Returns a copy of the view restricted to `time`.
     #[must_use]
     pub fn within(&self, time: TimeSpan) -> ReadView {
-        let mut view = self.clone();
         let time = self.time.intersect(time);
         let is_needed = |source: TimeSpan| !source.intersect(time).is_empty();
-        view.time = time;
-        view.files.retain(|file| is_needed(file.time_span()));
-        view.runs.retain(|run| is_needed(run.time_span()));
+        let files = self.files.iter().filter(|file| is_needed(file.time_span()));
+        let runs = self.runs.iter().filter(|run| is_needed(run.time_span()));
+        // Not a clone, which would touch every file for each of many short ranges.
+        let mut view = Self {
+            table: self.table.clone(),
+            columns: self.columns.clone(),
+            columns_by_name: self.columns_by_name.clone(),
+            dropped_columns: self.dropped_columns.clone(),
+            multi_type_fields: self.multi_type_fields.clone(),
+            time,
+            files: files.cloned().collect(),
+            runs: runs.cloned().collect(),
+            windows: Vec::new(),
+            overlaps: Vec::new(),
+            tombstones: self.tombstones.clone(),
+            selection: self.selection.clone(),
+            keep_empty_rows: self.keep_empty_rows,
+            data_files: self.data_files.clone(),
+            summaries: self.summaries.clone(),
+        };
         view.overlaps = source_overlaps(&view.files, &view.runs, time);
         view.windows = view.find_windows();
         view
@@ -433,22 +457,7 @@ impl ReadView {
     /// The times of the view that are in none of its windows.
     #[must_use]
     pub fn unmerged_ranges(&self) -> Vec<TimeSpan> {
-        let mut outside = Vec::with_capacity(self.windows.len() + 1);
-        let mut from = Some(self.time.first);
-        for window in &self.windows {
-            if let Some(from) = from
-                && from < window.first
-            {
-                outside.push(TimeSpan::new(from, window.first - 1));
-            }
-            from = window.last.checked_add(1);
-        }
-        if let Some(from) = from
-            && from <= self.time.last
-        {
-            outside.push(TimeSpan::new(from, self.time.last));
-        }
-        outside
+        self.time.subtract(&self.windows)
     }
 
     /// The approximate number of rows that are merged for a slice.

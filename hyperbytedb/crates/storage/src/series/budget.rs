@@ -1,6 +1,6 @@
 //! Limits the work of searches in the series index.
 //!
-//! The cost of a search says little about the size of the index: the first hundred of a million tag values take
+//! The size of the index says little about the cost of a search: the first hundred of a million tag values take
 //! microseconds. Searches therefore count their steps, so that a caller who must not be delayed can try any of them.
 //! One step takes about 20 ns.
 
@@ -70,7 +70,7 @@ impl IndexBudget {
         is_allowed
     }
 
-    /// Returns true if a search was refused its steps.
+    /// Returns true if a search ran out of steps.
     #[inline]
     #[must_use]
     pub fn is_exhausted(&self) -> bool {

@@ -8,7 +8,7 @@
 //! and the caller tests the sample without holding the table lock. Samples grow from round to round. The highest ids
 //! are sampled first: dashboards ask about recent time, and series created since the last start have the highest ids.
 //!
-//! A key or value that has no witness is ruled out only after all its series have failed. Samples are dearer per series
+//! A key or value that has no witness is ruled out only after all its series have failed. Samples are costlier per series
 //! than one test of all candidates, so the search gives up before it costs as much as that.
 
 use crate::series::budget::{IndexBudget, OverlapTest, VALUE_STEPS};
@@ -17,7 +17,7 @@ use crate::series::{SeriesId, SeriesIndex};
 
 /// The factor by which samples grow in each round.
 const SAMPLE_GROWTH: usize = 4;
-/// The steps that the search reckons with for the test of one sampled series.
+/// The estimated steps to test one sampled series.
 const SAMPLE_STEPS: u64 = 128;
 /// The steps that the search may take for each candidate, if the table has many more series than candidates.
 const MAX_STEPS_PER_CANDIDATE: u64 = 16;

@@ -289,23 +289,29 @@ impl TableInner {
     /// The columns that may have a value in a time range (both ends included).
     #[must_use]
     pub fn columns_within(&self, time_range: TimeSpan) -> Vec<&ColumnDef> {
-        let files = self.files.iter().filter(|file| file.has_rows(time_range));
-        let mut in_files: HashSet<&str> = HashSet::new();
-        for file in files {
-            let columns = file.columns.iter().filter(|column| {
-                file.column_spans_overlap(&column.physical, time_range)
+        let live = (0..).zip(&self.columns);
+        let live = live.filter(|(id, _)| !self.dropped_columns.contains(id));
+        let names = live.clone().map(|(_, column)| column.physical.as_str());
+        let mut not_in_files: HashSet<&str> = names.collect();
+        for file in self.files.iter().filter(|file| file.has_rows(time_range)) {
+            for column in &file.columns {
+                if file.column_spans_overlap(&column.physical, time_range)
                     && !self
                         .tombstones
                         .is_field_dropped(&column.name, file.versions())
-            });
-            in_files.extend(columns.map(|column| column.physical.as_str()));
+                {
+                    not_in_files.remove(column.physical.as_str());
+                }
+            }
+            // The first of a year's files usually has all columns.
+            if not_in_files.is_empty() {
+                break;
+            }
         }
-        let columns = (0..).zip(&self.columns);
-        let overlapping = columns.filter(|(id, column)| {
+        let overlapping = live.filter(|(id, column)| {
             let mut runs = self.memtable.runs().iter().chain(&self.frozen);
-            !self.dropped_columns.contains(id)
-                && (in_files.contains(column.physical.as_str())
-                    || runs.any(|run| run.has_values(*id, time_range)))
+            !not_in_files.contains(column.physical.as_str())
+                || runs.any(|run| run.has_values(*id, time_range))
         });
         overlapping.map(|(_, column)| column).collect()
     }

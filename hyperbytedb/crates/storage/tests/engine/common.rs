@@ -29,12 +29,15 @@ pub fn wait_until(description: &str, condition: impl Fn() -> bool) {
     }
 }
 
-/// All files below a directory.
+/// All files below a directory, except summaries, which appear in the background.
 pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
     // Empty directories may be removed meanwhile.
     for entry in std::fs::read_dir(directory).into_iter().flatten() {
         let path = entry.unwrap().path();
+        if path.ends_with(".summaries") {
+            continue;
+        }
         if path.is_dir() {
             files.extend(list_files_recursively(&path));
         } else {

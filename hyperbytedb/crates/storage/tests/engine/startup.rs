@@ -8,7 +8,10 @@ use storage::{
     StorageError, TimeSpan, Version,
 };
 
-use crate::common::{batch, block_on, delete, float, host_predicate, open, visible_values, write};
+use crate::common::{
+    batch, block_on, delete, float, host_predicate, list_files_recursively, open, visible_values,
+    wait_until, write,
+};
 
 fn write_point(engine: &Engine, host: &str, time: i64) {
     let fields = [("v", float(time as f64))];
@@ -112,4 +115,77 @@ fn cluster_member_keeps_versions_and_tombstones_when_started_standalone() {
         .content_stats
         .map(|contents| contents.tombstones);
     assert_eq!(tombstones, Some(1));
+}
+
+#[test]
+fn data_directory_with_only_summaries_counts_as_unmounted() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    write_point(&engine, "a", 1);
+    engine.flush().unwrap();
+    drop(engine);
+    let data = directory.path().join("data");
+    fs::remove_dir_all(&data).unwrap();
+    fs::create_dir_all(data.join(".summaries")).unwrap();
+    let config = EngineConfig::in_directory(directory.path());
+    let error = Engine::open(config).err().unwrap();
+    assert!(
+        matches!(error, StorageError::EmptyDataDirectory { .. }),
+        "{error}"
+    );
+}
+
+#[test]
+fn file_quarantined_at_startup_is_not_an_orphan() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), in_cluster(1));
+    write_point(&engine, "a", 1);
+    engine.flush().unwrap();
+    drop(engine);
+    let database_dir = directory.path().join("data/db");
+    let file = list_files_recursively(&database_dir).pop_first().unwrap();
+    fs::write(&file, "truncated").unwrap();
+    // Without the WAL to confirm the catalog, the sweep renames orphans, which fails for a file that is gone.
+    fs::remove_dir_all(directory.path().join("wal")).unwrap();
+    let engine = open(directory.path(), in_cluster(1));
+    assert!(engine.is_syncing());
+    assert_eq!(engine.status().orphaned_files, 0);
+    assert_eq!(
+        list_files_recursively(&database_dir),
+        [file.with_extension("parquet.damaged")].into()
+    );
+}
+
+#[test]
+fn deferred_sweep_removes_orphans_but_not_new_files_with_their_ids() {
+    /// Enough for the sweep to be deferred.
+    const FILES: usize = 500;
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    let fields = [("v", float(1.0))];
+    let mut points = batch("m0", &[("a", 1, &fields)]);
+    for number in 1..FILES {
+        let other = batch(&format!("m{number}"), &[("a", 1, &fields)]);
+        points.tables.extend(other.tables);
+    }
+    write(&engine, points);
+    engine.flush().unwrap();
+    drop(engine);
+    let policy_dir = directory.path().join("data/db/autogen");
+    for (measurement, id) in [("m", FILES + 1), ("gone", FILES + 2)] {
+        let day = policy_dir.join(measurement).join("1970-01-01");
+        fs::create_dir_all(&day).unwrap();
+        fs::write(day.join(format!("{id:012}.parquet")), "orphan").unwrap();
+    }
+    let engine = open(directory.path(), |_| {});
+    write_point(&engine, "a", 1);
+    engine.flush().unwrap();
+    wait_until("the orphans are removed", || {
+        !policy_dir.join("gone").exists()
+    });
+    drop(engine);
+    assert_eq!(list_files_recursively(&policy_dir).len(), FILES + 1);
+    let engine = open(directory.path(), |_| {});
+    assert_eq!(engine.corrupt_files(), None);
+    assert_eq!(visible_values(&engine, "m").len(), 1);
 }

@@ -10,6 +10,7 @@ use arrow_array::{
     StringArray,
 };
 use points::FieldType;
+use storage::BlockValues;
 use storage::simd::position_of_extreme;
 
 use super::statistics;
@@ -19,6 +20,21 @@ use crate::scan::{AggregateCall, AggregateFunction};
 pub trait Accumulator: Send {
     /// Adds the rows in `range` to a slot. Their `times` must be ascending.
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>);
+    /// Adds the summarized blocks in `range` to a slot. By default, each block counts as a row with its selected value.
+    fn update_blocks(
+        &mut self,
+        slot: usize,
+        blocks: &BlockValues,
+        starts: &[i64],
+        range: Range<usize>,
+    ) {
+        self.update(
+            slot,
+            &blocks.values,
+            blocks.times.as_deref().unwrap_or(starts),
+            range,
+        );
+    }
     /// Merges the state of another accumulator; its slot `i` becomes `slots[i]`.
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]);
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
@@ -116,6 +132,16 @@ impl Accumulator for CountAccumulator {
         *slot_mut(&mut self.0, slot) += count_non_null(values, &range) as i64;
     }
 
+    fn update_blocks(
+        &mut self,
+        slot: usize,
+        blocks: &BlockValues,
+        _starts: &[i64],
+        range: Range<usize>,
+    ) {
+        *slot_mut(&mut self.0, slot) += blocks.counts[range].iter().sum::<i64>();
+    }
+
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
         if let Some(other) = other.as_any().downcast_ref::<CountAccumulator>() {
             for (count, slot) in other.0.iter().zip(slots) {
@@ -190,9 +216,14 @@ impl<T: Addable> SumAccumulator<T> {
     }
 
     fn add_range(&mut self, slot: usize, values: &ArrayRef, range: Range<usize>) {
-        let Some(array) = values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
-            return;
-        };
+        if let Some((sum, count)) = Self::total(values, range) {
+            self.add(slot, sum, count);
+        }
+    }
+
+    /// The sum and the number of the values in `range`; `None` if all are null.
+    fn total(values: &ArrayRef, range: Range<usize>) -> Option<(T::Native, i64)> {
+        let array = values.as_any().downcast_ref::<PrimitiveArray<T>>()?;
         let (mut sum, mut count) = (T::Native::default(), 0);
         if array.null_count() == 0 {
             for value in &array.values()[range.clone()] {
@@ -207,9 +238,7 @@ impl<T: Addable> SumAccumulator<T> {
                 }
             }
         }
-        if count > 0 {
-            self.add(slot, sum, count);
-        }
+        (count > 0).then_some((sum, count))
     }
 
     fn merge_from(&mut self, other: &SumAccumulator<T>, slots: &[usize]) {
@@ -256,6 +285,18 @@ struct MeanAccumulator<T: Addable>(SumAccumulator<T>);
 impl<T: Addable> Accumulator for MeanAccumulator<T> {
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
         self.0.add_range(slot, values, range);
+    }
+
+    fn update_blocks(
+        &mut self,
+        slot: usize,
+        blocks: &BlockValues,
+        _starts: &[i64],
+        range: Range<usize>,
+    ) {
+        if let Some((sum, _)) = SumAccumulator::<T>::total(&blocks.values, range.clone()) {
+            self.0.add(slot, sum, blocks.counts[range].iter().sum());
+        }
     }
 
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {

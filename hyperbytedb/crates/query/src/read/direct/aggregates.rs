@@ -1,32 +1,27 @@
 //! Computes the aggregates of a scan by group and bucket.
 
-use std::ops::Range;
+mod tasks;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
-use storage::{Rows, SeriesId, TimeSpan, long_work};
+use storage::{SummaryCall, TimeSpan};
 
-use super::accumulate::{Accumulator, AccumulatorFactory, from_counts, new_accumulator};
-use super::counts::{self, KnownCounts};
+use self::tasks::{Task, list_tasks};
+use super::accumulate::{Accumulator, AccumulatorFactory, new_accumulator};
+use super::counts;
 use super::first_last;
-use super::groups::{NO_GROUP, SeriesGroups};
+use super::groups::SeriesGroups;
 use super::rows::check_memory;
 use super::slots::SlotTable;
-use super::units::{ScanUnit, ScanUnits, has_any_value, map_units};
+use super::summaries::summary_calls;
+use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::read::field::field_array;
-use crate::scan::{AggregateCall, BucketInterval, Scan};
-
-/// The approximate size of one call's state in a slot, in bytes.
-const SLOT_BYTES: usize = 40;
-
-/// The bytes charged to the scan budget for the series and time of each in-memory row.
-const ROW_BYTES: u64 = 12;
-const VALUE_BYTES: u64 = 8;
+use crate::scan::{AggregateCall, Scan, ScanWindow};
 
 /// The aggregates over a subset of the rows.
 struct PartialAggregate {
@@ -42,10 +37,13 @@ type PartialFactory<'a> = &'a (dyn Fn() -> PartialAggregate + Sync);
 /// The state shared by all units.
 struct AggregatePlan<'a> {
     scan: &'a Scan,
-    window: Option<BucketInterval>,
+    window: Option<ScanWindow>,
     calls: &'a [AggregateCall],
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
+    tasks: Vec<Task<'a>>,
+    /// Empty if the scan uses no summaries.
+    summary_calls: Vec<SummaryCall<'a>>,
     groups: SeriesGroups,
     row_count: u64,
     bounds: TimeSpan,
@@ -59,7 +57,7 @@ struct AggregatePlan<'a> {
 /// When a file is corrupt, or a limit of the query is reached.
 pub fn aggregate(
     scan: &Scan,
-    window: Option<BucketInterval>,
+    window: Option<ScanWindow>,
     calls: &[AggregateCall],
     units: &ScanUnits,
     context: &QueryContext,
@@ -74,6 +72,11 @@ pub fn aggregate(
         window,
         calls,
         fields: calls.iter().map(field_index).collect(),
+        tasks: list_tasks(units),
+        summary_calls: match units.summaries.as_slice() {
+            [] => Vec::new(),
+            _ => summary_calls(calls, &units.layout).unwrap_or_default(),
+        },
         groups: SeriesGroups::new(&units.view, &scan.dimensions),
         row_count: units.rows,
         bounds: time_bounds(units),
@@ -132,9 +135,9 @@ impl AggregatePlan<'_> {
     ) -> Result<PartialAggregate, QueryError> {
         let mut total = new_partial();
         if units.threads == 1 {
-            for unit in &units.list {
+            for task in &self.tasks {
                 context.check()?;
-                self.aggregate_unit(&mut total, unit, units, context)?;
+                self.run_task(&mut total, task, units, context)?;
                 check_memory(total.bytes(), context)?;
             }
             return Ok(total);
@@ -147,9 +150,9 @@ impl AggregatePlan<'_> {
             return self.run_unordered_pass(total, new_partial, units, context);
         }
         let used_bytes = AtomicUsize::new(0);
-        let partials = map_units(&units.list, units.threads, context, |unit| {
+        let partials = map_units(&self.tasks, units.threads, context, |task| {
             let mut partial = new_partial();
-            self.aggregate_unit(&mut partial, unit, units, context)?;
+            self.run_task(&mut partial, task, units, context)?;
             partial.slots.close();
             let bytes = partial.bytes();
             check_memory(
@@ -176,10 +179,10 @@ impl AggregatePlan<'_> {
     ) -> Result<PartialAggregate, QueryError> {
         let idle_partials = Mutex::new(vec![total]);
         let (memory_limit, threads) = (context.max_memory_bytes, units.threads.max(1));
-        map_units(&units.list, units.threads, context, |unit| {
+        map_units(&self.tasks, units.threads, context, |task| {
             let idle = idle_partials.lock().pop();
             let mut partial = idle.unwrap_or_else(new_partial);
-            self.aggregate_unit(&mut partial, unit, units, context)?;
+            self.run_task(&mut partial, task, units, context)?;
             if partial.bytes() > memory_limit / threads {
                 return Err(QueryError::MemoryLimit {
                     limit_bytes: memory_limit,
@@ -238,119 +241,6 @@ impl AggregatePlan<'_> {
             None => None,
         });
         Ok(times.collect())
-    }
-
-    /// Aggregates a unit, without copying or reading its rows if possible.
-    fn aggregate_unit(
-        &self,
-        partial: &mut PartialAggregate,
-        unit: &ScanUnit,
-        units: &ScanUnits,
-        context: &QueryContext,
-    ) -> Result<(), QueryError> {
-        if let Some(unit) = units.as_in_place_run(unit) {
-            let bytes = ROW_BYTES + VALUE_BYTES * units.layout.column_ids().len() as u64;
-            context.scan_budget.add(unit.rows, unit.rows * bytes);
-            return self.aggregate_rows(partial, &unit.run.rows, unit.by_series(), units, context);
-        }
-        if self.is_count_only
-            && let ScanUnit::File(file) = unit
-            && let Some(known_counts) = counts::count_file_part(units, file, &partial.fields)?
-        {
-            self.add_known_counts(partial, &known_counts);
-            return match known_counts.uncounted {
-                Some(rest) => {
-                    self.read_and_aggregate(partial, &ScanUnit::File(rest), units, context)
-                }
-                None => Ok(()),
-            };
-        }
-        self.read_and_aggregate(partial, unit, units, context)
-    }
-
-    fn read_and_aggregate(
-        &self,
-        partial: &mut PartialAggregate,
-        unit: &ScanUnit,
-        units: &ScanUnits,
-        context: &QueryContext,
-    ) -> Result<(), QueryError> {
-        for rows in units.read(unit, &context.scan_budget)? {
-            self.aggregate_rows(partial, &rows, rows.by_series(), units, context)?;
-        }
-        Ok(())
-    }
-
-    /// Adds the row counts from a file footer to the accumulators.
-    fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
-        let start = self.scan.time.min;
-        let (mut slots, mut rows) = (Vec::new(), Vec::new());
-        for (series, count) in &known_counts.series {
-            let group = self.groups.get(*series);
-            if group != NO_GROUP {
-                slots.push(partial.slots.slot(group, start));
-                rows.push(*count as i64);
-            }
-        }
-        for (accumulator, has_values) in partial
-            .accumulators
-            .iter_mut()
-            .zip(&known_counts.has_values)
-        {
-            if *has_values {
-                accumulator.merge(from_counts(rows.clone()).as_ref(), &slots);
-            }
-        }
-    }
-
-    fn aggregate_rows(
-        &self,
-        partial: &mut PartialAggregate,
-        rows: &Rows,
-        series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
-        units: &ScanUnits,
-        context: &QueryContext,
-    ) -> Result<(), QueryError> {
-        let arrays = field_arrays(&partial.fields, rows, units)?;
-        for (series, range) in series_ranges {
-            let group = self.groups.get(series);
-            long_work::yield_if_due();
-            if group != NO_GROUP {
-                self.aggregate_series(partial, group, rows, range, &arrays);
-                // After each series, because one batch can have enough of them to exceed a small limit many times over.
-                let slots = partial.slots.keys().len();
-                check_memory(slots * self.calls.len() * SLOT_BYTES, context)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Aggregates rows of one series, splitting them at bucket boundaries.
-    fn aggregate_series(
-        &self,
-        partial: &mut PartialAggregate,
-        group: u32,
-        rows: &Rows,
-        range: Range<usize>,
-        arrays: &[ArrayRef],
-    ) {
-        let mut from = range.start;
-        let (mut previous_end, mut bucket_len) = (None, 1);
-        while from < range.end {
-            let (start, last) = match previous_end {
-                Some(previous_end) => partial.slots.bucket_after(previous_end, rows.times[from]),
-                None => partial.slots.bucket(rows.times[from]),
-            };
-            previous_end = Some(last);
-            let rest = &rows.times[from..range.end];
-            bucket_len = count_bucket_rows(rest, last, bucket_len);
-            let to = from + bucket_len;
-            let slot = partial.slots.slot(group, start);
-            for (accumulator, array) in partial.accumulators.iter_mut().zip(arrays) {
-                accumulator.update(slot, array, &rows.times, from..to);
-            }
-            from = to;
-        }
     }
 
     fn merge(&self, total: &mut PartialAggregate, partial: &PartialAggregate) {
@@ -424,42 +314,6 @@ impl PartialAggregate {
     }
 }
 
-/// Returns the values of each of `fields`. Fields that the table lacks are null.
-fn field_arrays(
-    fields: &[Option<usize>],
-    rows: &Rows,
-    units: &ScanUnits,
-) -> Result<Vec<ArrayRef>, QueryError> {
-    let array = |field_index: &Option<usize>| match field_index {
-        Some(index) => field_array(&units.layout.fields[*index], rows),
-        None => Ok(arrow_array::new_null_array(
-            &arrow_schema::DataType::Null,
-            rows.len(),
-        )),
-    };
-    let arrays: Result<_, _> = fields.iter().map(array).collect();
-    arrays.map_err(|error| crate::expression::column::arrow_error(&error))
-}
-
-/// Counts how many of the ascending `times` are at most `last`. `guess` is tried first and must not be 0. The length of
-/// the previous bucket is a good guess, because all buckets of a regular series have the same number of rows.
-fn count_bucket_rows(times: &[i64], last: i64, guess: usize) -> usize {
-    if matches!(times.get(guess - 1..), Some([inside, outside, ..]) if *inside <= last && last < *outside)
-    {
-        return guess;
-    }
-    // Most buckets are either short or contain all remaining rows.
-    if times.last().is_some_and(|time| *time <= last) {
-        return times.len();
-    }
-    let mut upper = 1;
-    while upper < times.len() && times[upper] <= last {
-        upper *= 2;
-    }
-    let from = upper / 2;
-    from + times[from..upper.min(times.len())].partition_point(|time| *time <= last)
-}
-
 /// Builds a batch with placeholder column names. Consumers access the columns by position.
 pub fn batch_from_arrays(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryError> {
     let fields: Vec<Field> = arrays
@@ -469,22 +323,4 @@ pub fn batch_from_arrays(arrays: Vec<ArrayRef>) -> Result<RecordBatch, QueryErro
         .collect();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), arrays)
         .map_err(|error| crate::expression::column::arrow_error(&error))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::count_bucket_rows;
-
-    #[test]
-    fn count_bucket_rows_is_correct_for_any_guess() {
-        let times: Vec<i64> = (0..100).collect();
-        for last in 0..120 {
-            for guess in 1..120 {
-                assert_eq!(
-                    count_bucket_rows(&times, last, guess),
-                    (last as usize + 1).min(100)
-                );
-            }
-        }
-    }
 }

@@ -4,7 +4,7 @@
 use foldhash::{HashMap, HashMapExt};
 use storage::TimeSpan;
 
-use crate::scan::BucketInterval;
+use crate::scan::{BucketInterval, ScanWindow};
 
 /// A dense table of up to this many cells is always allowed, even if it stays mostly empty.
 const MAX_MOSTLY_EMPTY_CELLS: usize = 1 << 22;
@@ -14,7 +14,7 @@ const MAX_DENSE_CELLS: usize = 1 << 26;
 /// Assigns slot numbers to (group, bucket) pairs in the order in which they occur.
 #[derive(Clone)]
 pub struct SlotTable {
-    window: Option<BucketInterval>,
+    window: Option<ScanWindow>,
     /// The start of the first bucket.
     origin: i64,
     bucket_count: usize,
@@ -26,15 +26,11 @@ pub struct SlotTable {
     keys: Vec<(u32, i64)>,
 }
 
-/// The start of the bucket that contains a time.
-#[must_use]
-pub fn bucket_start(window: BucketInterval, time: i64) -> i64 {
-    if let Some(shifted) = time.checked_sub(window.offset) {
-        return time.saturating_sub(shifted.rem_euclid(window.every));
-    }
-    let shifted = i128::from(time) - i128::from(window.offset);
-    let start = time as i128 - shifted.rem_euclid(i128::from(window.every));
-    start.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
+/// The number of buckets between two starts. Rounds up, because the earliest possible bucket is cut short.
+fn bucket_number(window: BucketInterval, origin: i64, start: i64) -> u64 {
+    start
+        .abs_diff(origin)
+        .div_ceil(window.every.cast_unsigned())
 }
 
 impl SlotTable {
@@ -43,17 +39,19 @@ impl SlotTable {
     #[must_use]
     pub fn new(
         group_count: usize,
-        window: Option<BucketInterval>,
+        window: Option<ScanWindow>,
         rows: u64,
         bounds: TimeSpan,
         min_time: i64,
     ) -> Self {
         let (origin, bucket_count) = match window {
             None => (min_time, 1),
-            Some(window) => {
-                let origin = bucket_start(window, bounds.first);
-                let span = i128::from(bounds.last) - i128::from(origin);
-                let buckets = (span / i128::from(window.every) + 1).max(1);
+            // Buckets of different lengths have no cheap number, so they are hashed.
+            Some(ScanWindow::Calendar(_)) => (min_time, usize::MAX),
+            Some(ScanWindow::Fixed(window)) => {
+                let origin = window.bucket(bounds.first).0;
+                let last = bucket_number(window, origin, window.bucket(bounds.last).0);
+                let buckets = last.saturating_add(1);
                 (origin, usize::try_from(buckets).unwrap_or(usize::MAX))
             }
         };
@@ -74,12 +72,9 @@ impl SlotTable {
     /// The first and last timestamp of the bucket that contains a time.
     #[must_use]
     pub fn bucket(&self, time: i64) -> (i64, i64) {
-        match self.window {
+        match &self.window {
             None => (self.origin, i64::MAX),
-            Some(window) => {
-                let start = bucket_start(window, time);
-                (start, start.saturating_add(window.every - 1))
-            }
+            Some(window) => window.bucket(time),
         }
     }
 
@@ -87,8 +82,8 @@ impl SlotTable {
     /// `last` must be the last timestamp of an earlier bucket.
     #[must_use]
     pub fn bucket_after(&self, last: i64, time: i64) -> (i64, i64) {
-        match self.window {
-            Some(window) if time.saturating_sub(last) <= window.every => {
+        match &self.window {
+            Some(ScanWindow::Fixed(window)) if time.saturating_sub(last) <= window.every => {
                 (last + 1, last.saturating_add(window.every))
             }
             _ => self.bucket(time),
@@ -101,12 +96,10 @@ impl SlotTable {
         let slot = if self.dense.is_empty() {
             *self.sparse.entry((group, start)).or_insert(next_slot)
         } else {
-            let bucket = match self.window {
-                None => 0,
-                Some(window) => {
-                    // The distance between buckets may exceed an i64.
-                    let distance = start.wrapping_sub(self.origin).cast_unsigned();
-                    (distance / window.every.cast_unsigned()) as usize
+            let bucket = match &self.window {
+                None | Some(ScanWindow::Calendar(_)) => 0,
+                Some(ScanWindow::Fixed(window)) => {
+                    bucket_number(*window, self.origin, start) as usize
                 }
             };
             let cell = &mut self.dense[group as usize * self.bucket_count + bucket];
@@ -169,16 +162,16 @@ mod tests {
             every: 10,
             offset: 3,
         };
-        assert_eq!(bucket_start(window, 13), 13);
-        assert_eq!(bucket_start(window, 12), 3);
-        assert_eq!(bucket_start(window, -8), -17);
-        assert_eq!(bucket_start(window, -7), -7);
+        assert_eq!(window.bucket(13).0, 13);
+        assert_eq!(window.bucket(12).0, 3);
+        assert_eq!(window.bucket(-8).0, -17);
+        assert_eq!(window.bucket(-7).0, -7);
     }
 
     #[test]
     fn slots_cover_full_i64_time_range() {
         let every = 1 << 60;
-        let window = Some(BucketInterval { every, offset: 0 });
+        let window = Some(ScanWindow::Fixed(BucketInterval { every, offset: 0 }));
         let mut slots = SlotTable::new(2, window, 100, TimeSpan::ALL, 0);
         let times = [i64::MIN, 0, i64::MAX];
         let mut assigned = Vec::new();
@@ -192,11 +185,25 @@ mod tests {
     }
 
     #[test]
-    fn dense_and_sparse_tables_assign_same_slots() {
-        let window = Some(BucketInterval {
+    fn earliest_bucket_ends_where_the_next_one_starts() {
+        let window = ScanWindow::Fixed(BucketInterval {
             every: 10,
             offset: 0,
         });
+        let bounds = TimeSpan::new(i64::MIN, i64::MIN + 20);
+        let mut slots = SlotTable::new(1, Some(window), 100, bounds, 0);
+        assert_eq!(slots.bucket(i64::MIN + 2), (i64::MIN, i64::MIN + 7));
+        let assigned =
+            [2, 7, 8, 17, 18].map(|offset| slots.slot(0, window.bucket(i64::MIN + offset).0));
+        assert_eq!(assigned, [0, 0, 1, 1, 2]);
+    }
+
+    #[test]
+    fn dense_and_sparse_tables_assign_same_slots() {
+        let window = Some(ScanWindow::Fixed(BucketInterval {
+            every: 10,
+            offset: 0,
+        }));
         let mut dense = SlotTable::new(2, window, 0, TimeSpan::new(0, 99), 0);
         let mut sparse = SlotTable::new(2, window, 5, TimeSpan::new(0, i64::MAX), 0);
         for (group, time) in [(0, 5), (1, 5), (0, 17), (1, 9), (0, 3)] {

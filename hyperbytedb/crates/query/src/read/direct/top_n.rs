@@ -5,7 +5,6 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 
 use super::distribution::NumericValue;
-use super::slots::bucket_start;
 use crate::scan::{BucketInterval, TopN};
 
 /// The indices of rows that may be in the top or bottom N; `None` if the column is not numeric. The rows must be
@@ -44,7 +43,7 @@ fn bucket_run_lengths(series: &[u32], times: &[i64], window: Option<BucketInterv
         let (mut series_times, rest) = remaining.split_at(series_run.len());
         remaining = rest;
         while let (Some(window), [first, ..]) = (window, series_times) {
-            let last = bucket_start(window, *first).saturating_add(window.every - 1);
+            let last = window.bucket(*first).1;
             let length = series_times.partition_point(|time| *time <= last);
             lengths.push(length);
             series_times = &series_times[length..];

@@ -9,13 +9,14 @@ use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
     ColumnId, Engine, FilePart, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    StorageError, TimeSpan,
+    StorageError, SummaryPart, SummaryPlan, TimeSpan,
 };
 
 use super::counts;
 use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, SeriesEnd, required_end};
 use super::limit::LimitScan;
+use super::summaries;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::{
@@ -43,9 +44,14 @@ pub enum ScanUnit {
 pub struct ScanUnits {
     pub view: ReadView,
     pub layout: ColumnLayout,
-    /// Empty if only the first or last rows of each series are read. In that case units are created on demand.
+    /// Empty if the scan uses summaries. Also empty if only the first or last rows of each series are read, in which
+    /// case units are created on demand.
     pub list: Vec<ScanUnit>,
-    /// The approximate number of rows in all units.
+    /// The summaries that replace rows of an aggregate.
+    pub summaries: Vec<SummaryPart>,
+    /// If the scan uses summaries, the units of each time range that they do not cover.
+    pub gaps: Vec<ScanUnits>,
+    /// The approximate number of rows in all units. A summarized block counts as a row.
     pub rows: u64,
     /// The number of threads that read the units.
     pub threads: usize,
@@ -81,32 +87,82 @@ impl ScanUnits {
             }
             view.select(series);
         }
-        Self::from_view(view, scan, fully_filtered, max_threads, budget).map(Some)
+        let layout = ColumnLayout::new(scan, &view)?;
+        if fully_filtered
+            && required_end(&scan.output).is_none()
+            && let Some(plan) = summaries::plan(&view, &scan.output, &layout)
+        {
+            return Self::from_summaries((view, layout), plan, scan, max_threads, budget).map(Some);
+        }
+        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget).map(Some)
     }
 
-    /// As [`ScanUnits::open`], for a view whose series are already selected. `fully_filtered` is true if that selection
-    /// covers the scan's whole filter.
+    fn from_summaries(
+        (view, layout): (ReadView, ColumnLayout),
+        plan: SummaryPlan,
+        scan: &Scan,
+        max_threads: usize,
+        budget: &ScanBudget,
+    ) -> Result<Self, QueryError> {
+        let open_gap = |gap| {
+            Self::from_layout(
+                (view.within(gap), layout.clone()),
+                scan,
+                true,
+                max_threads,
+                budget,
+            )
+        };
+        let gaps: Vec<Self> = plan
+            .gaps
+            .into_iter()
+            .map(open_gap)
+            .collect::<Result<_, _>>()?;
+        let blocks: u64 = plan.parts.iter().map(|part| part.blocks).sum();
+        let rows = blocks + gaps.iter().map(|gap| gap.rows).sum::<u64>();
+        Ok(Self {
+            threads: thread_count(rows, &layout, max_threads),
+            view,
+            layout,
+            list: Vec::new(),
+            summaries: plan.parts,
+            gaps,
+            rows,
+            end: None,
+            limit_scan: None,
+            filter: None,
+        })
+    }
+
+    /// As [`ScanUnits::open`], but without summaries, for a view whose series are already selected. `fully_filtered` is
+    /// true if that selection covers the scan's whole filter.
     ///
     /// # Errors
     /// As [`ScanUnits::open`].
     pub fn from_view(
-        mut view: ReadView,
+        view: ReadView,
         scan: &Scan,
         fully_filtered: bool,
         max_threads: usize,
         budget: &ScanBudget,
     ) -> Result<Self, QueryError> {
         let layout = ColumnLayout::new(scan, &view)?;
+        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget)
+    }
+
+    fn from_layout(
+        (mut view, layout): (ReadView, ColumnLayout),
+        scan: &Scan,
+        fully_filtered: bool,
+        max_threads: usize,
+        budget: &ScanBudget,
+    ) -> Result<Self, QueryError> {
         let filter = match scan.filter.as_ref().filter(|_| !fully_filtered) {
             Some(filter) => Some(RowFilter::new(filter, &layout)?),
             None => None,
         };
         let end = required_end(&scan.output).filter(|_| filter.is_none());
-        let value_count = |rows: u64| rows * layout.fields.len().max(1) as u64;
-        let thread_count = |rows: u64| match value_count(rows) {
-            0..MIN_PARALLEL_VALUES => 1,
-            _ => max_threads,
-        };
+        let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
         let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
         if end.is_none() && limit_scan.is_none() {
             view.examine_overlaps(|rows| budget.check(rows / VALUES_PER_COST_UNIT))?;
@@ -135,6 +191,8 @@ impl ScanUnits {
             view,
             layout,
             list,
+            summaries: Vec::new(),
+            gaps: Vec::new(),
             rows,
             threads,
             end,
@@ -321,17 +379,24 @@ impl ScanUnits {
     }
 }
 
+fn thread_count(rows: u64, layout: &ColumnLayout, max_threads: usize) -> usize {
+    match rows * layout.fields.len().max(1) as u64 {
+        0..MIN_PARALLEL_VALUES => 1,
+        _ => max_threads,
+    }
+}
+
 /// Applies `work` to every unit on up to `threads` threads, and returns the results in the order of the units.
 ///
 /// # Errors
 /// Returns the first error of any unit. Also fails if the query is cancelled or times out.
-pub fn map_units<T: Send>(
-    units: &[ScanUnit],
+pub fn map_units<U: Sync, T: Send>(
+    units: &[U],
     threads: usize,
     context: &QueryContext,
-    work: impl Fn(&ScanUnit) -> Result<T, QueryError> + Sync,
+    work: impl Fn(&U) -> Result<T, QueryError> + Sync,
 ) -> Result<Vec<T>, QueryError> {
-    let run_unit = |unit: &ScanUnit| {
+    let run_unit = |unit: &U| {
         context.check()?;
         work(unit)
     };

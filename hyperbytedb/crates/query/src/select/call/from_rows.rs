@@ -13,7 +13,7 @@ use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::MemoryBudget;
 use crate::plan::SelectPlan;
-use crate::scan::TopN;
+use crate::scan::{ScanWindow, TopN};
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
 
 /// Computes leaf calls that share a time range and buckets, using a single scan.
@@ -81,7 +81,11 @@ fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
         field,
         count: n,
         bottom,
-        window: leaf.buckets.as_scan_window()?,
+        window: match leaf.buckets.scan_window() {
+            None => None,
+            Some(ScanWindow::Fixed(interval)) => Some(interval),
+            Some(ScanWindow::Calendar(_)) => return None,
+        },
     })
 }
 

@@ -16,13 +16,12 @@ use crate::expression::column_type;
 use crate::expression::value::Value;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput};
+use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, ScanWindow};
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
-/// Returns true if the reader can compute a leaf call. It cannot if a source is a subquery, if the values are cast
-/// after reading, or if a daylight saving change shifts the buckets. The statement must satisfy
-/// [`has_one_table_per_measurement`].
+/// Returns true if the reader can compute a leaf call. It cannot if a source is a subquery, or if the values are cast
+/// after reading. The statement must satisfy [`has_one_table_per_measurement`].
 pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
     let tables_only = select
         .sources
@@ -49,11 +48,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         }
         _ => false,
     };
-    tables_only
-        && is_field
-        && !select.sources.iter().any(needs_cast)
-        && is_supported
-        && leaf.buckets.as_scan_window().is_some()
+    tables_only && is_field && !select.sources.iter().any(needs_cast) && is_supported
 }
 
 /// Returns true if each measurement of a statement has only one table. A reader cannot combine several.
@@ -66,9 +61,10 @@ pub(super) fn has_one_table_per_measurement(select: &SelectPlan) -> bool {
 }
 
 /// Returns true if the pushed-down call may need much more memory than a row scan.
-fn retains_values(leaf: &LeafCall) -> bool {
+fn needs_more_memory(leaf: &LeafCall) -> bool {
     let functions = reader_functions(&leaf.function);
     matches!(leaf.function, ReduceFunction::Top { .. })
+        || matches!(leaf.buckets.scan_window(), Some(ScanWindow::Calendar(_)))
         || functions
             .iter()
             .any(|function| !function.has_constant_state())
@@ -177,7 +173,7 @@ pub(super) fn compute_groups<'a>(
             Ok(Some(groups)) => groups,
             Ok(None) => compute_from_rows(table),
             // The reader holds the values of all buckets at once. A scan of the rows needs less memory.
-            Err(QueryError::MemoryLimit { .. }) if leaves.iter().any(retains_values) => {
+            Err(QueryError::MemoryLimit { .. }) if leaves.iter().any(needs_more_memory) => {
                 compute_from_rows(table)
             }
             Err(error) => Box::new(std::iter::once(Err(error))),
@@ -213,7 +209,7 @@ fn push_down_table<'a>(
         dimensions: grouping.dimensions.clone(),
         descending: !grouping.ascending,
         output: ScanOutput::Aggregates {
-            window: first.buckets.as_scan_window().flatten(),
+            window: first.buckets.scan_window(),
             calls,
         },
     };

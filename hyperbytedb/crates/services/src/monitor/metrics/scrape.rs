@@ -41,6 +41,8 @@ pub(super) mod names {
     pub const CLOCK_SUSPECT: &str = "hyperbytedb_clock_doubted";
     pub const FILES: &str = "hyperbytedb_parquet_files";
     pub const FILE_BYTES: &str = "hyperbytedb_parquet_bytes";
+    pub const SUMMARY_BYTES: &str = "hyperbytedb_summary_bytes";
+    pub const SUMMARY_PENDING_FILES: &str = "hyperbytedb_summary_pending_files";
     pub const DATABASES: &str = "hyperbytedb_databases";
     pub const MEASUREMENTS: &str = "hyperbytedb_measurements";
     pub const SERIES: &str = "hyperbytedb_series";
@@ -265,6 +267,8 @@ fn update_data_metrics(contents: &ContentStats) {
     );
     set_gauge(names::FILES, contents.files);
     set_gauge(names::FILE_BYTES, contents.file_bytes);
+    set_gauge(names::SUMMARY_BYTES, contents.summary_bytes);
+    set_gauge(names::SUMMARY_PENDING_FILES, contents.summary_pending_files);
     set_gauge(names::TOMBSTONES, contents.tombstones);
     set_gauge(names::TOMBSTONE_FILES, contents.tombstone_files);
     set_gauge(names::TOMBSTONE_BYTES, contents.tombstone_file_bytes);

@@ -377,6 +377,14 @@ pub const METRICS: &[Metric] = &[
         names::TOMBSTONE_BYTES,
         "Bytes of files that may contain deleted points.",
     ),
+    gauge(
+        names::SUMMARY_BYTES,
+        "Size of the summaries of data files in bytes.",
+    ),
+    gauge(
+        names::SUMMARY_PENDING_FILES,
+        "Data files that are large enough for a summary and do not have one yet.",
+    ),
     gauge(names::FOOTERS, "Parquet footers in the cache."),
     gauge(
         names::FOOTER_BYTES_MAX,

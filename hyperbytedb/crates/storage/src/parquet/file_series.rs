@@ -1,0 +1,110 @@
+//! The series of one file, and their ids in the table's index.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::series_ranges::{SeriesList, SeriesSpan};
+use crate::series::tag_index::SeriesSet;
+use crate::series::{SeriesId, SeriesIndex};
+
+/// Higher than any series id.
+const NO_SERIES: SeriesId = SeriesId::MAX;
+
+/// A file's list of series.
+pub struct FileSeries {
+    list: SeriesList,
+    is_sorted: bool,
+    ids: Mutex<Option<Arc<FileSeriesIds>>>,
+}
+
+/// The series ids of a file, valid until the index changes them.
+struct FileSeriesIds {
+    /// [`NO_SERIES`] for series that are missing in the index.
+    ids: Vec<SeriesId>,
+    /// The state of the index when `ids` was computed. `drop_count` is its number of dropped series. `issued_ids` is
+    /// its number of issued ids, and is set only if one of the file's series was missing from the index.
+    drop_count: u64,
+    issued_ids: Option<usize>,
+}
+
+impl FileSeries {
+    /// `is_sorted` tells whether the series are in the order of their keys.
+    #[must_use]
+    pub fn new(list: SeriesList, is_sorted: bool) -> Self {
+        Self {
+            list,
+            is_sorted,
+            ids: Mutex::new(None),
+        }
+    }
+
+    #[must_use]
+    pub fn is_sorted(&self) -> bool {
+        self.is_sorted
+    }
+
+    /// The rows of the series at a position.
+    #[must_use]
+    pub fn span(&self, position: usize) -> SeriesSpan {
+        self.list.span(position)
+    }
+
+    /// The size in memory in bytes, including the ids that the first read looks up.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.list.bytes() + self.list.count() * size_of::<SeriesId>()
+    }
+
+    /// Calls `visit` with the position and the id of each selected series, in row order. Without a selection, visits
+    /// all series.
+    pub fn visit(
+        &self,
+        index: &SeriesIndex,
+        selection: Option<&SeriesSet>,
+        mut visit: impl FnMut(usize, SeriesId),
+    ) {
+        match selection {
+            Some(selection)
+                if self.is_sorted && selection.len() < self.list.count() as u64 / 32 =>
+            {
+                let locate = |id| Some((self.list.find(index.key(id))?, id));
+                let live = selection.iter().filter(|id| index.is_live(*id));
+                let mut positions: Vec<(usize, SeriesId)> = live.filter_map(locate).collect();
+                positions.sort_unstable();
+                for (position, id) in positions {
+                    visit(position, id);
+                }
+            }
+            selection => {
+                for (position, id) in self.ids(index).ids.iter().enumerate() {
+                    if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id))
+                    {
+                        visit(position, *id);
+                    }
+                }
+            }
+        }
+    }
+
+    fn ids(&self, index: &SeriesIndex) -> Arc<FileSeriesIds> {
+        if let Some(cached) = &*self.ids.lock()
+            && cached.drop_count == index.drop_count()
+            && cached
+                .issued_ids
+                .is_none_or(|count| count == index.issued_ids())
+        {
+            return cached.clone();
+        }
+        let find = |position| index.find(self.list.key(position)).unwrap_or(NO_SERIES);
+        let ids: Vec<SeriesId> = (0..self.list.count()).map(find).collect();
+        let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
+        let computed = Arc::new(FileSeriesIds {
+            ids,
+            drop_count: index.drop_count(),
+            issued_ids,
+        });
+        *self.ids.lock() = Some(computed.clone());
+        computed
+    }
+}

@@ -1,0 +1,271 @@
+//! Divides the time range of an aggregate between summaries and rows.
+//!
+//! Outside the merge windows, each point is in exactly one source and no delete hides it. A block of a file's summary
+//! can therefore replace the file's rows in it, if they all lie in the query's range, in one of its buckets, and
+//! outside the windows. The times that remain are gaps, which are read as usual.
+
+use std::sync::Arc;
+
+use points::FieldType;
+
+use crate::files::{FileHandle, SummaryStatus};
+use crate::parquet::PAGE_ROWS;
+use crate::read::summary_part::{SummarizedFile, SummaryPart};
+use crate::read::view::ReadView;
+use crate::rows::ColumnId;
+use crate::summary::{BLOCK_LENGTHS, Statistic, SummaryIndex};
+use crate::time_span::TimeSpan;
+
+/// One statistic of one field.
+#[derive(Debug, Clone, Copy)]
+pub struct SummaryCall<'a> {
+    pub statistic: Statistic,
+    pub field_type: FieldType,
+    /// The columns that may store the field.
+    pub columns: &'a [ColumnId],
+    /// Whether the time of a minimum or maximum is part of the result.
+    pub with_time: bool,
+}
+
+/// The aggregates of a scan.
+pub struct SummaryQuery<'a> {
+    pub calls: &'a [SummaryCall<'a>],
+    /// The usual length of a bucket, in nanoseconds.
+    pub bucket_ns: i64,
+    /// Returns the last time of the bucket that contains a time.
+    pub bucket_last: &'a dyn Fn(i64) -> i64,
+    /// True if the caller can answer from a file's footer, provided that the fields have no nulls.
+    pub counts_from_footers: bool,
+}
+
+/// The sources of an aggregate. Together they contain each point of the view once.
+pub struct SummaryPlan {
+    pub parts: Vec<SummaryPart>,
+    /// The time ranges whose rows must be read, sorted and disjoint.
+    pub gaps: Vec<TimeSpan>,
+}
+
+impl ReadView {
+    /// Plans an aggregate without conditions on fields; `None` if no summary would help.
+    #[must_use]
+    pub fn summary_plan(&self, query: &SummaryQuery<'_>) -> Option<SummaryPlan> {
+        if query.bucket_ns < BLOCK_LENGTHS[0] {
+            return None;
+        }
+        let (mut parts, mut summarized, mut unsummarized) = (Vec::new(), Vec::new(), Vec::new());
+        for file in &self.files {
+            let needed = file.time_span().intersect(self.time);
+            match self.summarized_file(file, query) {
+                Some(file) => {
+                    unsummarized.extend(needed.subtract(&file.times));
+                    summarized.extend_from_slice(&file.times);
+                    self.add_summary_parts(Arc::new(file), &mut parts);
+                }
+                None => unsummarized.push(needed),
+            }
+        }
+        if summarized.is_empty() {
+            return None;
+        }
+        unsummarized.extend(
+            self.runs
+                .iter()
+                .map(|run| run.time_span().intersect(self.time)),
+        );
+        let gaps = join_gaps(unsummarized, summarized);
+        Some(SummaryPlan { parts, gaps })
+    }
+
+    /// The block length of each file that has a summary, in nanoseconds.
+    pub fn summary_block_lengths(&self) -> impl Iterator<Item = i64> {
+        self.files
+            .iter()
+            .filter_map(|file| match self.summaries.status(file) {
+                SummaryStatus::Ready { block_ns, .. } => Some(block_ns),
+                _ => None,
+            })
+    }
+
+    /// Decides where a file's summary is used; `None` if nowhere.
+    fn summarized_file(
+        &self,
+        file: &Arc<FileHandle>,
+        query: &SummaryQuery<'_>,
+    ) -> Option<SummarizedFile> {
+        let (bounds, needed) = (file.time_span(), file.time_span().intersect(self.time));
+        let block_ns = match self.summaries.status(file) {
+            SummaryStatus::Ready { block_ns, .. } if block_ns <= query.bucket_ns => block_ns,
+            SummaryStatus::Missing
+                if 2.0 * length(needed) >= length(bounds) && self.data_files.is_evicted(file) =>
+            {
+                self.summaries.request(file);
+                return None;
+            }
+            _ => return None,
+        };
+        let mut times = Vec::new();
+        for unmerged in needed.subtract(&self.windows) {
+            add_whole_blocks(&mut times, (unmerged, bounds), block_ns, query.bucket_last);
+        }
+        let gap_count = needed.subtract(&times).len();
+        let share = times.iter().copied().map(length).sum::<f64>() / length(bounds);
+        if times.is_empty() || !saves_work(share, gap_count, file.rows / file.series.max(1)) {
+            return None;
+        }
+        let index = self
+            .summaries
+            .index(file)
+            .filter(|index| index.block_ns == block_ns)?;
+        let fields = query
+            .calls
+            .iter()
+            .map(|call| self.summary_field(file, &index, call));
+        let fields: Vec<Option<usize>> = fields.collect::<Option<_>>()?;
+        let has_no_nulls = |field: &usize| index.fields[*field].value_count == file.rows;
+        if query.counts_from_footers
+            && fields.iter().flatten().all(has_no_nulls)
+            && !self.data_files.is_evicted(file)
+        {
+            return None;
+        }
+        Some(SummarizedFile {
+            file: file.clone(),
+            index,
+            times,
+            fields,
+        })
+    }
+
+    /// The position of a call's field in a summary, or `Some(None)` if the file has no value for it. Returns `None` if
+    /// the summary cannot answer the call.
+    fn summary_field(
+        &self,
+        file: &FileHandle,
+        index: &SummaryIndex,
+        call: &SummaryCall<'_>,
+    ) -> Option<Option<usize>> {
+        if self.needs_cast(file, call.columns) {
+            return None;
+        }
+        let mut found = None;
+        for column in call
+            .columns
+            .iter()
+            .filter_map(|id| self.columns.get(*id as usize))
+        {
+            let position = file
+                .columns
+                .iter()
+                .position(|stored| stored.physical == column.physical);
+            let Some(position) = position.filter(|_| !self.is_field_dropped(file, &column.name))
+            else {
+                continue;
+            };
+            let is_stored = match (call.statistic, call.field_type) {
+                (Statistic::Count, _) => true,
+                (Statistic::Sum, FieldType::Boolean)
+                | (Statistic::Sum | Statistic::Min | Statistic::Max, FieldType::String) => false,
+                _ => !index.fields[position].is_count_only,
+            };
+            if !is_stored || file.columns[position].field_type != call.field_type || found.is_some()
+            {
+                return None;
+            }
+            found = Some(position);
+        }
+        Some(found)
+    }
+}
+
+/// Returns true if it pays to use a summary for a share of a file's time. A gap costs a page of each series however
+/// short it is, so many gaps would decode the same pages again and again. Reading only rows pays that price once.
+fn saves_work(share: f64, gap_count: usize, rows_per_series: u64) -> bool {
+    let gap_rows = rows_per_series.min(PAGE_ROWS as u64) as f64 / 2.0;
+    share * rows_per_series as f64 >= gap_count.saturating_sub(1) as f64 * gap_rows
+}
+
+fn length(span: TimeSpan) -> f64 {
+    span.last.abs_diff(span.first) as f64 + 1.0
+}
+
+/// Appends the blocks that lie within `span` and within one bucket. The first and the last block of a file end at its
+/// `bounds`, since it has no rows beyond them.
+fn add_whole_blocks(
+    times: &mut Vec<TimeSpan>,
+    (span, bounds): (TimeSpan, TimeSpan),
+    block_ns: i64,
+    bucket_last: &dyn Fn(i64) -> i64,
+) {
+    let mut next = Some(span.first);
+    while let Some(from) = next.filter(|from| *from <= span.last) {
+        let to = bucket_last(from).clamp(from, span.last);
+        next = to.checked_add(1);
+        let first = match from.rem_euclid(block_ns) {
+            offset if offset == 0 || from == bounds.first => Some(from),
+            offset => from.checked_add(block_ns - offset),
+        };
+        let last = match to.rem_euclid(block_ns) {
+            offset if offset == block_ns - 1 || to == bounds.last => Some(to),
+            offset => to.checked_sub(offset + 1),
+        };
+        let Some((first, last)) = first.zip(last).filter(|(first, last)| first <= last) else {
+            continue;
+        };
+        match times.last_mut() {
+            Some(previous) if previous.last.checked_add(1) == Some(first) => previous.last = last,
+            _ => times.push(TimeSpan::new(first, last)),
+        }
+    }
+}
+
+/// Joins the spans that no summarized span separates. None of them may overlap a summarized span.
+fn join_gaps(mut spans: Vec<TimeSpan>, mut summarized: Vec<TimeSpan>) -> Vec<TimeSpan> {
+    spans.retain(|span| !span.is_empty());
+    spans.sort_unstable();
+    summarized.sort_unstable();
+    let position = |span: &TimeSpan| summarized.partition_point(|other| other.last < span.first);
+    let groups = spans.chunk_by(|a, b| position(a) == position(b));
+    groups
+        .filter_map(|group| group.iter().copied().reduce(TimeSpan::hull))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn span() -> impl Strategy<Value = TimeSpan> {
+        (-60..60_i64, -60..60_i64).prop_map(|(a, b)| TimeSpan::new(a.min(b), a.max(b)))
+    }
+
+    proptest! {
+        #[test]
+        fn exactly_the_blocks_inside_range_and_bucket_are_summarized(
+            (bounds, range, window) in (span(), span(), span()),
+            (block, every, offset) in (1..8_i64, 1..30_i64, 0..30_i64),
+            origin in prop::sample::select(vec![0, i64::MIN + 60, i64::MAX - 59]),
+        ) {
+            let shift = |span: TimeSpan| TimeSpan::new(origin + span.first, origin + span.last);
+            let (bounds, range, window) = (shift(bounds), shift(range), shift(window));
+            let bucket_last = |time: i64| time.saturating_add(every - 1 - (time - origin + offset).rem_euclid(every));
+            let needed = bounds.intersect(range);
+            let mut times = Vec::new();
+            for unmerged in needed.subtract(&[window]) {
+                add_whole_blocks(&mut times, (unmerged, bounds), block, &bucket_last);
+            }
+            let gaps = join_gaps(needed.subtract(&times), times.clone());
+            let count = |spans: &[TimeSpan], time| spans.iter().filter(|span| span.contains(time)).count();
+            for time in bounds.first..=bounds.last {
+                let mut same_block =
+                    (bounds.first..=bounds.last).filter(|other| other.div_euclid(block) == time.div_euclid(block));
+                let is_whole = same_block.all(|other| {
+                    range.contains(other) && !window.contains(other) && bucket_last(other) == bucket_last(time)
+                });
+                prop_assert_eq!(count(&times, time), usize::from(is_whole));
+                prop_assert_eq!(count(&gaps, time), usize::from(!is_whole && range.contains(time)));
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The worker that writes summaries.
+//!
+//! A new file waits until compaction has had its chance to replace it, so that a row is not summarized once for each
+//! file that it passes through. A file that is only in the bucket waits until a query needs its summary, because
+//! summarizing it means downloading it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::error::{Result, StorageError};
+use crate::files::{FileHandle, SummaryStatus};
+use crate::state::EngineState;
+use crate::summary::ListedFile;
+use crate::table::Table;
+use crate::worker::run_isolated;
+
+/// The shortest and the longest interval between searches for files that are due.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// The wait after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(600);
+
+/// Writes summaries until the engine stops.
+pub(crate) fn summary_loop(state: &EngineState) {
+    let signal = &state.summaries.signal;
+    let interval = settling_time(state).clamp(POLL_INTERVALS.0, POLL_INTERVALS.1);
+    let mut swept_at = None;
+    while !signal.is_stopped() {
+        let generation = signal.generation();
+        if swept_at.is_none_or(|time| state.elapsed_since(time) >= interval) {
+            swept_at = Some(state.monotonic.now());
+            if let Err(error) = sweep(state) {
+                tracing::warn!(%error, "cannot remove stray summaries");
+            }
+        }
+        let _logged = summarize_files(state, &state.tables(), |file| is_due(state, file));
+        signal.wait(generation, interval);
+    }
+}
+
+/// Writes the missing summaries of the local files of some tables, without the usual delay.
+///
+/// # Errors
+/// Returns the first failure, after trying all files.
+pub(crate) fn summarize_now(state: &EngineState, tables: &[Arc<Table>]) -> Result<()> {
+    sweep(state)?;
+    summarize_files(state, tables, |file| !state.data_files.is_evicted(file))
+}
+
+fn sweep(state: &EngineState) -> Result<()> {
+    let is_eligible = |file: &FileHandle| state.summaries.is_eligible(file);
+    state
+        .summaries
+        .sweep(|| list_files(&state.tables(), is_eligible))
+}
+
+/// The time after the arrival of a file's last row until it is summarized.
+fn settling_time(state: &EngineState) -> Duration {
+    let compaction = &state.config.compaction;
+    let search_delay = compaction.interval.min(compaction.idle_time);
+    compaction.idle_time.saturating_add(search_delay)
+}
+
+fn is_due(state: &EngineState, file: &FileHandle) -> bool {
+    match state.summaries.status(file) {
+        SummaryStatus::Wanted => true,
+        SummaryStatus::Missing => {
+            let age = Duration::from_millis(state.clock.now_ms().saturating_sub(file.arrived_ms()));
+            age >= settling_time(state) && !state.data_files.is_evicted(file)
+        }
+        SummaryStatus::Failed { at } => state.elapsed_since(at) >= RETRY_DELAY,
+        SummaryStatus::Unknown | SummaryStatus::NotWorthwhile | SummaryStatus::Ready { .. } => {
+            false
+        }
+    }
+}
+
+fn list_files(tables: &[Arc<Table>], filter: impl Fn(&FileHandle) -> bool) -> Vec<ListedFile> {
+    let mut files = Vec::new();
+    for table in tables {
+        let inner = table.read();
+        let accepted = inner.files.iter().filter(|file| filter(file));
+        files.extend(accepted.map(|file| ListedFile {
+            id: file.id,
+            status: file.summary(),
+            handle: Arc::downgrade(file),
+        }));
+    }
+    files
+}
+
+/// Summarizes the selected files of some tables, the newest first.
+fn summarize_files(
+    state: &EngineState,
+    tables: &[Arc<Table>],
+    is_selected: impl Fn(&FileHandle) -> bool,
+) -> Result<()> {
+    let is_pending =
+        |file: &FileHandle| state.summaries.is_eligible(file) && file.summary().is_pending();
+    let mut files = list_files(tables, is_pending);
+    files.sort_unstable_by_key(|file| std::cmp::Reverse(file.id));
+    let mut outcome = Ok(());
+    for file in files.iter().filter_map(|file| file.handle.upgrade()) {
+        if is_selected(&file) {
+            outcome = outcome.and(summarize(state, &file));
+        }
+    }
+    outcome
+}
+
+/// Writes a file's summary if it lacks one.
+///
+/// # Errors
+/// When it cannot be written. That costs only time, so it is logged and retried later.
+pub(crate) fn summarize(state: &EngineState, file: &FileHandle) -> Result<()> {
+    if state.summaries.signal.is_stopped() {
+        return Err(StorageError::Stopped("the summary was cancelled".into()));
+    }
+    if !state.summaries.status(file).is_pending() {
+        return Ok(());
+    }
+    match write_in_thread(state, file) {
+        Err(_) if file.is_obsolete() => Ok(()),
+        Err(error) if !state.summaries.signal.is_stopped() => {
+            tracing::warn!(%error, file = file.path, "cannot summarize file; queries read its rows, will retry");
+            let at = state.monotonic.now();
+            file.set_summary(SummaryStatus::Failed { at });
+            Err(error)
+        }
+        result => result,
+    }
+}
+
+fn write_in_thread(state: &EngineState, file: &FileHandle) -> Result<()> {
+    let failure = |message: String| Err(StorageError::Stopped(message));
+    let bytes = state.summaries.max_bytes(file).min(file.bytes);
+    if !state.disks.has_space_for(&state.config.data_dir, bytes) {
+        return failure(format!(
+            "not enough disk space for the summary of {}",
+            file.path
+        ));
+    }
+    match run_isolated("summarize", true, || state.summaries.write(file)) {
+        Ok(Ok(result)) => result,
+        Ok(Err(_panic)) => failure("summarizing a file panicked; see the server log".into()),
+        Err(error) => failure(format!("cannot start a thread for a summary: {error}")),
+    }
+}

@@ -1,0 +1,303 @@
+//! The index and the trailer of a summary file. docs/format.md describes the bytes.
+
+use std::io;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use twox_hash::XxHash3_64;
+
+use super::BLOCK_LENGTHS;
+use super::chunk::Decimals;
+use crate::catalog::file::FileEntry;
+use crate::parquet::file_series::FileSeries;
+use crate::parquet::series_ranges;
+
+/// Ends every summary. A new format needs only another number here, since unreadable summaries are rebuilt.
+const MAGIC: [u8; 4] = *b"HBS1";
+const SECOND_NS: i64 = 1_000_000_000;
+
+/// A statistic that is stored for each field, in the order of the chunks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FieldStatistic {
+    Count,
+    Sum,
+    Min,
+    Max,
+    First,
+    Last,
+    /// The offset from the start of the block.
+    FirstTime,
+    /// The offset from the first time, as are the following ones.
+    MinTime,
+    MaxTime,
+    LastTime,
+}
+
+impl FieldStatistic {
+    pub const ALL: [Self; 10] = [
+        Self::Count,
+        Self::Sum,
+        Self::Min,
+        Self::Max,
+        Self::First,
+        Self::Last,
+        Self::FirstTime,
+        Self::MinTime,
+        Self::MaxTime,
+        Self::LastTime,
+    ];
+}
+
+/// A column with one number for each block. A segment has one chunk for each, in this order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BlockColumn {
+    /// The start of the block, divided by the block length.
+    Number,
+    Rows,
+    /// A statistic of the field at this position in [`FileEntry::columns`].
+    Field(usize, FieldStatistic),
+}
+
+impl BlockColumn {
+    fn position(self) -> usize {
+        match self {
+            Self::Number => 0,
+            Self::Rows => 1,
+            Self::Field(field, statistic) => {
+                2 + field * FieldStatistic::ALL.len() + statistic as usize
+            }
+        }
+    }
+
+    /// The number of columns of a file with `fields` fields.
+    fn count(fields: usize) -> usize {
+        Self::Field(fields, FieldStatistic::Count).position()
+    }
+}
+
+/// What applies to a field in all blocks.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct FieldInfo {
+    pub value_count: u64,
+    /// True if only counts are usable: the field has too many distinct strings, or a NaN.
+    pub is_count_only: bool,
+    /// 0 and -0 are equal but print differently, so their times decide which one `min` and `max` select.
+    pub has_negative_zero: bool,
+    /// The strings to which the values of a string field refer.
+    pub strings: Vec<String>,
+}
+
+/// The index as it is stored.
+#[derive(Default, Serialize, Deserialize)]
+pub struct StoredIndex {
+    /// The series list in the footer's encoding, with blocks in place of rows and block numbers in place of times.
+    pub series: String,
+    /// The number of series in each segment.
+    pub segments: Vec<usize>,
+    pub fields: Vec<FieldInfo>,
+    /// The length, checksum and decimals of each chunk. The length of an absent chunk is 0.
+    pub chunks: Vec<(u32, u32, Option<u8>)>,
+}
+
+impl StoredIndex {
+    pub fn encode(&self) -> io::Result<Vec<u8>> {
+        zstd::bulk::compress(&serde_json::to_vec(self)?, 3)
+    }
+}
+
+/// Where a chunk is stored.
+#[derive(Debug, Clone, Copy)]
+pub struct ChunkLocation {
+    pub offset: u64,
+    pub length: u32,
+    pub checksum: u32,
+    /// Set if the chunk holds scaled floats.
+    pub decimals: Option<Decimals>,
+}
+
+/// Consecutive series whose blocks share chunks.
+pub struct Segment {
+    /// Positions in the series list.
+    pub series: Range<usize>,
+    /// Positions among the blocks of all series.
+    pub blocks: Range<u64>,
+}
+
+/// The parsed index of a summary.
+pub struct SummaryIndex {
+    pub block_ns: i64,
+    pub series: FileSeries,
+    pub segments: Vec<Segment>,
+    pub fields: Vec<FieldInfo>,
+    chunks: Vec<ChunkLocation>,
+    /// The id of the summary in the page cache.
+    pub(super) cache_id: u64,
+}
+
+impl SummaryIndex {
+    /// Parses the index of a summary of `field_count` fields; `None` if it is corrupt.
+    pub(super) fn decode(
+        bytes: &[u8],
+        trailer: &Trailer,
+        field_count: usize,
+        cache_id: u64,
+    ) -> Option<Self> {
+        if crc32c::crc32c(bytes) != trailer.index_checksum {
+            return None;
+        }
+        let stored: StoredIndex = serde_json::from_slice(&zstd::decode_all(bytes).ok()?).ok()?;
+        let list = series_ranges::decode(&stored.series)?;
+        let mut segments = Vec::with_capacity(stored.segments.len());
+        let (mut first_series, mut first_block) = (0_usize, 0);
+        for count in stored.segments {
+            let end = first_series
+                .checked_add(count)
+                .filter(|end| count > 0 && *end <= list.count())?;
+            let last = list.span(end - 1);
+            segments.push(Segment {
+                series: first_series..end,
+                blocks: first_block..last.first_row + last.rows,
+            });
+            (first_series, first_block) = (end, last.first_row + last.rows);
+        }
+        let mut offset = 0;
+        let locate = |(length, checksum, decimals): (u32, u32, Option<u8>)| {
+            offset += u64::from(length);
+            ChunkLocation {
+                offset: offset - u64::from(length),
+                length,
+                checksum,
+                decimals: decimals.and_then(Decimals::new),
+            }
+        };
+        let chunks: Vec<ChunkLocation> = stored.chunks.into_iter().map(locate).collect();
+        let is_consistent = first_series == list.count()
+            && stored.fields.len() == field_count
+            && chunks.len() == segments.len() * BlockColumn::count(field_count)
+            && offset == trailer.index_offset;
+        let is_sorted = list.is_sorted();
+        is_consistent.then_some(Self {
+            block_ns: trailer.block_ns?,
+            series: FileSeries::new(list, is_sorted),
+            segments,
+            fields: stored.fields,
+            chunks,
+            cache_id,
+        })
+    }
+
+    /// The chunk of a column; `None` if the segment has no values for it.
+    #[must_use]
+    pub fn chunk(&self, segment: usize, column: BlockColumn) -> Option<ChunkLocation> {
+        let chunk =
+            self.chunks[segment * BlockColumn::count(self.fields.len()) + column.position()];
+        (chunk.length > 0).then_some(chunk)
+    }
+
+    /// The approximate size in memory, in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let strings = self.fields.iter().flat_map(|field| &field.strings);
+        size_of::<Self>()
+            + self.series.bytes()
+            + size_of_val(self.segments.as_slice())
+            + size_of_val(self.fields.as_slice())
+            + size_of_val(self.chunks.as_slice())
+            + strings
+                .map(|text| size_of::<String>() + text.len())
+                .sum::<usize>()
+    }
+}
+
+/// The last bytes of a summary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Trailer {
+    /// Identifies the data file. Ids alone would not, because a restore reuses them.
+    pub fingerprint: u64,
+    pub index_offset: u64,
+    pub index_checksum: u32,
+    /// `None` if no block length fits within `max_percent`. The summary then consists of its trailer, which keeps
+    /// every start from trying again.
+    pub block_ns: Option<i64>,
+    pub max_percent: u32,
+}
+
+impl Trailer {
+    pub const BYTES: usize = 36;
+
+    pub fn encode(&self) -> Vec<u8> {
+        let block_secs = (self.block_ns.unwrap_or(0) / SECOND_NS) as u32;
+        let mut bytes = [self.fingerprint, self.index_offset]
+            .map(u64::to_le_bytes)
+            .concat();
+        bytes.extend(
+            [self.index_checksum, block_secs, self.max_percent]
+                .map(u32::to_le_bytes)
+                .concat(),
+        );
+        bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+        bytes.extend(MAGIC);
+        bytes
+    }
+
+    /// Returns `None` if the bytes are corrupt or have another format.
+    pub fn decode(bytes: &[u8; Self::BYTES]) -> Option<Self> {
+        let long = |offset: usize| {
+            bytes[offset..]
+                .first_chunk()
+                .copied()
+                .map(u64::from_le_bytes)
+        };
+        let short = |offset: usize| {
+            bytes[offset..]
+                .first_chunk()
+                .copied()
+                .map(u32::from_le_bytes)
+        };
+        let block_ns = i64::from(short(20)?) * SECOND_NS;
+        let trailer = Self {
+            fingerprint: long(0)?,
+            index_offset: long(8)?,
+            index_checksum: short(16)?,
+            block_ns: BLOCK_LENGTHS.contains(&block_ns).then_some(block_ns),
+            max_percent: short(24)?,
+        };
+        (trailer.encode() == bytes).then_some(trailer)
+    }
+}
+
+/// A hash of the parts of a file's description that never change.
+pub fn fingerprint(file: &FileEntry) -> u64 {
+    let sizes = (
+        file.id,
+        file.rows,
+        file.bytes,
+        file.time_span(),
+        file.versions(),
+    );
+    let description = serde_json::to_vec(&(sizes, &file.crc32c, &file.columns));
+    // These types always serialize.
+    XxHash3_64::oneshot(&description.unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trailer_with_any_flipped_bit_is_rejected() {
+        let trailer = Trailer {
+            fingerprint: 7,
+            index_offset: 1 << 40,
+            index_checksum: 9,
+            block_ns: Some(BLOCK_LENGTHS[6]),
+            max_percent: 15,
+        };
+        let bytes: [u8; Trailer::BYTES] = trailer.encode().try_into().unwrap();
+        assert_eq!(Trailer::decode(&bytes), Some(trailer));
+        for bit in 0..8 * Trailer::BYTES {
+            let mut corrupt = bytes;
+            corrupt[bit / 8] ^= 1 << (bit % 8);
+            assert_eq!(Trailer::decode(&corrupt), None, "bit {bit}");
+        }
+    }
+}
