@@ -58,10 +58,13 @@ def is_complete(response: bytearray) -> bool:
     return len(response) >= head_end + 4 + int(length[1]) if length else response.endswith(LAST_CHUNK)
 
 
-def measure(servers: Sequence[Server], turns: Iterable[Sequence[str]], budget_s: float) -> list[list[float]]:
+def measure(
+    servers: Sequence[Server], turns: Iterable[Sequence[str]], budget_s: float, min_turns: int = 2
+) -> list[list[float]]:
     """Returns each server's seconds for each turn. A turn has one path per server.
 
-    Every second turn is in reverse order. Once the budget is spent, the run ends after such a turn.
+    Every second turn is in reverse order. The run ends after such a turn, once the budget is spent and
+    `min_turns` are done.
     """
     seconds: list[list[float]] = [[] for _ in servers]
     with contextlib.ExitStack() as stack:
@@ -71,7 +74,7 @@ def measure(servers: Sequence[Server], turns: Iterable[Sequence[str]], budget_s:
             requests = list(zip(connections, paths, seconds, strict=True))
             for connection, path, results in reversed(requests) if turn % 2 else requests:
                 results.append(connection.seconds(path))
-            if turn % 2 and time.monotonic() > deadline:
+            if turn % 2 and turn + 1 >= min_turns and time.monotonic() > deadline:
                 break
     return seconds
 

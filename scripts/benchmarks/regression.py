@@ -23,6 +23,8 @@ MAX_RELATIVE_TIME = 1.03
 STATEMENTS = 200
 # For one kind of query in one round.
 BUDGET_S = 0.35
+# A slow query fits into the budget too few times to show a difference of 3 %.
+MIN_TURNS = 40
 # This database is written anew after each start, so its points are in memory.
 RECENT_DATABASE = "recent"
 RECENT_HOURS = 2
@@ -66,7 +68,7 @@ def run(context: Context) -> Section:
                 offset = turn * STATEMENTS // rounds
                 panels.check_results(section, panels.Panel(name, all_paths[offset], may_be_empty=True), *nodes)
                 turns = ((path, path) for path in itertools.islice(itertools.cycle(all_paths), offset, None))
-                current, baseline = interleave.measure(nodes, turns, BUDGET_S)
+                current, baseline = interleave.measure(nodes, turns, BUDGET_S, MIN_TURNS)
                 times[name].current += current
                 times[name].baseline += baseline
                 times[name].round_ratios.append(interleave.median_ratio(current, baseline))
