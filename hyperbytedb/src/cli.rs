@@ -213,7 +213,7 @@ fn run_subcommand() -> ExitCode {
     }
     if !matches!(arguments.command, None | Some(Command::Serve)) {
         // Only the server is ever idle, so other commands keep huge pages on.
-        services::memory::resume_huge_pages();
+        services::huge_pages::resume_huge_pages();
     }
     let config = arguments.config.as_deref();
     match &arguments.command {
@@ -315,7 +315,7 @@ fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) ->
         make_private(Path::new(directory));
     }
     let recovered = [&storage.wal_dir, &storage.meta_dir].map(Path::new);
-    services::memory::resume_huge_pages_for_recovery(&recovered);
+    services::huge_pages::resume_huge_pages_for_recovery(&recovered);
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.on_thread_park(services::memory::release_thread_memory_if_requested);
     if is_small {

@@ -7,6 +7,6 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
     // Before the first allocation, which would take a huge page.
-    services::memory::pause_huge_pages();
+    services::huge_pages::pause_huge_pages();
     hyperbytedb::cli::run()
 }

@@ -45,7 +45,12 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "crates/services/src",
         &[
-            &["cardinality", "migration", "statement_summary"],
+            &[
+                "cardinality",
+                "huge_pages",
+                "migration",
+                "statement_summary",
+            ],
             &["monitor"],
             &["subscriber"],
             &["write"],

@@ -3,6 +3,7 @@
 
 pub mod bootstrap;
 pub mod cardinality;
+pub mod huge_pages;
 pub mod memory;
 pub mod migration;
 pub mod monitor;

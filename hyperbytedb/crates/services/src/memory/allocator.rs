@@ -6,7 +6,7 @@ use std::os::unix::process::CommandExt;
 use std::process::Command;
 use std::time::Duration;
 
-use super::huge_pages::resume_huge_pages;
+use crate::huge_pages::resume_huge_pages;
 
 /// For how many milliseconds mimalloc keeps free memory for reuse.
 const PURGE_DELAY_VARIABLE: &str = "MIMALLOC_PURGE_DELAY";

@@ -18,7 +18,7 @@ use daemon::worker::Worker;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::Handle;
 
-use super::huge_pages::{pause_huge_pages, resume_huge_pages};
+use crate::huge_pages::{pause_huge_pages, resume_huge_pages};
 
 /// The time for which mimalloc keeps free pages for reuse.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);

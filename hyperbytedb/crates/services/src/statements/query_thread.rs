@@ -17,7 +17,7 @@ const NICE: i32 = 5;
 /// One of the runtime's blocking threads waits for each query, so the size of the blocking pool also limits the number
 /// of query threads.
 pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> task::JoinHandle<T> {
-    crate::memory::resume_huge_pages();
+    crate::huge_pages::resume_huge_pages();
     let runtime = Handle::current();
     let run = move || {
         // On Linux, each thread has its own priority. If the call is refused, the query keeps its normal share.

@@ -427,7 +427,7 @@ impl Service<WriteRequest> for WriteService {
         DetachOnDrop::new(async move {
             if bytes >= LARGE_BODY_BYTES || state.statistics.requests_active.get() >= MANY_REQUESTS
             {
-                crate::memory::resume_huge_pages();
+                crate::huge_pages::resume_huge_pages();
             }
             let result = if bytes >= LARGE_BODY_BYTES {
                 let (runtime, state) = (Handle::current(), state.clone());

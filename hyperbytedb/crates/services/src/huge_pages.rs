@@ -5,7 +5,7 @@
 //! returned their free parts. mimalloc never learns of that memory, so it cannot return it. An idle node would grow.
 //!
 //! The process therefore starts with huge pages paused. Large writes and long queries resume them before they allocate,
-//! and [`MemoryPurger`](super::MemoryPurger) pauses them when the node is idle. Pausing leaves existing huge pages as
+//! and `MemoryPurger` pauses them when the node is idle. Pausing leaves existing huge pages as
 //! they are. Child processes inherit the state at their start.
 
 use std::fs;
