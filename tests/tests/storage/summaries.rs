@@ -102,7 +102,7 @@ fn total_bytes<'a>(files: impl IntoIterator<Item = &'a PathBuf>) -> u64 {
 fn wait_for_summaries(sandbox: &Sandbox, node: &Node) {
     let state = || {
         let files = summary_files(sandbox);
-        let gauges = ["summary_pending_files", "summary_bytes"].map(|name| metric(node, name));
+        let gauges = ["summaries_pending_files", "summaries_bytes"].map(|name| metric(node, name));
         let expected = (expected_summary_files(sandbox), [0, total_bytes(&files)]);
         ((files, gauges), expected)
     };
@@ -141,7 +141,7 @@ fn existing_files_get_summaries_once_the_key_is_turned_on() {
     let model = Model::load(&node, &mut SeededRng::new(seed()));
     compact(&node);
     model.check(&node, ALL_DAYS);
-    assert_eq!(metric(&node, "summary_pending_files"), 0);
+    assert_eq!(metric(&node, "summaries_pending_files"), 0);
     node.stop();
     assert_eq!(summary_files(&sandbox), BTreeSet::new());
 
@@ -164,7 +164,7 @@ fn recent_files_wait_for_summaries_until_a_compaction_is_forced() {
     let model = Model::load(&node, &mut SeededRng::new(seed()));
     let node = flush_by_restart(&sandbox, node);
     model.check(&node, ALL_DAYS);
-    assert_eq!(metric(&node, "summary_pending_files"), DAYS as u64);
+    assert_eq!(metric(&node, "summaries_pending_files"), DAYS as u64);
     assert_eq!(summary_files(&sandbox), BTreeSet::new());
     compact(&node);
     check_summarized(&node, &model);
@@ -323,7 +323,8 @@ fn summaries_are_removed_with_dropped_and_expired_data() {
         check_summarized(&node, &model);
         let _removed = node.client().query("d", statement);
         wait::until(statement, TIMEOUT, || {
-            (sandbox.data_files("").is_empty() && metric(&node, "summary_bytes") == 0).then_some(())
+            (sandbox.data_files("").is_empty() && metric(&node, "summaries_bytes") == 0)
+                .then_some(())
         });
     }
 }

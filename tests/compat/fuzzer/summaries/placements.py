@@ -84,7 +84,7 @@ class Placement:
         self.subject.start()
 
     def await_summaries(self) -> None:
-        wait_until("all files have summaries", lambda: metric(self.subject, "summary_pending_files") == 0)
+        wait_until("all files have summaries", lambda: metric(self.subject, "summaries_pending_files") == 0)
 
 
 class Overlapping(Placement):
@@ -104,7 +104,7 @@ class Background(Placement):
 
     def summarize(self, rng: random.Random) -> None:
         self.flush()
-        wait_until("a file has a summary", lambda: metric(self.subject, "summary_bytes") > 0)
+        wait_until("a file has a summary", lambda: metric(self.subject, "summaries_bytes") > 0)
 
 
 class Hourly(Overlapping):

@@ -53,7 +53,7 @@ class Run:
                 placement.restart(rng)
             if not self._compare(per_comparison):
                 break
-        if metric(placement.reference, "summary_bytes") or placement.reference.files("*.summary"):
+        if metric(placement.reference, "summaries_bytes") or placement.reference.files("*.summary"):
             raise ServerError("the reference has summaries, although they are turned off")
         # A summary that cannot be read gives right answers, so only the log shows the fault.
         log = (placement.subject.directory / "log").read_text(errors="replace")

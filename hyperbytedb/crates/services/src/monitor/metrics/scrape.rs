@@ -41,8 +41,8 @@ pub(super) mod names {
     pub const CLOCK_SUSPECT: &str = "hyperbytedb_clock_doubted";
     pub const FILES: &str = "hyperbytedb_parquet_files";
     pub const FILE_BYTES: &str = "hyperbytedb_parquet_bytes";
-    pub const SUMMARY_BYTES: &str = "hyperbytedb_summary_bytes";
-    pub const SUMMARY_PENDING_FILES: &str = "hyperbytedb_summary_pending_files";
+    pub const SUMMARY_BYTES: &str = "hyperbytedb_summaries_bytes";
+    pub const SUMMARY_PENDING_FILES: &str = "hyperbytedb_summaries_pending_files";
     pub const DATABASES: &str = "hyperbytedb_databases";
     pub const MEASUREMENTS: &str = "hyperbytedb_measurements";
     pub const SERIES: &str = "hyperbytedb_series";
