@@ -7,6 +7,7 @@
 #   docker compose --profile demo up -d                                 something to look at
 #   cat deploy/s3.env >>.env; docker compose --profile s3 up -d         files in a bucket, too
 #   cat deploy/tls.env >>.env; docker compose --profile tls up -d       HTTPS everywhere
+#   cat deploy/trino.env >>.env; docker compose --profile trino up -d   Iceberg tables in a bucket, and Trino
 
 x-node: &node
   image: ${HYPERBYTEDB_IMAGE:-hyperbytedb:latest}
@@ -45,6 +46,9 @@ x-environment: &environment
   HYPERBYTEDB__STORAGE__S3__ENDPOINT: ${S3_ENDPOINT:-}
   HYPERBYTEDB__STORAGE__S3__ACCESS_KEY_ID: ${S3_ACCESS_KEY_ID:-}
   HYPERBYTEDB__STORAGE__S3__SECRET_ACCESS_KEY: ${S3_SECRET_ACCESS_KEY:-}
+  HYPERBYTEDB__ICEBERG__LOCATION: ${ICEBERG_LOCATION:-}
+  HYPERBYTEDB__ICEBERG__INTERVAL: ${ICEBERG_INTERVAL:-1h}
+  HYPERBYTEDB__ICEBERG__KEEP: ${ICEBERG_KEEP:-1d}
   HYPERBYTEDB__SERVER__TLS_ENABLED: ${TLS:-false}
   HYPERBYTEDB__SERVER__TLS_CERT_PATH: ${TLS_CERT_PATH:-}
   HYPERBYTEDB__SERVER__TLS_KEY_PATH: ${TLS_KEY_PATH:-}
@@ -135,13 +139,31 @@ services:
   s3:
     image: ${S3_IMAGE:-hyperbytedb-s3:latest}
     build: {context: ., target: s3, args: {BINARIES: "${BINARIES:-prebuilt}"}}
-    profiles: [s3]
+    profiles: [s3, trino]
     restart: unless-stopped
     environment:
       S3_BUCKET: ${S3_BUCKET:-}
       S3_ACCESS_KEY_ID: ${S3_ACCESS_KEY_ID:-}
       S3_SECRET_ACCESS_KEY: ${S3_SECRET_ACCESS_KEY:-}
     volumes: ["s3-data:/var/lib/hyperbytedb"]
+    logging: *logging
+
+  # Profile trino: reads the Iceberg tables that the nodes keep in the service s3. deploy/trino.env turns them on.
+  trino:
+    image: ${TRINO_IMAGE:-trinodb/trino:434}
+    profiles: [trino]
+    restart: unless-stopped
+    mem_limit: ${TRINO_MEMORY:-2g}
+    environment:
+      CATALOG_URL: http://node1:8086/iceberg
+      # Trino requires a token. A node without authentication ignores it.
+      CATALOG_TOKEN: ${TRINO_TOKEN:-trino:unused}
+      S3_ENDPOINT: ${S3_ENDPOINT:-}
+      S3_REGION: ${S3_REGION:-us-east-1}
+      S3_ACCESS_KEY_ID: ${S3_ACCESS_KEY_ID:-}
+      S3_SECRET_ACCESS_KEY: ${S3_SECRET_ACCESS_KEY:-}
+    ports: ["${BIND:-127.0.0.1}:${TRINO_PORT:-8080}:8080"]
+    volumes: ["./deploy/trino:/etc/trino/catalog:ro"]
     logging: *logging
 
   # Profile tls: makes an authority and a certificate for all, once. Nodes start again until it is there.
