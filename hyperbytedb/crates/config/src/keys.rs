@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
 
+use super::iceberg::Iceberg;
 use super::listeners::{Collectd, Graphite, Udp};
 use super::monitoring::{Logging, Metrics, StatementSummary};
 use super::repeated;
@@ -30,6 +31,7 @@ pub struct Config {
     pub query: Query,
     pub sql: Sql,
     pub chdb: Chdb,
+    pub iceberg: Iceberg,
     pub cardinality: Cardinality,
     pub auth: Auth,
     pub console: Console,
@@ -59,6 +61,7 @@ impl Default for Config {
             query: Query::default(),
             sql: Sql::default(),
             chdb: Chdb::default(),
+            iceberg: Iceberg::default(),
             cardinality: Cardinality::default(),
             auth: Auth::default(),
             console: Console::default(),

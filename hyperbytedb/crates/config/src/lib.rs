@@ -5,6 +5,7 @@ pub mod bootstrap;
 pub mod convert;
 mod deserialize;
 mod http;
+mod iceberg;
 mod ignored_keys;
 mod influxdb;
 mod keys;
@@ -31,6 +32,7 @@ use storage::{
 use self::influxdb::InfluxDbSettings;
 use self::sources::Settings;
 
+pub use iceberg::Iceberg;
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
     Server, Storage, Subscriptions, Wal, Write,
@@ -242,8 +244,11 @@ impl Config {
                 "auth",
                 "continuous_queries",
                 "export_formats",
+                "file_store",
                 "http_server",
                 "hyperbytedb",
+                "iceberg",
+                "iceberg_node",
                 "listener_formats",
                 "listeners",
                 "mirror",

@@ -8,8 +8,8 @@ use toml::{Table, Value};
 use super::keys::{Compaction, Retention};
 use super::{
     Auth, Cardinality, Chdb, Cluster, Collectd, Config, Console, ContinuousQueries, Flush,
-    Graphite, HintedHandoff, Logging, Metrics, Query, RateLimit, S3, Server, Sql, StatementSummary,
-    Storage, Subscriptions, Udp, Wal,
+    Graphite, HintedHandoff, Iceberg, Logging, Metrics, Query, RateLimit, S3, Server, Sql,
+    StatementSummary, Storage, Subscriptions, Udp, Wal,
 };
 
 /// All sections, in the order of the documentation.
@@ -29,6 +29,7 @@ const SECTIONS: &[(&str, ConfigSection)] = &[
     ("query", Query::SECTION),
     ("sql", Sql::SECTION),
     ("chdb", Chdb::SECTION),
+    ("iceberg", Iceberg::SECTION),
     ("continuous_queries", ContinuousQueries::SECTION),
     ("cardinality", Cardinality::SECTION),
     ("rate_limit", RateLimit::SECTION),

@@ -6,7 +6,7 @@ use observability::secrets::redact_url;
 use observability::tracing::{check_endpoint, check_level};
 
 use super::keys::{Config, ContinuousQueries, S3, Subscriptions};
-use super::{http, limits, listeners};
+use super::{http, iceberg, limits, listeners};
 use proto::config::SecuritySettings;
 
 /// The maximum number of statement summary entries, each of which takes at most a few KiB.
@@ -109,10 +109,6 @@ fn check_observability(config: &Config, check: &mut impl FnMut(bool, String)) {
 
 fn check_s3(section: &S3, check: &mut impl FnMut(bool, String)) {
     check(
-        !section.bucket.is_empty(),
-        "storage.s3.bucket: must name a bucket".into(),
-    );
-    check(
         section.endpoint.is_empty() || url::Url::parse(&section.endpoint).is_ok(),
         format!(
             "storage.s3.endpoint: {:?} is not a URL",
@@ -165,7 +161,12 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
             storage.backend
         ),
     );
-    if storage.backend == "s3" {
+    let is_mirrored = storage.backend == "s3";
+    check(
+        !is_mirrored || !storage.s3.bucket.is_empty(),
+        "storage.s3.bucket: must name a bucket".into(),
+    );
+    if is_mirrored || config.iceberg.bucket_and_prefix().is_some() {
         check_s3(&storage.s3, check);
     }
     for (key, value) in [
@@ -284,6 +285,7 @@ pub fn check_values(config: &Config, errors: &mut Vec<String>) {
     check_storage(config, &mut check);
     check_query(config, &mut check);
     config.sql.check(&mut check);
+    iceberg::check_iceberg(config, &mut check);
     check_cluster(config, &mut check);
     check_observability(config, &mut check);
     check(
