@@ -20,6 +20,7 @@ use aws_sdk_s3::config::{
     StalledStreamProtectionConfig,
 };
 use aws_sdk_s3::error::ProvideErrorMetadata;
+use aws_sdk_s3::operation::list_objects_v2::ListObjectsV2Output;
 use aws_sdk_s3::primitives::ByteStream;
 use aws_sdk_s3::types::{BucketVersioningStatus, ChecksumAlgorithm, ServerSideEncryption};
 use aws_smithy_http_client::tls::rustls_provider::CryptoMode;
@@ -255,13 +256,8 @@ impl Bucket {
     /// When the service refuses the request or cannot be reached.
     pub fn list<'a>(&'a self, prefix: &'a str) -> BucketFuture<'a, Vec<ObjectInfo>> {
         Box::pin(async move {
-            let (mut objects, mut next_token) = (Vec::new(), None);
-            loop {
-                let request = self.client.list_objects_v2().bucket(&self.bucket);
-                let request = request.prefix(self.full_key(prefix));
-                let page = request.set_continuation_token(next_token).send().await;
-                let page =
-                    page.map_err(|error| request_error("list", self.location(prefix), error))?;
+            let mut objects = Vec::new();
+            let add_page = |page: &ListObjectsV2Output| {
                 for object in page.contents() {
                     let key = object.key().and_then(|key| key.strip_prefix(&self.prefix));
                     objects.extend(key.map(|key| ObjectInfo {
@@ -269,14 +265,52 @@ impl Bucket {
                         bytes: u64::try_from(object.size().unwrap_or(0)).unwrap_or(0),
                     }));
                 }
-                // Some services return an empty token at the end.
-                let token = page.next_continuation_token();
-                next_token = token.filter(|token| !token.is_empty()).map(str::to_string);
-                if next_token.is_none() {
-                    return Ok(objects);
-                }
-            }
+            };
+            self.list_pages(prefix, None, add_page).await?;
+            Ok(objects)
         })
+    }
+
+    /// The distinct names that follow a prefix and end at a slash. The prefix is empty or ends with a slash.
+    ///
+    /// # Errors
+    /// When the service refuses the request or cannot be reached.
+    pub fn list_directories<'a>(&'a self, prefix: &'a str) -> BucketFuture<'a, Vec<String>> {
+        Box::pin(async move {
+            let (mut names, parent) = (Vec::new(), self.full_key(prefix));
+            let add_page = |page: &ListObjectsV2Output| {
+                names.extend(page.common_prefixes().iter().filter_map(|entry| {
+                    let name = entry.prefix()?.strip_prefix(&parent)?;
+                    Some(name.strip_suffix('/')?.to_string())
+                }));
+            };
+            self.list_pages(prefix, Some("/"), add_page).await?;
+            Ok(names)
+        })
+    }
+
+    async fn list_pages(
+        &self,
+        prefix: &str,
+        delimiter: Option<&str>,
+        mut visit: impl FnMut(&ListObjectsV2Output),
+    ) -> Result<()> {
+        let mut next_token = None;
+        loop {
+            let request = self.client.list_objects_v2().bucket(&self.bucket);
+            let request = request
+                .prefix(self.full_key(prefix))
+                .set_delimiter(delimiter.map(str::to_string));
+            let page = request.set_continuation_token(next_token).send().await;
+            let page = page.map_err(|error| request_error("list", self.location(prefix), error))?;
+            visit(&page);
+            // Some services return an empty token at the end.
+            let token = page.next_continuation_token();
+            next_token = token.filter(|token| !token.is_empty()).map(str::to_string);
+            if next_token.is_none() {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns true if the bucket keeps removed and replaced objects as older versions.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::error::ProvideErrorMetadata;
+use aws_sdk_s3::operation::put_object::builders::PutObjectFluentBuilder;
 use aws_sdk_s3::primitives::{ByteStream, Length};
 use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
 
@@ -28,6 +29,9 @@ const UNUSABLE_UPLOAD_CODES: [&str; 4] = [
     "NoSuchUpload",
 ];
 
+/// The errors of a conditional write whose object exists or is being written.
+const CONFLICT_CODES: [&str; 2] = ["PreconditionFailed", "ConditionalRequestConflict"];
+
 /// A large file whose upload has begun.
 struct MultipartUpload {
     id: String,
@@ -45,12 +49,39 @@ impl Bucket {
         Box::pin(async move { self.put_single(key, bytes.into(), length).await })
     }
 
+    /// Writes an object unless one with other content exists. Returns false in that case.
+    ///
+    /// # Errors
+    /// When the service refuses the request or cannot be reached.
+    pub fn put_if_absent<'a>(&'a self, key: &'a str, bytes: &'a [u8]) -> BucketFuture<'a, bool> {
+        Box::pin(async move {
+            let request = self.put_request(key, bytes.to_vec().into());
+            let request = request.if_none_match("*");
+            match self.send_put(key, request, bytes.len() as u64).await {
+                // If the response to a successful attempt is lost, the retry conflicts with that attempt.
+                Err(error) if error.has_code(&CONFLICT_CODES) => {
+                    Ok(self.get(key).await?.as_deref() == Some(bytes))
+                }
+                result => result.map(|()| true),
+            }
+        })
+    }
+
     async fn put_single(&self, key: &str, body: ByteStream, bytes: u64) -> Result<()> {
+        self.send_put(key, self.put_request(key, body), bytes).await
+    }
+
+    fn put_request(&self, key: &str, body: ByteStream) -> PutObjectFluentBuilder {
         let request = self.client.put_object().bucket(&self.bucket);
-        let request = request
+        request
             .set_server_side_encryption(self.encryption.clone())
-            .set_ssekms_key_id(self.kms_key_id.clone());
-        let operation = request.key(self.full_key(key)).body(body).customize();
+            .set_ssekms_key_id(self.kms_key_id.clone())
+            .key(self.full_key(key))
+            .body(body)
+    }
+
+    async fn send_put(&self, key: &str, request: PutObjectFluentBuilder, bytes: u64) -> Result<()> {
+        let operation = request.customize();
         let result = operation
             .config_override(self.timeout_for_size(bytes))
             .send()
