@@ -20,14 +20,14 @@ use client::output::{
 };
 use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
+use file_store::StoreError;
 use hyper::Method;
-use s3::BucketError;
 use serde::Deserialize;
 use storage::FileEntry;
 use storage::backup::{ChecksumWriter, Manifest, verify_copy};
 
 use super::rate_limit::RateLimit;
-use super::store::FileStore;
+use super::store::{FileStore, open_store};
 use crate::synced_file::SyncingFile;
 
 /// The timeout for starting a backup. It is long because the node may first have to flush all of its memtables.
@@ -104,13 +104,13 @@ const MANIFESTS_DIR: &str = "manifests";
 pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
     report_outcome(match (&command.subcommand, &command.to) {
         (Some(BackupSubcommand::Verify { place: location }), _) => {
-            FileStore::open(location, config).and_then(|store| verify(location, &store))
+            open_store(location, config).and_then(|store| verify(location, &store))
         }
         (Some(BackupSubcommand::List { place: location }), _) => {
-            FileStore::open(location, config).and_then(|store| print_backups(&store))
+            open_store(location, config).and_then(|store| print_backups(&store))
         }
         (None, Some(location)) => {
-            FileStore::open(location, config).and_then(|store| create_backup(command, &store))
+            open_store(location, config).and_then(|store| create_backup(command, &store))
         }
         (None, None) => Err("--to is required".into()),
     })
@@ -389,10 +389,18 @@ pub fn find_corruption_in_store(
     file: &FileEntry,
 ) -> Result<Option<String>, CommandError> {
     match store.with_local_file(key, |root, name| find_corruption(root, name, file)) {
-        // A full disk or an unreachable bucket does not mean that the file is corrupt.
-        Err(error) if error.is::<BucketError>() || error.is::<std::io::Error>() => Err(error),
+        Err(error) if is_environment_failure(&error) => Err(error),
         Err(error) => Ok(Some(error.to_string())),
         Ok(corruption) => Ok(corruption),
+    }
+}
+
+/// A full disk or an unreachable bucket does not mean that a file is corrupt.
+fn is_environment_failure(error: &CommandError) -> bool {
+    match error.downcast_ref() {
+        Some(StoreError::ObjectNotFound(_)) => false,
+        Some(_) => true,
+        None => error.is::<std::io::Error>(),
     }
 }
 

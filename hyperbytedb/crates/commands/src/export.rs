@@ -1,5 +1,6 @@
-//! `hyperbytedb export`: exports points as line protocol or Parquet.
+//! `hyperbytedb export`: exports points as line protocol, Parquet files or Iceberg tables.
 
+mod iceberg;
 mod parquet;
 
 use std::fs::File;
@@ -9,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clap::Args;
+use clap::{ArgGroup, Args};
 use client::connection::{Connection, encode_parameter};
 use client::output::{CommandError, PartialFailure, report_outcome};
 use client::progress::ProgressDisplay;
@@ -21,18 +22,22 @@ use hyper::Method;
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Export the points of a database as line protocol or Parquet.
+/// Export points as line protocol, Parquet files or Iceberg tables.
 ///
 /// Line protocol output includes the statements that create the database. `hyperbytedb import` and `influx -import` can
 /// read it.
 ///
 /// Parquet files are written to directories that DuckDB, ClickHouse, Spark and Trino understand
 /// (`db=…/rp=…/measurement=…/date=…`). Exporting to the same location again writes only the changed days.
+///
+/// Iceberg tables also have a schema and atomic updates. There is one for each measurement and retention policy, in
+/// `DATABASE/POLICY/MEASUREMENT`. Exporting again brings them up to date.
 #[derive(Debug, Clone, Args)]
+#[command(group(ArgGroup::new("files").args(["parquet", "iceberg"]).requires("to")))]
 pub struct ExportCommand {
-    /// Database to export
-    #[arg(long, visible_alias = "db")]
-    database: String,
+    /// Database to export; with `--iceberg`, the default is all but `_internal`
+    #[arg(long, visible_alias = "db", required_unless_present = "iceberg")]
+    database: Option<String>,
     /// Export only this retention policy
     #[arg(
         long = "rp",
@@ -51,22 +56,29 @@ pub struct ExportCommand {
     #[arg(long)]
     end: Option<String>,
     /// File to write to (`-` for standard output)
-    #[arg(long, default_value = "-", conflicts_with = "parquet")]
+    #[arg(long, default_value = "-", conflicts_with = "files")]
     out: PathBuf,
     /// Compress the output with gzip
-    #[arg(long, conflicts_with = "parquet")]
+    #[arg(long, conflicts_with = "files")]
     compress: bool,
     /// Write only the points, without statements and comments
-    #[arg(long, conflicts_with = "parquet")]
+    #[arg(long, conflicts_with = "files")]
     lponly: bool,
     /// Write Parquet, in whole days (UTC)
-    #[arg(long, requires = "to")]
+    #[arg(long)]
     parquet: bool,
-    /// With `--parquet`: directory or `s3://BUCKET/PREFIX` to write to.
+    /// Write Iceberg tables
+    #[arg(long, conflicts_with_all = ["start", "end", "timestamps"])]
+    iceberg: bool,
+    /// With `--parquet` or `--iceberg`: directory or `s3://BUCKET/PREFIX` to write to.
     ///
     /// Access to the bucket is configured in `storage.s3` of `--config`.
-    #[arg(long, requires = "parquet")]
+    #[arg(long, requires = "files")]
     to: Option<String>,
+    /// With `--iceberg`: how long replaced snapshots and their files stay, for queries that are running [default: 1d]
+    #[arg(long, value_parser = parse_keep, value_name = "DURATION")]
+    #[arg(requires = "to", conflicts_with = "parquet")]
+    keep: Option<Duration>,
     /// With `--parquet`: precision of timestamps; many programs support nothing finer than `us`
     #[arg(long, default_value = "us", value_parser = ["us", "ns"])]
     timestamps: String,
@@ -77,16 +89,29 @@ pub struct ExportCommand {
 #[must_use]
 pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
     let result = match &command.to {
+        Some(location) if command.iceberg => iceberg::write(command, location, config),
         Some(location) => parquet::write(command, location, config),
         None => write_line_protocol(command),
     };
     report_outcome(result)
 }
 
+fn parse_keep(text: &str) -> Result<Duration, String> {
+    let nanoseconds = influxql::parse_duration(text).map_err(|error| error.to_string())?;
+    let nanoseconds =
+        u64::try_from(nanoseconds).map_err(|_| "the duration must not be negative")?;
+    Ok(Duration::from_nanos(nanoseconds))
+}
+
 impl ExportCommand {
+    /// The database of an export that requires one.
+    fn database(&self) -> &str {
+        self.database.as_deref().unwrap_or_default()
+    }
+
     /// The request path, with the filters as query parameters.
     fn request_path(&self) -> String {
-        let mut path = format!("/api/v1/export?db={}", encode_parameter(&self.database));
+        let mut path = format!("/api/v1/export?db={}", encode_parameter(self.database()));
         for (name, value) in [
             ("rp", &self.retention),
             ("measurement", &self.measurement),

@@ -29,7 +29,7 @@ use storage::{
 use tempfile::TempDir;
 
 use super::backup::{file_key, list_backup_names, read_manifest};
-use super::store::FileStore;
+use super::store::{FileStore, open_store_with_config};
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 const STAGING_DIR: &str = ".restoring";
@@ -167,7 +167,7 @@ fn select_backup(
 }
 
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
-    let store = FileStore::open_with_config(&command.from, config)?;
+    let store = open_store_with_config(&command.from, config)?;
     let (name, manifest) = select_backup(command, &store, |manifest| manifest.database.is_none())?;
     let (bucket, config) = (config.mirror(), config.engine());
     let _lock = DirectoryLock::acquire(&config)?;
@@ -261,7 +261,7 @@ fn restore_database(
     database: &str,
     config: &Config,
 ) -> Result<(), CommandError> {
-    let store = FileStore::open_with_config(&command.from, config)?;
+    let store = open_store_with_config(&command.from, config)?;
     let has_database = |manifest: &Manifest| {
         manifest
             .databases

@@ -21,3 +21,4 @@ pub use error::SqlError;
 pub use execute::{SqlStatement, execute};
 pub use pool::{EnginePool, EngineSlot, PoolSettings};
 pub use process::EngineLimits;
+pub use table::{SqlColumn, table_columns};

@@ -7,13 +7,15 @@ use query::scan::FieldRef;
 use sql_protocol::ColumnType;
 use storage::Table;
 
+/// A column of a measurement, and its name in SQL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(crate) struct SqlColumn {
+pub struct SqlColumn {
     pub name: String,
     pub source: TableColumn,
 }
 
 impl SqlColumn {
+    #[must_use]
     pub fn column_type(&self) -> ColumnType {
         match &self.source {
             TableColumn::Time => ColumnType::Time,
@@ -30,7 +32,8 @@ impl SqlColumn {
 }
 
 /// The current columns of a table.
-pub(crate) fn table_columns(table: &Table) -> Vec<SqlColumn> {
+#[must_use]
+pub fn table_columns(table: &Table) -> Vec<SqlColumn> {
     list_columns(&table.tag_keys(), &table.fields(), table.other_types())
 }
 

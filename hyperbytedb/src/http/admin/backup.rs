@@ -1,5 +1,7 @@
 //! `/api/v1/backup` and `/api/v1/export`: download the stored data, either as files or as line protocol.
 
+mod iceberg_source;
+
 use std::collections::HashMap;
 use std::io::Read;
 use std::sync::Arc;
@@ -181,12 +183,18 @@ impl ActiveBackups {
 ///   microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, column names avoid the keys that
 ///   `export --parquet` uses in its directory names.
 /// - `expiry`: for each policy, the time in nanoseconds before which points may have expired.
+/// - `iceberg_tables` and `iceberg_rows`: see [`iceberg_source`].
 ///
 /// # Errors
 /// When the database, policy or measurement does not exist, or a parameter is invalid.
 pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
-    let selection = parse_selection(&request.parameters)?;
     let format = request.parameters.get("format").unwrap_or("lines");
+    match format {
+        "iceberg_tables" => return iceberg_source::tables(engine, &request.parameters),
+        "iceberg_rows" => return iceberg_source::rows(engine, &request.parameters),
+        _ => {}
+    }
+    let selection = parse_selection(&request.parameters)?;
     // An incremental Parquet export may ask for a day of a policy that has been dropped. That is not an error: the
     // response just contains no points.
     let policy = selection.policy.as_deref().filter(|_| format != "parquet");

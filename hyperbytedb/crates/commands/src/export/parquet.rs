@@ -37,7 +37,7 @@ use self::merge::{RetainedRows, retain_expired_points};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::ExportState;
 use super::{EXPORT_TIMEOUT, ExportCommand};
-use crate::store::FileStore;
+use crate::store::{FileStore, open_store};
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.
 const CHECKPOINT_FILES: usize = 256;
@@ -72,13 +72,15 @@ pub fn write(
     location: &str,
     config: Option<&Path>,
 ) -> Result<(), CommandError> {
-    let store = FileStore::open(location, config)?;
+    let store = open_store(location, config)?;
     let mut state = ExportState::read(&store)?;
     let mut session = command.connection.session()?;
     let path = format!("{}&format=days", command.request_path());
     let listing: NodeListing = get_json(&mut session, &path)?;
-    let database = &command.database;
-    let created = state.databases.insert(database.clone(), listing.created);
+    let database = command.database();
+    let created = state
+        .databases
+        .insert(database.to_string(), listing.created);
     if created.is_some_and(|created| created != listing.created) {
         return Err(format!(
             "{location} holds an export of an earlier database named {database}, which was dropped: export to another location"
@@ -139,7 +141,7 @@ impl ExportCommand {
         if listing.expired_before.is_none() {
             return Ok(None);
         }
-        let database = encode_parameter(&self.database);
+        let database = encode_parameter(self.database());
         let path = format!("/api/v1/export?format=expiry&db={database}");
         let by_policy: BTreeMap<String, i64> = get_json(session, &path)?;
         Ok(by_policy.get(&file.policy).copied())
@@ -166,7 +168,7 @@ impl<'a> ExportRun<'a> {
     ) -> Result<Self, CommandError> {
         // A database keeps its creation version when it is renamed.
         let names = state.databases.iter().filter(|(name, created)| {
-            **name == command.database || (**created == listing.created && **created != 0)
+            **name == command.database() || (**created == listing.created && **created != 0)
         });
         let directories: Vec<_> = names.map(|(name, _)| directory_key(&[name])).collect();
         let mut files = BTreeMap::new();
@@ -195,10 +197,10 @@ impl<'a> ExportRun<'a> {
         }
         state
             .policies
-            .insert(command.database.clone(), listing.policies.clone());
+            .insert(command.database().to_string(), listing.policies.clone());
         let node_columns = listing.measurements.iter().map(|measurement| {
             let directory = directory_key(&[
-                &command.database,
+                command.database(),
                 &measurement.policy,
                 &measurement.measurement,
             ]);
@@ -245,7 +247,7 @@ impl<'a> ExportRun<'a> {
         let mut downloads = Downloads::new();
         let mut fingerprints = BTreeMap::new();
         for day in &self.listing.days {
-            let file = day.file(&self.command.database);
+            let file = day.file(self.command.database());
             let key = file.key();
             if self.state.days.get(&key) != Some(&day.state) {
                 self.state.columns.remove(&key);
@@ -362,7 +364,7 @@ impl<'a> ExportRun<'a> {
         let current = self.current_columns(&file.measurement_directory());
         let (mut has_points, mut retained, mut written) = (false, RetainedRows::Nothing, None);
         self.store.put(key, &mut |path| {
-            has_points = file.database == self.command.database
+            has_points = file.database == self.command.database()
                 && file.download(session, &self.command.timestamps, path)? > 0;
             if self.files.contains_key(key) {
                 // Fetch the cutoff after the download, because more points may have expired since the listing.

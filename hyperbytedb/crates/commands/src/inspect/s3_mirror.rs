@@ -8,7 +8,7 @@ use s3::Bucket;
 use serde::Serialize;
 
 use crate::backup::find_corruption_in_store;
-use crate::store::FileStore;
+use crate::store::open_store_with_config;
 
 /// A file that differs from the manifest.
 #[derive(Debug, Serialize)]
@@ -82,7 +82,7 @@ pub fn inspect_bucket(
         bucket.is_versioning_enabled().await
     });
     let location = format!("s3://{}/{}", settings.bucket.bucket, settings.bucket.prefix);
-    let store = FileStore::open_with_config(&location, config)?;
+    let store = open_store_with_config(&location, config)?;
     let manifest = remote.manifest();
     let mut bad_files = Vec::new();
     for file in manifest.files() {

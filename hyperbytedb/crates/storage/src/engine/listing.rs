@@ -100,7 +100,8 @@ impl Engine {
                 }
             }
         };
-        let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().collect();
+        let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(retained);
+        let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| file.id);
         for file in files {
             // Include the version, since another database may have different files with the same ids.

@@ -1,0 +1,135 @@
+//! `hyperbytedb export --iceberg`: runs an Iceberg export with a node's HTTP interface as its source.
+
+use std::io;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::connection::{ConnectionError, HttpSession, encode_parameter, is_access_denied};
+use client::output::{CommandError, PartialFailure, format_bytes, format_count, print, warn};
+use hyper::Method;
+use hyper::body::Incoming;
+use iceberg::{
+    DaySink, DayStreamDecoder, ExportOptions, IcebergError, NodeListing, Source, TableListing,
+    TableName,
+};
+use serde::de::DeserializeOwned;
+
+use super::{EXPORT_TIMEOUT, ExportCommand};
+use crate::store::open_store;
+
+const DEFAULT_KEEP: Duration = Duration::from_secs(24 * 3600);
+
+struct HttpSource(HttpSession);
+
+/// Brings the tables at a location up to date.
+///
+/// # Errors
+/// When the node or the location is unavailable. If one table fails, the others are still written.
+pub fn write(
+    command: &ExportCommand,
+    location: &str,
+    config: Option<&Path>,
+) -> Result<(), CommandError> {
+    let store = open_store(location, config)?;
+    let options = ExportOptions {
+        databases: command.database.iter().cloned().collect(),
+        policy: command.retention.clone(),
+        measurement: command.measurement.clone(),
+        keep: command.keep.unwrap_or(DEFAULT_KEEP),
+    };
+    let mut source = HttpSource(command.connection.session()?);
+    let report = iceberg::export(&mut source, &store, &options).map_err(|error| match error {
+        // The type of this error decides the exit status.
+        IcebergError::NodeUnavailable(error) | IcebergError::Node(error) => error,
+        error => error.into(),
+    })?;
+    print(&format!(
+        "{}, {} changed, {}, {}\n",
+        format_count(report.tables, "table"),
+        report.changed_tables,
+        format_count(report.files, "file"),
+        format_bytes(report.bytes)
+    ));
+    report.warnings.iter().for_each(|warning| warn(warning));
+    for failure in &report.failures {
+        warn(&format!("{}: {}", failure.table, failure.error));
+    }
+    if report.failures.is_empty() {
+        return Ok(());
+    }
+    let tables = format_count(report.failures.len() as u64, "table");
+    Err(PartialFailure(format!("{tables} could not be exported")).into())
+}
+
+impl HttpSource {
+    fn get(&mut self, parameters: &str) -> Result<Incoming, IcebergError> {
+        let path = format!("/api/v1/export?{parameters}");
+        let response = self
+            .0
+            .send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT);
+        let response = response.map_err(node_error)?;
+        if is_access_denied(response.status) {
+            let result = self.0.check_status(response);
+            return result.map_err(|error| IcebergError::NodeUnavailable(error.into()));
+        }
+        self.0.check_status(response).map_err(node_error)
+    }
+
+    fn get_json<T: DeserializeOwned>(&mut self, parameters: &str) -> Result<T, IcebergError> {
+        let body = self.get(parameters)?;
+        let json = self.0.read_to_end(body).map_err(node_error)?;
+        serde_json::from_slice(&json).map_err(|error| IcebergError::Node(error.into()))
+    }
+}
+
+impl Source for HttpSource {
+    fn list(&mut self) -> Result<NodeListing, IcebergError> {
+        self.get_json("format=iceberg_tables")
+    }
+
+    fn describe(
+        &mut self,
+        name: &TableName,
+        database_created: Option<u64>,
+    ) -> Result<TableListing, IcebergError> {
+        let created = database_created.map(|created| format!("&created={created}"));
+        let (name, created) = (name_parameters(name), created.unwrap_or_default());
+        self.get_json(&format!("format=iceberg_tables&{name}{created}"))
+    }
+
+    fn scan(
+        &mut self,
+        name: &TableName,
+        day: i64,
+        sink: &mut dyn DaySink,
+    ) -> Result<(), IcebergError> {
+        let name = name_parameters(name);
+        let body = self.get(&format!("format=iceberg_rows&{name}&day={day}"))?;
+        let (mut decoder, mut decoded) = (DayStreamDecoder::new(sink), Ok(()));
+        let received = self.0.read_body(body, &mut |bytes| {
+            decoded = decoder.push(bytes);
+            let result = decoded.as_ref().copied();
+            result.map_err(|_| io::ErrorKind::InvalidData.into())
+        });
+        decoded?;
+        received.map_err(node_error)?;
+        decoder.finish()
+    }
+}
+
+fn name_parameters(name: &TableName) -> String {
+    format!(
+        "db={}&rp={}&measurement={}",
+        encode_parameter(&name.database),
+        encode_parameter(&name.policy),
+        encode_parameter(&name.measurement)
+    )
+}
+
+fn node_error(error: ConnectionError) -> IcebergError {
+    match error {
+        ConnectionError::Unreachable { .. } => IcebergError::NodeUnavailable(error.into()),
+        _ => IcebergError::Node(error.into()),
+    }
+}

@@ -1,0 +1,83 @@
+//! The formats of `/api/v1/export` through which `export --iceberg` reads a node. Each is a call of [`Source`].
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use export_formats::INCOMPLETE_MARKER;
+use hyper::StatusCode;
+use iceberg::{IcebergError, Source, TableName};
+use iceberg_node::{NodeSource, write_day_stream};
+use query::error::QueryError;
+use serde_json::json;
+use services::statements::{ResponseChunk, spawn_query};
+use storage::Engine;
+use tokio::sync::mpsc;
+
+use super::CHUNK_QUEUE_CAPACITY;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::RequestParameters;
+use crate::http::common::response::{HttpResponse, ResponseBody, json, respond};
+
+/// `format=iceberg_tables`: lists all names, or describes the measurement given by `db`, `rp` and `measurement`.
+pub fn tables(
+    engine: &Arc<Engine>,
+    parameters: &RequestParameters,
+) -> Result<HttpResponse, HttpError> {
+    let mut source = NodeSource::new(engine.clone(), Arc::default());
+    let name = parameters.get("db").map(|_| parse_name(parameters));
+    let (name, created) = (name.transpose()?, parse_number(parameters, "created")?);
+    let listing = tokio::task::block_in_place(|| match name {
+        Some(name) => source.describe(&name, created).map(|table| json!(table)),
+        None => source.list().map(|node| json!(node)),
+    });
+    let unavailable = |error: IcebergError| QueryError::Unavailable(error.to_string());
+    Ok(json(StatusCode::OK, &listing.map_err(unavailable)?))
+}
+
+/// `format=iceberg_rows`: streams the rows of the day `day`, counted from 1970.
+pub fn rows(
+    engine: &Arc<Engine>,
+    parameters: &RequestParameters,
+) -> Result<HttpResponse, HttpError> {
+    let mut source = NodeSource::new(engine.clone(), Arc::default());
+    let name = parse_name(parameters)?;
+    let day = parse_number(parameters, "day")?.ok_or_else(|| missing("day"))?;
+    let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
+    spawn_query(move || {
+        let mut send = |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok();
+        let last = match write_day_stream(&mut source, &name, day, &mut send) {
+            Ok(()) => Bytes::new(),
+            Err(_) if sender.is_closed() => return,
+            Err(error) => {
+                tracing::error!(%error, database = name.database, "export interrupted");
+                format!("\n{INCOMPLETE_MARKER}: {error}\n").into()
+            }
+        };
+        let _disconnected = sender.blocking_send(ResponseChunk::Last(last));
+    });
+    let body = ResponseBody::streamed(None, receiver);
+    let content_type = "application/vnd.apache.arrow.stream";
+    Ok(respond(StatusCode::OK, content_type, body))
+}
+
+fn missing(name: &str) -> HttpError {
+    HttpError::Parameter(format!("missing required parameter {name:?}"))
+}
+
+fn parse_name(parameters: &RequestParameters) -> Result<TableName, HttpError> {
+    let required = |name| parameters.get(name).ok_or_else(|| missing(name));
+    Ok(TableName {
+        database: required("db")?.to_string(),
+        policy: required("rp")?.to_string(),
+        measurement: required("measurement")?.to_string(),
+    })
+}
+
+fn parse_number<T: FromStr>(
+    parameters: &RequestParameters,
+    name: &str,
+) -> Result<Option<T>, HttpError> {
+    let number = parameters.get(name).map(str::parse).transpose();
+    number.map_err(|_| HttpError::Parameter(format!("parameter {name:?} must be a whole number")))
+}
