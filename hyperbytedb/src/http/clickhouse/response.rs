@@ -8,13 +8,16 @@ use hyper::header::{
 };
 use hyper::{Response, StatusCode};
 
+use crate::http::common::error::ERROR_MESSAGE_HEADER;
 use crate::http::service::BoxedBody;
 
 /// The header in which the layers receive and return the id of a request.
 pub const REQUEST_ID: &str = "x-request-id";
-/// The header in which the layers return the message of an error, whatever the format of its body is.
-const ERROR_MESSAGE: &str = "x-influxdb-error";
-const INFLUXDB_HEADERS: [&str; 3] = [ERROR_MESSAGE, "x-influxdb-version", "x-influxdb-build"];
+const INFLUXDB_HEADERS: [&str; 3] = [
+    ERROR_MESSAGE_HEADER,
+    "x-influxdb-version",
+    "x-influxdb-build",
+];
 
 pub fn rewrite_ping(response: &mut Response<BoxedBody>) {
     *response.status_mut() = StatusCode::OK;
@@ -42,7 +45,7 @@ pub fn rewrite_error(response: &mut Response<BoxedBody>, compresses: bool) {
 }
 
 fn error_message(status: StatusCode, headers: &HeaderMap) -> String {
-    match (headers.get(ERROR_MESSAGE), status) {
+    match (headers.get(ERROR_MESSAGE_HEADER), status) {
         (Some(message), _) => String::from_utf8_lossy(message.as_bytes()).into_owned(),
         (None, StatusCode::NOT_FOUND) => {
             "this port serves only ClickHouse's HTTP interface, at / and /ping. \

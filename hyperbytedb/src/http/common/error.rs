@@ -11,6 +11,7 @@ use http_server::layers::{
 };
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
+use iceberg_node::{CatalogError, ExportRequestError};
 use proto::ClusterError;
 use query::error::QueryError;
 use replication::ReplicationError;
@@ -110,6 +111,10 @@ pub enum HttpError {
     Query(#[from] QueryError),
     #[error("{0}")]
     Sql(#[from] SqlError),
+    #[error("{0}")]
+    IcebergExport(#[from] ExportRequestError),
+    #[error("{0}")]
+    IcebergCatalog(#[from] CatalogError),
 }
 
 impl From<StatementError> for HttpError {
@@ -123,6 +128,8 @@ impl From<StatementError> for HttpError {
 
 /// The `WWW-Authenticate` challenge, as in InfluxDB.
 const REALM: &str = "Basic realm=\"InfluxDB\"";
+/// The header that holds the message of an error, whatever the format of its body is.
+pub const ERROR_MESSAGE_HEADER: &str = "x-influxdb-error";
 /// The header that reports the total number of rejected lines or points. The count in the error message covers only
 /// one reason for rejection.
 const REJECTED_COUNT_HEADER: &str = "x-hyperbytedb-refused";
@@ -166,7 +173,9 @@ impl HttpError {
             }
             HttpError::NotFound => StatusCode::NOT_FOUND,
             HttpError::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
-            HttpError::Internal => StatusCode::INTERNAL_SERVER_ERROR,
+            HttpError::Internal | HttpError::IcebergExport(ExportRequestError::Failed(_)) => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
             HttpError::Head(error) => match error {
                 HeadError::Malformed(_) => StatusCode::BAD_REQUEST,
                 HeadError::UnsupportedVersion => StatusCode::HTTP_VERSION_NOT_SUPPORTED,
@@ -187,6 +196,7 @@ impl HttpError {
             | HttpError::RateLimited(_)
             | HttpError::TooManyCompactions(_)
             | HttpError::TooManyBackups(_)
+            | HttpError::IcebergExport(_)
             | HttpError::OutcomeUnknown(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Cluster(error) => {
                 StatusCode::from_u16(error.code.http()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
@@ -195,6 +205,7 @@ impl HttpError {
             HttpError::Write(error) => write_status(error),
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Sql(error) => sql_status(error),
+            HttpError::IcebergCatalog(error) => catalog_status(error),
         }
     }
 
@@ -277,7 +288,7 @@ impl HttpError {
         let mut response = respond(status, content_type, body);
         let headers = response.headers_mut();
         if let Ok(value) = HeaderValue::from_bytes(to_header_text(&message).as_bytes()) {
-            headers.insert("x-influxdb-error", value);
+            headers.insert(ERROR_MESSAGE_HEADER, value);
         }
         if let Some(rejected) = self.rejected_lines() {
             headers.insert(REJECTED_COUNT_HEADER, HeaderValue::from(rejected));
@@ -353,6 +364,18 @@ fn sql_status(error: &SqlError) -> StatusCode {
         }
         SqlError::Query(QueryError::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
         SqlError::Start(_) | SqlError::Busy(_) | SqlError::EngineFailed(_) | SqlError::Query(_) => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
+    }
+}
+
+fn catalog_status(error: &CatalogError) -> StatusCode {
+    match error {
+        CatalogError::Disabled => StatusCode::NOT_IMPLEMENTED,
+        CatalogError::NamespaceNotFound(_)
+        | CatalogError::TableNotFound { .. }
+        | CatalogError::ViewNotFound(_) => StatusCode::NOT_FOUND,
+        CatalogError::Timeout(_) | CatalogError::Unreadable { .. } => {
             StatusCode::SERVICE_UNAVAILABLE
         }
     }

@@ -14,6 +14,7 @@ use crate::http::common::cors;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
+use crate::http::iceberg_catalog;
 use crate::http::v1::remote_write;
 
 /// Wraps services in [`HandleError`].
@@ -86,10 +87,10 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
     type Output = Result<HttpResponse, Infallible>;
 
     fn finish(self, result: Result<HttpResponse, E>) -> Self::Output {
-        let expects_counts = self.expects_counts;
         let mut response = result
-            .unwrap_or_else(|error| self.into_response(&HttpError::from_layer_error(error.into())));
-        if expects_counts {
+            .unwrap_or_else(|error| self.to_response(&HttpError::from_layer_error(error.into())));
+        iceberg_catalog::rewrite_error(&self.uri, &mut response);
+        if self.expects_counts {
             remote_write::complete_counts(response.headers_mut());
         }
         Ok(response)
@@ -97,7 +98,7 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
 }
 
 impl ErrorContext {
-    fn into_response(self, error: &HttpError) -> HttpResponse {
+    fn to_response(&self, error: &HttpError) -> HttpResponse {
         let format =
             ResponseFormat::from_accept(self.accept.as_ref(), is_pretty_requested(&self.uri));
         let mut response = error.to_response(format);
@@ -106,8 +107,8 @@ impl ErrorContext {
             let close = HeaderValue::from_static("close");
             response.headers_mut().insert(CONNECTION, close);
         }
-        if let Some(origin) = self.origin {
-            cors::allow_origin(origin, response.headers_mut());
+        if let Some(origin) = &self.origin {
+            cors::allow_origin(origin.clone(), response.headers_mut());
         }
         response
     }

@@ -1,0 +1,44 @@
+//! Access to `iceberg.location`.
+
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+
+use config::Config;
+use file_store::{FileStore, StoreError};
+
+/// The directory for files that are being uploaded.
+pub(crate) fn scratch_dir(config: &Config) -> PathBuf {
+    Path::new(&config.storage.meta_dir).join("iceberg")
+}
+
+/// Opens the location on first use, since that may fail or take long.
+pub(crate) struct LazyStore {
+    config: Config,
+    store: OnceLock<FileStore>,
+}
+
+impl LazyStore {
+    pub fn new(config: &Config) -> Self {
+        Self {
+            config: config.clone(),
+            store: OnceLock::new(),
+        }
+    }
+
+    /// May block.
+    pub fn get(&self) -> Result<&FileStore, StoreError> {
+        if let Some(store) = self.store.get() {
+            return Ok(store);
+        }
+        let (config, path) = (&self.config, scratch_dir(&self.config));
+        if let Err(error) = std::fs::create_dir_all(&path) {
+            return Err(StoreError::Io { path, error });
+        }
+        let store = FileStore::open(
+            &config.iceberg.location,
+            |bucket, prefix| config.bucket(bucket, prefix),
+            Some(&path),
+        )?;
+        Ok(self.store.get_or_init(|| store))
+    }
+}
