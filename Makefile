@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio helm compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -139,6 +139,10 @@ memory: build ## ten minutes of writes and dashboards within 256 MB; needs root
 
 minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH
 	cargo test --release --workspace --test storage -- --ignored multipart::minio_
+
+# Both programs are on conda-forge: micromamba create -p DIR -c conda-forge trino-server minio-server
+trino: build ## a Trino cluster reads the Iceberg tables from MinIO; needs `trino-server`, its Java and `minio` on the PATH
+	cargo test --release --workspace --test parquet -- --ignored --nocapture iceberg_manual::trino::
 
 helm: build ## the Helm chart on a real Kubernetes API server; see docs/kubernetes.md
 	@scripts/setup tests
