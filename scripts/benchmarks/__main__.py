@@ -19,6 +19,7 @@ from . import (
     floats,
     formats,
     graphite,
+    iceberg,
     ingest,
     long_range,
     migration,
@@ -61,6 +62,7 @@ PARTS = {
     "bucket": bucket.run,
     "bucket_load": bucket_load.run,
     "backup": backup.run,
+    "iceberg": iceberg.run,
     "migration": migration.run,
 }
 

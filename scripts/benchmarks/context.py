@@ -34,6 +34,7 @@ class Context:
         self.sql_days = number("BENCH_SQL_DAYS", 10)
         self.sql_files = number("BENCH_SQL_FILES", 3_653)
         self.graphite_minutes = number("BENCH_GRAPHITE_MINUTES", 60)
+        self.iceberg_days = number("BENCH_ICEBERG_DAYS", 30)
         self.long_range = LongRangeSizes(
             hosts=number("BENCH_LONG_HOSTS", 100),
             days=number("BENCH_LONG_DAYS", 60),

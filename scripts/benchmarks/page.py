@@ -28,6 +28,8 @@ HEADERS: Mapping[str, Row] = {
     "sql_queries": ("Part", "Query", "HyperbyteDB, ms", "DuckDB, ms", "Ratio"),
     "sql_panel": ("Part", "Data", "SQL, ms", "InfluxQL, ms", "Series read", "Files read", "Rows read"),
     "sql_engine": ("Part", "Figure", "Result"),
+    "iceberg_exports": ("Part", "Figure", "`--iceberg`", "`--parquet`", "In the node"),
+    "iceberg_writes": ("Part", "Figure", "Without an export", "During an export", "Relative"),
     "other": ("Part", "Figure", "Result"),
     "workloads": ("Part", "Workload"),
     "runs": ("Parts", "Date, versions and machine"),

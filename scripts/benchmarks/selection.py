@@ -276,6 +276,21 @@ def backup(part: ReportPart) -> Rows:
     yield "other", ("Relative write throughput during an unthrottled backup", part.cell("the same, as fast", "ratio"))
 
 
+def iceberg(part: ReportPart) -> Rows:
+    data = part.find(r"([\d,]+ rows a day of two integer fields)")
+    yield "workloads", (f"{data}, compacted, exported to the same disk; the writes have rows as in `ingest`",)
+    histories = re.findall(r"### (\d+ days)", part.text)
+    for unit, prefix in (("s", ""), ("MB", "Peak memory ")):
+        columns = [f"{exporter}, {unit}" for exporter in ("`--iceberg`", "`--parquet`", "in the node")]
+        for label, _ in part.under(part.find(r"### (\d+ days)")).column(columns[0]):
+            for history in histories:
+                cells = part.under(history).cells(label, *columns)
+                yield "iceberg_exports", (f"{prefix}{label}, history of {history}, {unit}", *cells)
+    writes = part.under("Writes")
+    for label, _ in writes.column("relative"):
+        yield "iceberg_writes", (label, *writes.cells(label, "without an export", "during an export", "relative"))
+
+
 def migration(part: ReportPart) -> Rows:
     size = part.find(r"([\d,]+ integer values in \d+ shards)")
     yield "workloads", (f"{size}, from the directory of a stopped InfluxDB into an empty node, with verification",)
@@ -290,6 +305,6 @@ SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
         *(ingest, small_writes, graphite, compare, compare_large, realistic, long_range, clients, cardinality, floats),
-        *(startup, formats, wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, migration),
+        *(startup, formats, wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, iceberg, migration),
     )
 }
