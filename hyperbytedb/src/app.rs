@@ -76,6 +76,8 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
+    #[error("iceberg.location: {0}")]
+    IcebergLocation(file_store::StoreError),
     /// `key` names a listener's section, or a key in it.
     #[error("{key}: {reason}")]
     Listener { key: String, reason: String },
@@ -92,6 +94,7 @@ impl App {
     /// # Errors
     /// When one of them cannot be used; the message contains the cause.
     pub async fn start(config: Config) -> Result<Self, AppError> {
+        preflight::check_iceberg_location(&config)?;
         let servers = HttpServers::bind(&config)?;
         let remote = match config.mirror() {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),

@@ -22,7 +22,7 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &["common", "service"],
             &["route_table"],
-            &["console", "replicate", "sql", "v1", "v2"],
+            &["console", "iceberg_catalog", "replicate", "sql", "v1", "v2"],
             &["admin", "v3"],
             &["dispatch"],
             &["clickhouse", "layers"],
@@ -86,6 +86,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("influxql", &[]),
     ("points", &[]),
     ("s3", &[]),
+    ("file-store", &["s3"]),
     ("compare", &["influxql"]),
     ("file-formats", &["points"]),
     ("listener-formats", &["points"]),
@@ -94,6 +95,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("config", &["influxql", "listener-formats", "points", "s3", "storage"]),
     ("export-formats", &["influxql", "points", "storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
+    ("iceberg", &["export-formats", "file-store"]),
     ("mirror", &["config", "s3", "storage"]),
     ("http-server", &["config"]),
     ("auth", &["http-server", "influxql", "query", "storage"]),
@@ -106,12 +108,16 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
+    ("iceberg-node", &[
+        "auth", "config", "export-formats", "file-store", "iceberg", "points", "query", "replication", "services",
+        "sql", "storage",
+    ]),
     ("client", &["config", "http-client", "influxql"]),
     ("import", &["client", "file-formats", "influxql", "points"]),
     ("migrate", &["client", "influxdb-files", "influxql", "migration-protocol", "points", "storage"]),
     ("commands", &[
-        "client", "compare", "config", "export-formats", "file-formats", "import", "influxdb-files", "influxql",
-        "migrate", "migration-protocol", "mirror", "s3", "storage",
+        "client", "compare", "config", "export-formats", "file-formats", "file-store", "iceberg", "import",
+        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "s3", "storage",
     ]),
 ];
 

@@ -9,6 +9,7 @@ use config::Config;
 use continuous_queries::ContinuousQueryList;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
+use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
 use mirror::MirrorStatus;
 use parking_lot::Mutex;
 use query::read::DirectReader;
@@ -139,11 +140,21 @@ impl NodeServices {
         mirror: MirrorStatus,
     ) -> Result<Dispatcher, AppError> {
         let components = &self.components;
+        let exporter = ExportWorker::new(
+            config,
+            components.engine.clone(),
+            components.cluster.clone(),
+        );
+        let iceberg_export = exporter.as_ref().map(ExportWorker::status);
         let scrape = init_metrics(config, workers, |node_id| MetricSources {
             engine: components.engine.clone(),
             query_load: Arc::new({
                 let query = self.query.clone();
                 move || query.load()
+            }),
+            iceberg: Arc::new({
+                let status = iceberg_export.clone();
+                move || status.as_ref().map(ExportStatus::metrics)
             }),
             statements: components.statements.clone(),
             statistics: components.statistics.clone(),
@@ -157,6 +168,9 @@ impl NodeServices {
             .map(|(disk, directory)| (disk, directory.into())),
             disk_free_bytes_min: config.storage.disk_min_free_mb << 20,
         })?;
+        if let Some(exporter) = exporter {
+            workers.start(exporter);
+        }
         Ok(Dispatcher::new(RouteBackends {
             write: AuthorizeLayer.layer(self.write.clone()),
             query: AuthorizeLayer.layer(self.query.clone()),
@@ -179,6 +193,8 @@ impl NodeServices {
             ),
             panicked_workers: workers.panicked(),
             mirror,
+            iceberg_export,
+            iceberg_catalog: IcebergCatalog::new(config, components.engine.clone()),
             scrape,
             // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),

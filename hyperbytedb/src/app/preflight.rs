@@ -1,4 +1,5 @@
-//! The part of `hyperbytedb config check` that concerns listeners. It binds nothing, since the node may be running.
+//! The part of `hyperbytedb config check` that concerns listeners and the Iceberg location. It binds nothing,
+//! since the node may be running.
 
 use std::path::Path;
 
@@ -6,7 +7,7 @@ use config::Config;
 use http_server::server::resolve_group;
 use rustix::fs::{Access, access};
 
-use super::ingest;
+use super::{AppError, ingest};
 
 /// One message for each problem that would prevent the start.
 #[must_use]
@@ -30,7 +31,20 @@ pub fn find_problems(config: &Config) -> Vec<String> {
     {
         problems.push(format!("logging.access_log_path: {log_path}: {error}"));
     }
+    problems.extend(
+        check_iceberg_location(config)
+            .err()
+            .map(|error| error.to_string()),
+    );
     problems
+}
+
+/// Checks only the syntax, because a location that is unreachable must not prevent the start.
+pub(super) fn check_iceberg_location(config: &Config) -> Result<(), AppError> {
+    match config.iceberg.location.as_str() {
+        "" => Ok(()),
+        location => file_store::check_location(location).map_err(AppError::IcebergLocation),
+    }
 }
 
 /// Checks that a file could be written or created, without creating it.

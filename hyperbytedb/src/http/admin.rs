@@ -5,6 +5,7 @@ pub mod cardinality;
 pub mod cluster;
 pub mod compaction;
 pub mod files;
+pub mod iceberg;
 pub mod import;
 pub mod migration;
 pub mod monitoring;

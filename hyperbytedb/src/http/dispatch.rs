@@ -14,6 +14,7 @@ use http_server::layers::{Authorize, UnknownPage};
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
+use iceberg_node::{ExportStatus, IcebergCatalog};
 use mirror::MirrorStatus;
 use replication::Cluster;
 use services::migration::MigrationService;
@@ -27,7 +28,7 @@ use tower::Service;
 
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
-use super::admin::{backup, cardinality, cluster, files, import, migration, monitoring};
+use super::admin::{backup, cardinality, cluster, files, iceberg, import, migration, monitoring};
 use super::common::compress::compress;
 use super::common::cors;
 use super::common::error::HttpError;
@@ -37,7 +38,7 @@ use super::common::response::{HttpResponse, json, no_content};
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, query, remote_read, remote_write, write};
 use super::v2::{buckets, delete};
-use super::{console, replicate, sql, v3};
+use super::{console, iceberg_catalog, replicate, sql, v3};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
@@ -61,6 +62,10 @@ pub struct RouteBackends {
     /// The background workers that panicked.
     pub panicked_workers: PanickedWorkers,
     pub mirror: MirrorStatus,
+    /// `None` if `iceberg.location` is empty.
+    pub iceberg_export: Option<ExportStatus>,
+    /// `None` if `iceberg.location` is empty.
+    pub iceberg_catalog: Option<IcebergCatalog>,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
     /// `None` if metrics are off.
@@ -240,6 +245,13 @@ impl RouteBackends {
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
             RouteAction::Backup => Box::pin(self.backups.handle(engine, request)).await,
             RouteAction::Export => backup::export(engine, request),
+            RouteAction::Iceberg => {
+                Box::pin(iceberg::handle(self.iceberg_export.as_ref(), request)).await
+            }
+            RouteAction::IcebergCatalog => {
+                let catalog = self.iceberg_catalog.as_ref();
+                Box::pin(iceberg_catalog::handle(catalog, request)).await
+            }
             RouteAction::Import => {
                 Box::pin(import::handle(self.write.clone(), request, engine)).await
             }

@@ -58,6 +58,8 @@ pub enum RouteAction {
     Compact,
     Backup,
     Export,
+    Iceberg,
+    IcebergCatalog,
     Import,
     Digest,
     Migration,

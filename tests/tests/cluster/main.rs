@@ -8,6 +8,7 @@ mod bootstrap;
 mod clocks;
 mod dropped_fields;
 mod faults;
+mod iceberg;
 mod old_names;
 mod partition;
 mod renames;

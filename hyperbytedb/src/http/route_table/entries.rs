@@ -229,13 +229,52 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         timestamps. |\n\
         | `lponly=true` | Returns only line protocol, without the statements that create the database. |\n\
         | `format=parquet` | Returns one measurement as a Parquet file. With `partitioned=true`, columns are named as \
-        in [a Parquet export](outgrow.md#column-names). |\n\
+        in [a Parquet export](parquet.md#column-names). |\n\
         | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
         | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
-        cutoff may have expired. |\n\n\
+        cutoff may have expired. |\n\
+        | `format=iceberg_tables` | Lists the tables, columns and days for `export --iceberg`. `db` is \
+        optional. |\n\
+        | `format=iceberg_rows` | Returns the rows of the day that begins at `day` (days since 1970) as an \
+        Arrow stream, for `export --iceberg`. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
+    },
+    Route {
+        description: "`GET` returns the status of the [Iceberg tables](outgrow.md) that the node keeps current. If \
+        `iceberg.location` is empty, it is `{\"enabled\":false}`. Times are RFC 3339 timestamps.\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `location`, `interval_seconds` | The configuration. |\n\
+        | `node_id`, `exporter_node_id` | This node, and the node that exports; `null` if no leader is \
+        known. |\n\
+        | `lag_seconds`, `last_success` | The age, start and node of the last export in which nothing \
+        failed; `null` if this node knows of none. |\n\
+        | `running_since` | The start of this node's export in progress, or `null`. |\n\
+        | `last_run` | This node's last export, until another node makes a newer one: `started`, \
+        `duration_seconds`, `tables`, `changed_tables`, `failed_tables`, `files`, `bytes`, and the first 20 \
+        `failures` and `warnings`. |\n\n\
+        `POST` starts an export after any that is in progress, waits for it and returns the status. If \
+        anything fails, the response is 500 with the first failure. A node that is not the leader responds \
+        with 503.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/iceberg""#,
+        ..Route::for_admins("/api/v1/iceberg", "GET, POST", RouteAction::Iceberg)
+    },
+    Route {
+        description: "Serves the read-only [Iceberg REST catalog](outgrow.md#the-catalog); the URL for clients ends \
+        in `/iceberg`. Users see only the tables of databases that they may read.\n\n\
+        | `{id}` | Response |\n\
+        |---|---|\n\
+        | `config` | The supported endpoints. |\n\
+        | `namespaces` | The namespaces that have tables. With `parent`, the list is empty. |\n\
+        | `namespaces/NS` | One namespace: `database` or `database%2Fpolicy`. |\n\
+        | `namespaces/NS/tables` | Its tables. |\n\
+        | `namespaces/NS/tables/TABLE` | The current metadata of a table. |\n\
+        | `namespaces/NS/views` | An empty list. |\n\n\
+        Errors follow Iceberg's model: `error` is an object with `message`, `type` and `code`. If \
+        `iceberg.location` is empty, the status is 501.",
+        ..Route::new("/iceberg/v1/{id}", "GET, HEAD", RouteAction::IcebergCatalog)
     },
     Route {
         returns_points: true,

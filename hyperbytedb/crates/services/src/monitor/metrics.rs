@@ -5,6 +5,7 @@
 //! it needs neither a query permit nor an extra thread. It waits at most a few milliseconds for locks held by writes
 //! and queries.
 
+mod iceberg;
 mod scrape;
 pub mod table;
 
@@ -14,8 +15,9 @@ use daemon::worker::Worker;
 use metrics::{Histogram, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
-use self::table::{METRICS, Metric, MetricKind};
+use self::table::{Metric, MetricKind, all_metrics};
 
+pub use iceberg::IcebergMetrics;
 pub use scrape::{MetricSources, QueryLoad, ScrapeHandler};
 
 /// The duration of a write in seconds, from receiving its complete body to sending its response.
@@ -29,7 +31,7 @@ const WRITE_BYTES: &str = "hyperbytedb_write_payload_bytes";
 /// When the process already has a recorder.
 pub fn install() -> Result<PrometheusHandle, String> {
     let mut builder = PrometheusBuilder::new();
-    for metric in METRICS {
+    for metric in all_metrics() {
         if let MetricKind::Histogram(buckets) = metric.kind {
             let name = Matcher::Full(metric.name.to_string());
             builder = builder
@@ -40,7 +42,7 @@ pub fn install() -> Result<PrometheusHandle, String> {
     let recorder = builder.build_recorder();
     let handle = recorder.handle();
     metrics::set_global_recorder(recorder).map_err(|error| error.to_string())?;
-    METRICS.iter().for_each(register);
+    all_metrics().for_each(register);
     for kind in storage::metrics::COMPACTION_KINDS {
         counter!(storage::metrics::COMPACTION_RUNS, "kind" => kind).increment(0);
     }

@@ -8,6 +8,7 @@ use metrics::{counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
 use storage::{ContentStats, Engine, EngineStatus};
 
+use super::IcebergMetrics;
 use crate::monitor::statistics::resident_bytes;
 use crate::monitor::{Counter, Diagnostics, ListenerProtocol, ListenerStatistics, Statistics};
 use crate::statement_summary::StatementRecorder;
@@ -104,6 +105,8 @@ pub struct MetricSources {
     pub engine: Arc<Engine>,
     /// Returns the current load of queries.
     pub query_load: Arc<dyn Fn() -> QueryLoad + Send + Sync>,
+    /// Returns the state of the Iceberg export, if there is one.
+    pub iceberg: Arc<dyn Fn() -> Option<IcebergMetrics> + Send + Sync>,
     pub statements: Arc<StatementRecorder>,
     pub statistics: Arc<Statistics>,
     pub diagnostics: Arc<Diagnostics>,
@@ -136,6 +139,9 @@ impl ScrapeHandler {
         update_counters(&sources.statistics);
         update_engine_metrics(&sources.engine.status());
         update_query_metrics(sources);
+        if let Some(iceberg) = (sources.iceberg)() {
+            iceberg.publish();
+        }
         self.handle.render()
     }
 }

@@ -7,7 +7,7 @@ use http_server::server;
 use storage::metrics as engine;
 
 use super::scrape::names;
-use super::{WRITE_BYTES, WRITE_SECONDS};
+use super::{WRITE_BYTES, WRITE_SECONDS, iceberg};
 use crate::statement_summary::metrics as summary;
 
 /// The type of a metric. `Histogram` holds the upper bounds of its buckets.
@@ -45,11 +45,11 @@ const ENTRIES_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 2
 
 const LISTENER_LABELS: &[&str] = &["protocol", "address"];
 
-const fn counter(name: &'static str, help: &'static str) -> Metric {
+pub(super) const fn counter(name: &'static str, help: &'static str) -> Metric {
     metric(name, MetricKind::Counter, &[], help)
 }
 
-const fn gauge(name: &'static str, help: &'static str) -> Metric {
+pub(super) const fn gauge(name: &'static str, help: &'static str) -> Metric {
     metric(name, MetricKind::Gauge, &[], help)
 }
 
@@ -68,7 +68,11 @@ const fn metric(
 }
 
 /// All metrics, in the order of the documentation.
-pub const METRICS: &[Metric] = &[
+pub fn all_metrics() -> impl Iterator<Item = &'static Metric> {
+    METRICS.iter().chain(iceberg::METRICS)
+}
+
+const METRICS: &[Metric] = &[
     metric(
         names::INFO,
         MetricKind::Gauge,
@@ -580,7 +584,7 @@ pub fn render_documentation() -> String {
          that the page matches both that file and the metrics that a running node returns.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
-    for metric in METRICS {
+    for metric in all_metrics() {
         let kind = match metric.kind {
             MetricKind::Counter => "counter",
             MetricKind::Gauge => "gauge",
@@ -601,7 +605,7 @@ pub fn render_documentation() -> String {
         );
     }
     text.push_str("\n## Histogram buckets\n\n");
-    for metric in METRICS {
+    for metric in all_metrics() {
         if let MetricKind::Histogram(buckets) = metric.kind {
             let bounds: Vec<String> = buckets.iter().map(ToString::to_string).collect();
             let _written = writeln!(text, "- `{}`: {}", metric.name, bounds.join(", "));
@@ -618,9 +622,9 @@ mod tests {
 
     #[test]
     fn names_follow_prometheus_conventions() {
-        let names: BTreeSet<&str> = METRICS.iter().map(|metric| metric.name).collect();
-        assert_eq!(names.len(), METRICS.len(), "duplicate metric name");
-        for metric in METRICS {
+        let names: BTreeSet<&str> = all_metrics().map(|metric| metric.name).collect();
+        assert_eq!(names.len(), all_metrics().count(), "duplicate metric name");
+        for metric in all_metrics() {
             let name = metric.name;
             assert!(name.starts_with("hyperbytedb_"), "{name}");
             let has_total_suffix = name.ends_with("_total");
