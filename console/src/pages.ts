@@ -2,6 +2,7 @@ import type { FunctionComponent } from 'preact'
 import { Cardinality } from './pages/cardinality'
 import { Cluster } from './pages/cluster'
 import { ContinuousQueries } from './pages/continuous'
+import { Iceberg } from './pages/iceberg'
 import { Licences } from './pages/licences'
 import { Query } from './pages/query'
 import { Running } from './pages/running'
@@ -38,6 +39,7 @@ export const PAGES: { group: string; pages: [string, string, Component][] }[] = 
     pages: [
       ['cluster', 'Cluster', Cluster],
       ['storage', 'Storage', Storage],
+      ['iceberg', 'Iceberg', Iceberg],
     ],
   },
 ]

@@ -407,3 +407,65 @@ tests:
       - eval_time: 48h50m
         expr: count(ALERTS{alertname="BackupOld", alertstate="firing"})
         exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_lag_seconds{instance=\"a\"}", values: "11401x60"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"a\"}", values: "3600x60"}
+      - {series: "hyperbytedb_iceberg_lag_seconds{instance=\"b\"}", values: "Inf+0x60"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"b\"}", values: "3600x60"}
+    promql_expr_test:
+      - eval_time: 40m
+        expr: count(ALERTS{alertname="IcebergLagging", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 2}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_lag_seconds{instance=\"a\"}", values: "11400x60"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"a\"}", values: "3600x60"}
+      - {series: "hyperbytedb_iceberg_lag_seconds{instance=\"b\"}", values: "99999x60"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"b\"}", values: "0x60"}
+    promql_expr_test:
+      - eval_time: 40m
+        expr: count(ALERTS{alertname="IcebergLagging", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_last_run_failed{instance=\"a\"}", values: "1x60"}
+    promql_expr_test:
+      - eval_time: 40m
+        expr: count(ALERTS{alertname="IcebergExportFails", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_last_run_failed{instance=\"a\"}", values: "1x20 0 1x40"}
+    promql_expr_test:
+      - eval_time: 40m
+        expr: count(ALERTS{alertname="IcebergExportFails", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_exporter{instance=\"a\"}", values: "0x20"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"a\"}", values: "3600x20"}
+      - {series: "hyperbytedb_iceberg_exporter{instance=\"b\"}", values: "0x20"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"b\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="IcebergNoExporter", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_exporter{instance=\"a\"}", values: "0x20"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"a\"}", values: "3600x20"}
+      - {series: "hyperbytedb_iceberg_exporter{instance=\"b\"}", values: "1x20"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"b\"}", values: "3600x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="IcebergNoExporter", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_iceberg_exporter{instance=\"a\"}", values: "0x20"}
+      - {series: "hyperbytedb_iceberg_interval_seconds{instance=\"a\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="IcebergNoExporter", alertstate="firing"})
+        exp_samples: []

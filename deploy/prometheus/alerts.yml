@@ -220,3 +220,28 @@ groups:
           summary: "Backups are no longer taken"
           description: "The last backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} old."
           runbook_url: docs/runbook.md#backupold
+      # Every node reports the lag, which is infinite until it knows of a complete export.
+      - alert: IcebergLagging
+        expr: "hyperbytedb_iceberg_lag_seconds > 3 * (hyperbytedb_iceberg_interval_seconds > 0) + 600"
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The Iceberg tables are out of date"
+          description: "{{ $labels.instance }} knows of no complete export within the last three intervals."
+          runbook_url: docs/runbook.md#iceberglagging
+      - alert: IcebergExportFails
+        expr: "hyperbytedb_iceberg_last_run_failed == 1"
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The Iceberg export fails"
+          description: "{{ $labels.instance }} has failed to export at least one table for half an hour."
+          runbook_url: docs/runbook.md#icebergexportfails
+      - alert: IcebergNoExporter
+        expr: "sum(hyperbytedb_iceberg_exporter) == 0 and max(hyperbytedb_iceberg_interval_seconds) > 0"
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "No node exports the Iceberg tables"
+          description: "The cluster has no leader, or its leader has no iceberg.location."
+          runbook_url: docs/runbook.md#icebergnoexporter

@@ -27,8 +27,32 @@ const PAGES = [
   ['subscriptions', {}, HOSTILE],
   ['cluster', {}, 'db3.example.com:8086 differs'],
   ['storage', {}, DATABASE],
+  ['iceberg', {}, HOSTILE],
   ['licences', {}, 'preact'],
 ]
+
+/** The status of a node whose last Iceberg export failed. */
+const FAILED_EXPORT = {
+  enabled: true,
+  location: 's3://analytics/tables',
+  interval_seconds: 3600,
+  node_id: 2,
+  exporter_node_id: 2,
+  running_since: null,
+  lag_seconds: 20_000,
+  last_success: { started: '2026-01-01T00:00:00.000Z', node_id: 1 },
+  last_run: {
+    started: '2026-01-01T05:00:00.000Z',
+    duration_seconds: 12.5,
+    tables: 7,
+    changed_tables: 3,
+    failed_tables: 1,
+    files: 4,
+    bytes: 5_000_000,
+    failures: [`db/autogen/m: ${HOSTILE}`],
+    warnings: [],
+  },
+}
 
 async function seriousFindings(page, options) {
   const { violations } = await page.evaluate(
@@ -59,6 +83,9 @@ async function faults(page) {
 
 export const every_page_shows_its_data_to_everybody = (browser, node) =>
   withPage(browser, node.url, async (page) => {
+    await go(page, 'iceberg')
+    await page.getByText('iceberg.location').waitFor()
+    await page.route('**/api/v1/iceberg', (route) => route.fulfill({ json: FAILED_EXPORT }))
     await pretendCluster(page)
     await page.evaluate(AXE)
     const found = []
