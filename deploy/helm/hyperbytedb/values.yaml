@@ -42,7 +42,8 @@ tls:
   existingSecret: ""
 
 s3:
-  # Upload the data files to the bucket. Backups to S3 use region, endpoint and existingSecret even if this is off.
+  # Upload the data files to the bucket. Backups to S3 and `config.iceberg.location` use region, endpoint and
+  # existingSecret even if this is off.
   enabled: false
   bucket: ""
   prefix: ""

@@ -66,7 +66,7 @@ env:
   - {name: INFLUXDB_ADMIN_USER, value: {{ include "hyperbytedb.literal" .Values.auth.adminUser }}}
   - {name: INFLUXDB_ADMIN_PASSWORD_FILE, value: /etc/hyperbytedb-admin/password}
   {{- end }}
-  {{- if .Values.s3.enabled }}
+  {{- if or .Values.s3.enabled (hasPrefix "s3://" (toString (.Values.config.iceberg).location)) }}
   {{- include "hyperbytedb.s3Credentials" . | nindent 2 }}
   {{- end }}
   {{- include "hyperbytedb.nodeEnv" . | nindent 2 }}
