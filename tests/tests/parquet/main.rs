@@ -4,6 +4,10 @@ mod copy;
 mod copy_expiry;
 mod copy_model;
 mod engines;
+mod iceberg;
+mod iceberg_catalog;
+mod iceberg_manual;
+mod iceberg_worker;
 
 use std::process::Command;
 use std::time::Duration;

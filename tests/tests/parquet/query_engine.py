@@ -24,7 +24,8 @@ def start_duckdb():
     return run
 
 
-def start_clickhouse(library_path):
+def connect_clickhouse(library_path):
+    """Returns a function that runs a statement and returns its output in the given format."""
     library = ctypes.CDLL(library_path)
     library.chdb_connect.restype = ctypes.POINTER(ctypes.c_void_p)
     library.chdb_query.restype = ctypes.c_void_p
@@ -33,12 +34,20 @@ def start_clickhouse(library_path):
     library.chdb_result_length.restype = ctypes.c_size_t
     connection = ctypes.c_void_p(library.chdb_connect(1, (ctypes.c_char_p * 1)(b"clickhouse"))[0])
 
-    def run(statement):
-        result = ctypes.c_void_p(library.chdb_query(connection, statement.encode(), b"JSONEachRow"))
+    def query(statement, output_format):
+        result = ctypes.c_void_p(library.chdb_query(connection, statement.encode(), output_format.encode()))
         if error := library.chdb_result_error(result):
             raise RuntimeError(error.decode())
-        text = ctypes.string_at(library.chdb_result_buffer(result), library.chdb_result_length(result))
-        rows = [json.loads(line) for line in text.splitlines()]
+        return ctypes.string_at(library.chdb_result_buffer(result), library.chdb_result_length(result))
+
+    return query
+
+
+def start_clickhouse(library_path):
+    query = connect_clickhouse(library_path)
+
+    def run(statement):
+        rows = [json.loads(line) for line in query(statement, "JSONEachRow").splitlines()]
         return [row | {"time": int(Decimal(row["time"]) * 10**6)} for row in rows]
 
     # The cache overlooks a file that changes twice in a second.

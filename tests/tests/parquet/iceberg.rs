@@ -1,0 +1,11 @@
+//! `export --iceberg` maintains tables that pyiceberg, DuckDB and ClickHouse read correctly.
+
+mod changes;
+mod expiry;
+mod fixture;
+mod guards;
+mod interruptions;
+mod model;
+pub mod readers;
+mod snapshots;
+mod values;
