@@ -29,7 +29,7 @@ pub enum FileStore {
     Bucket(Box<RemoteBucket>),
 }
 
-/// A local file that [`FileStore::publish`] stores under its key. It is removed if it is dropped before.
+/// A local file that [`FileStore::publish`] stores under its key. It is removed if it is dropped without being published.
 pub struct StagedFile {
     key: String,
     path: TempPath,
@@ -246,7 +246,7 @@ impl FileStore {
     /// Like [`FileStore::write`], but returns false and changes nothing if the key exists.
     ///
     /// # Errors
-    /// When the file cannot be stored. It may then exist all the same.
+    /// When the file cannot be stored. The file may exist despite the error.
     pub fn write_if_absent(&self, key: &str, content: &[u8]) -> Result<bool> {
         match self {
             Self::Directory(root) => {

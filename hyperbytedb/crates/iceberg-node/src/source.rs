@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arrow_array::RecordBatch;
 use auth::Identity;
 use bytes::Bytes;
-use export_formats::{ColumnSource, ColumnType, ExportColumn, expired_before};
+use export_formats::{ColumnSource, ColumnType, ExportColumn};
 use iceberg::{
     DatabaseInfo, DayHeader, DaySink, DayStreamEncoder, IcebergError, MeasurementInfo, NodeListing,
     PolicyInfo, Source, TableListing, TableName,
@@ -23,7 +23,7 @@ use twox_hash::XxHash3_64;
 
 type Result<T> = std::result::Result<T, IcebergError>;
 
-/// How often to try for a view whose measurement kept its fields while the view was taken.
+/// The number of attempts to take a view while the columns are changing.
 const VIEW_ATTEMPTS: usize = 8;
 /// The number of bytes of a stream that are buffered before they are sent.
 const CHUNK_BYTES: usize = 256 << 10;
@@ -156,6 +156,7 @@ impl Source for NodeSource {
             measurement,
             databases,
             now_ns: self.engine.now_ns(),
+            is_clock_trusted: !self.engine.is_clock_suspect(),
         })
     }
 
@@ -165,13 +166,12 @@ impl Source for NodeSource {
         let table = self.engine.with_schema(|schema| find_table(schema, &name));
         let (table, identity) = table.ok_or(IcebergError::MeasurementChanged)?;
         let day_view = self.view_day(&name, &table, day)?;
-        // Read after the view was taken, so that it covers every point that the view leaves out.
-        let cutoffs = expired_before(&self.engine, &name.database).map_err(node_error)?;
+        let first_ns = Some(day_view.view.time.first).filter(|ns| *ns > day_span(day).first);
         sink.begin(DayHeader {
             identity,
             columns: export_columns(&day_view.columns),
             fingerprint: day_view.fingerprint,
-            expired_before_ns: cutoffs.get(&name.policy).copied().unwrap_or(i64::MIN),
+            expired_before_ns: first_ns.unwrap_or(i64::MIN),
         })?;
         let columns = day_view.columns.into_iter();
         let columns: Vec<TableColumn> = columns.map(|column| column.source).collect();

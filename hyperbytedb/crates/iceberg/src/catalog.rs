@@ -1,6 +1,6 @@
 //! Finds the tables at a location.
 //!
-//! Each database's directory has an index of its tables that have points, so that listing them takes one read. The
+//! Each database's directory has an index of its tables, so that listing them takes one read. The
 //! index is derived: an export rewrites it after committing the tables, and repairs it if it is wrong.
 
 use std::collections::BTreeMap;
@@ -35,12 +35,21 @@ pub struct LoadedTable {
     pub metadata: Value,
 }
 
-#[derive(Serialize, Deserialize)]
-struct IndexFile {
-    tables: Vec<CatalogEntry>,
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IndexEntry {
+    #[serde(flatten)]
+    pub table: CatalogEntry,
+    /// An emptied table is hidden. Its entry stays, so that exports of a renamed database still clean it up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
 }
 
-pub(crate) type DatabaseIndex = BTreeMap<TableDirectory, CatalogEntry>;
+#[derive(Serialize, Deserialize)]
+struct IndexFile {
+    tables: Vec<IndexEntry>,
+}
+
+pub(crate) type DatabaseIndex = BTreeMap<TableDirectory, IndexEntry>;
 
 impl CatalogEntry {
     pub(crate) fn new(name: TableName, database_created: u64) -> Self {
@@ -68,7 +77,7 @@ impl CatalogEntry {
 pub fn list_tables(store: &FileStore) -> Result<Vec<CatalogEntry>> {
     let mut entries = Vec::new();
     for database in list_directories(store, "")? {
-        entries.extend(read_index(store, &database)?.into_values());
+        entries.extend(tables_with_points(read_index(store, &database)?));
     }
     Ok(entries)
 }
@@ -79,7 +88,12 @@ pub fn list_tables(store: &FileStore) -> Result<Vec<CatalogEntry>> {
 /// When the location cannot be read, or the index is corrupt.
 pub fn list_database_tables(store: &FileStore, database: &str) -> Result<Vec<CatalogEntry>> {
     let index = read_index(store, &encode_name(database))?;
-    Ok(index.into_values().collect())
+    Ok(tables_with_points(index).collect())
+}
+
+fn tables_with_points(index: DatabaseIndex) -> impl Iterator<Item = CatalogEntry> {
+    let entries = index.into_values().filter(|entry| !entry.is_empty);
+    entries.map(|entry| entry.table)
 }
 
 /// Loads a table. Returns `None` if it has no points by now, or belongs to another database than the entry says.
@@ -119,7 +133,7 @@ pub(crate) fn read_index(store: &FileStore, database: &str) -> Result<DatabaseIn
         IcebergError::CorruptIndex { key, reason }
     })?;
     let entries = index.tables.into_iter();
-    let entries = entries.map(|entry| (entry.directory(), entry));
+    let entries = entries.map(|entry| (entry.table.directory(), entry));
     let entries = entries.filter(|(directory, _)| directory.database == database);
     Ok(entries.collect())
 }
@@ -128,7 +142,7 @@ pub(crate) fn read_index(store: &FileStore, database: &str) -> Result<DatabaseIn
 pub(crate) fn update_index(
     store: &FileStore,
     database: &str,
-    changes: Vec<(TableDirectory, Option<CatalogEntry>)>,
+    changes: Vec<(TableDirectory, Option<IndexEntry>)>,
 ) -> Result<()> {
     let previous = match read_index(store, database) {
         Err(IcebergError::CorruptIndex { .. }) => None,

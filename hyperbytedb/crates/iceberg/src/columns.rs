@@ -109,10 +109,16 @@ impl TableColumns {
         self.list.retain(|column| needed.contains(&column.id));
     }
 
-    /// The highest id of a tag. A file without that column reads as null where SQL has the empty string.
-    pub fn last_tag_id(&self) -> ColumnId {
-        let tags = self.list.iter().filter(|column| column.is_tag());
-        tags.map(|column| column.id).max().unwrap_or(TIME_ID)
+    /// Returns a test of whether all engines read a file with given columns correctly. A missing tag would be null
+    /// where SQL has the empty string, and ClickHouse rejects a file with a column that the table lacks.
+    pub fn file_check(&self) -> impl Fn(&ColumnSet) -> bool + use<> {
+        let is_tag = self.list.iter().map(|column| (column.id, column.is_tag()));
+        let is_tag: HashMap<ColumnId, bool> = is_tag.collect();
+        let tag_count = is_tag.values().filter(|is_tag| **is_tag).count();
+        move |file| {
+            let tags = file.ids().map(|id| Some(usize::from(*is_tag.get(&id)?)));
+            tags.sum::<Option<usize>>() == Some(tag_count)
+        }
     }
 }
 

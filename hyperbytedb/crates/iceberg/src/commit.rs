@@ -74,7 +74,12 @@ fn list_files(store: &FileStore, directory: &TableDirectory) -> Result<BTreeMap<
 }
 
 impl<'a> StoredTable<'a> {
-    pub fn open(store: &'a FileStore, directory: &'a TableDirectory) -> Result<Self> {
+    /// Returns `None` for another program's table, unless `is_needed` says that a measurement belongs there.
+    pub fn open(
+        store: &'a FileStore,
+        directory: &'a TableDirectory,
+        is_needed: bool,
+    ) -> Result<Option<Self>> {
         let mut table = Self {
             store,
             directory,
@@ -82,8 +87,18 @@ impl<'a> StoredTable<'a> {
             latest: None,
             uncommitted: Vec::new(),
         };
-        let Some(number) = latest_version(table.files.keys().map(String::as_str)) else {
-            return table.check_no_table().map(|()| table);
+        let paths = || table.files.keys().map(String::as_str);
+        if !is_needed && !paths().any(|path| matches!(file_role(path), FileRole::WrittenFor(_))) {
+            return Ok(None);
+        }
+        // Engines that commit through a catalog name their metadata differently.
+        if paths()
+            .any(|path| path.ends_with(".metadata.json") && file_role(path) == FileRole::Foreign)
+        {
+            return Err(IcebergError::ForeignTable);
+        }
+        let Some(number) = latest_version(paths()) else {
+            return table.check_safe_to_create().map(|()| Some(table));
         };
         let latest = table.read_version(number)?;
         // A listing is not atomic. It may show a new version, but not the files that were written just before it.
@@ -91,17 +106,15 @@ impl<'a> StoredTable<'a> {
             table.files = list_files(store, directory)?;
         }
         table.latest = Some(latest);
-        Ok(table)
+        Ok(Some(table))
     }
 
     /// Checks that a directory without versions holds nothing that a new table's cleanup would destroy.
-    fn check_no_table(&self) -> Result<()> {
+    fn check_safe_to_create(&self) -> Result<()> {
         for path in self.files.keys() {
             let is_committed_data = path.starts_with("data/")
                 && matches!(file_role(path), FileRole::WrittenFor(version) if version > 1);
-            if path.ends_with(".metadata.json") {
-                return Err(IcebergError::ForeignTable);
-            } else if is_committed_data || file_role(path) == FileRole::Hint {
+            if is_committed_data || file_role(path) == FileRole::Hint {
                 let key = self.directory.key("metadata");
                 return Err(IcebergError::corrupt(&key, "it has no version"));
             }
@@ -172,7 +185,7 @@ impl<'a> StoredTable<'a> {
         let location = self.store.absolute_location(&self.directory.prefix())?;
         let mut metadata = self.next_metadata(&state, location);
         let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
-        let replaced_by_ms = metadata.last_updated_ms.saturating_sub(keep_ms);
+        let expiry_cutoff_ms = metadata.last_updated_ms.saturating_sub(keep_ms);
         let is_new_snapshot = metadata.current_snapshot_id.is_none()
             || self.latest.as_ref().is_none_or(|latest| {
                 latest.state.columns != state.columns
@@ -182,22 +195,24 @@ impl<'a> StoredTable<'a> {
         if is_new_snapshot {
             self.write_snapshot(&mut state, snapshot, &mut metadata)?;
         }
-        state.replaced.retain(|_, time| *time > replaced_by_ms);
+        state.replaced.retain(|_, time| {
+            *time = metadata.last_updated_ms.min(*time);
+            *time > expiry_cutoff_ms
+        });
         let is_unchanged = (self.latest.as_ref()).is_some_and(|latest| latest.state == state);
         if is_unchanged && !self.has_abandoned_files() {
             return Ok(false);
         }
-        metadata.expire(replaced_by_ms);
+        metadata.expire(expiry_cutoff_ms);
         self.write_version(metadata, state)?;
         Ok(is_new_snapshot)
     }
 
     fn next_metadata(&self, state: &TableState, location: String) -> TableMetadata {
-        let now_ms = Utc::now().timestamp_millis();
-        // Old snapshots are invalid in a moved table, and no business of another database's readers.
+        // Old snapshots are invalid in a moved table, and must not be visible to readers of another database.
         let latest = self.latest.as_ref().filter(|latest| {
             latest.metadata.location == location
-                && latest.state.owner.database_created == state.owner.database_created
+                && latest.state.provenance.database_created == state.provenance.database_created
         });
         let mut metadata = match latest {
             None => TableMetadata::new(location),
@@ -207,7 +222,7 @@ impl<'a> StoredTable<'a> {
                 metadata
             }
         };
-        metadata.last_updated_ms = now_ms.max(metadata.last_updated_ms + 1);
+        metadata.set_time(Utc::now().timestamp_millis());
         metadata
     }
 
@@ -256,7 +271,7 @@ impl<'a> StoredTable<'a> {
         let state_path = self.write_metadata_file("state", "json", &serde_json::to_vec(&state)?)?;
         metadata.properties = [(STATE_PROPERTY.to_string(), state_path)].into();
         if !state.is_empty() {
-            let created = state.owner.database_created.to_string();
+            let created = state.provenance.database_created.to_string();
             metadata
                 .properties
                 .insert(DATABASE_PROPERTY.to_string(), created);
@@ -306,7 +321,7 @@ impl<'a> StoredTable<'a> {
             FileRole::PartialHint => true,
             FileRole::Hint | FileRole::Foreign => false,
         })?;
-        if state.is_empty() && state.replaced.is_empty() {
+        if state.is_obsolete() {
             self.remove_table()?;
         }
         Ok(())
@@ -335,7 +350,7 @@ impl<'a> StoredTable<'a> {
             self.remove_files(|_, role| matches!(role, FileRole::Metadata(old) if old < number))?;
             self.remove_files(|_, role| role == FileRole::Metadata(number))?;
         }
-        // Without any version, files for later versions than the first are what an interrupted removal has left.
+        // If no version exists, files for versions above 1 remain from an interrupted removal.
         self.remove_files(|_, role| {
             let is_removable = |version| latest.map_or(version > 1, |number| version <= number);
             matches!(role, FileRole::WrittenFor(version) if is_removable(version))

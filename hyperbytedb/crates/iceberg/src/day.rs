@@ -1,11 +1,11 @@
 //! Builds the new file of one day from the node's points and the expired points of the previous file.
 //!
 //! Before the cutoff, the node may have points too, because its policy was extended. Such a point replaces the
-//! previous file's point with the same tags and time. Only the keys of these points are held in memory.
+//! previous file's point with the same tags and time. Only the hashes of these points are held in memory.
 
 mod writer;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs::File;
 
 use arrow_array::{BooleanArray, RecordBatch};
@@ -15,11 +15,11 @@ use file_store::{FileStore, StagedFile};
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
-use self::writer::DayWriter;
+use self::writer::{DayWriter, TableRows};
 use crate::columns::{ColumnId, TIME_ID, TableColumns};
 use crate::retention::is_before;
 use crate::source::{DayHeader, DaySink};
-use crate::state::FileContent;
+use crate::state::{ColumnSet, FileContent};
 use crate::{IcebergError, Result};
 
 /// Bounds the memory of a batch, whose tags are expanded to one string per row.
@@ -42,13 +42,14 @@ pub struct DayBuilder<'a> {
     /// The ids of the columns in the node's batches.
     node_ids: Vec<ColumnId>,
     writer: Option<DayWriter>,
-    /// The number of the node's points before the cutoff, by microsecond and series.
-    early_points: HashMap<(i64, u64), u32>,
+    /// The hashes of the node's rows that may replace an expired row, by microsecond and series.
+    replacements: HashMap<(i64, u64), Vec<u64>>,
 }
 
 /// The outcome of a [`DayBuilder`].
 pub struct BuiltDay {
     pub content: FileContent,
+    pub columns: ColumnSet,
     pub fingerprint: Option<u64>,
     /// The node's columns at the time of the scan, if there was one.
     pub node_columns: Option<Vec<ExportColumn>>,
@@ -71,7 +72,7 @@ impl<'a> DayBuilder<'a> {
             header: None,
             node_ids: Vec::new(),
             writer: None,
-            early_points: HashMap::new(),
+            replacements: HashMap::new(),
         }
     }
 
@@ -84,6 +85,7 @@ impl<'a> DayBuilder<'a> {
             self.copy_expired_points(store, &previous, &mut writer)?;
         }
         Ok(BuiltDay {
+            columns: ColumnSet::new(&writer.column_ids()),
             content: writer.finish()?,
             fingerprint: self.header.as_ref().and_then(|header| header.fingerprint),
             node_columns: self.header.map(|header| header.columns),
@@ -111,32 +113,65 @@ impl<'a> DayBuilder<'a> {
         previous: &PreviousFile<'_>,
         writer: &mut DayWriter,
     ) -> Result<()> {
-        let key = &previous.key;
-        let reader = ParquetRecordBatchReaderBuilder::try_new(store.open_file(key)?)
+        let column_ids = writer.column_ids();
+        let mut used_columns = previous.content.used_columns.ids();
+        if !used_columns.all(|id| column_ids.contains(&id)) {
+            // The day began to expire after a retired column was found to be unused.
+            return Err(IcebergError::MeasurementChanged);
+        }
+        let file = store.open_file(&previous.key)?;
+        // Several points of a series can share a microsecond. Pair the identical ones first.
+        let mut identical_rows = HashSet::new();
+        if !self.replacements.is_empty() {
+            previous.read(&file, writer, |_, rows, hashes, first_row| {
+                for (row, (key, hash)) in (first_row..).zip(rows.keys().zip(hashes)) {
+                    if let Some(hashes) = self.replacements.get_mut(&key)
+                        && let Some(index) = hashes.iter().position(|other| other == hash)
+                    {
+                        hashes.swap_remove(index);
+                        identical_rows.insert(row);
+                    }
+                }
+                Ok(())
+            })?;
+        }
+        previous.read(&file, writer, |writer, rows, _, first_row| {
+            let is_kept = (first_row..).zip(rows.keys()).map(|(row, key)| {
+                is_before(key.0, self.cutoff_ns)
+                    && !identical_rows.contains(&row)
+                    && self.replacements.get_mut(&key).and_then(Vec::pop).is_none()
+            });
+            let is_kept = BooleanArray::from(is_kept.collect::<Vec<_>>());
+            writer.write(&filter_record_batch(&rows.batch, &is_kept)?)
+        })
+    }
+}
+
+impl PreviousFile<'_> {
+    /// Passes each batch to `visit` in the writer's columns, with the hashes of its rows and the index of its first row.
+    fn read(
+        &self,
+        file: &File,
+        writer: &mut DayWriter,
+        mut visit: impl FnMut(&mut DayWriter, &TableRows, &[u64], usize) -> Result<()>,
+    ) -> Result<()> {
+        let key = &self.key;
+        let reader = ParquetRecordBatchReaderBuilder::try_new(file.try_clone()?)
             .and_then(|builder| builder.with_batch_size(BATCH_ROWS).build())
             .map_err(|error| IcebergError::corrupt(key, error))?;
-        let mut digest = 0_u64;
+        let (mut digest, mut first_row) = (0, 0);
         for batch in reader {
             let batch = batch.map_err(|error| IcebergError::corrupt(key, error))?;
             let ids = field_ids(&batch)
                 .ok_or_else(|| IcebergError::corrupt(key, "a column has no field id"))?;
             let rows = writer.convert(&batch, &ids)?;
-            digest = digest.wrapping_add(writer.digest(&rows.batch));
-            let keys = rows.times_us().iter().zip(&rows.series);
-            let is_kept = keys.map(|(&time_us, &series)| {
-                match self.early_points.get_mut(&(time_us, series)) {
-                    Some(count) if *count > 0 => {
-                        *count -= 1;
-                        false
-                    }
-                    _ => is_before(time_us, self.cutoff_ns),
-                }
-            });
-            let is_kept = BooleanArray::from(is_kept.collect::<Vec<_>>());
-            writer.write(&filter_record_batch(&rows.batch, &is_kept)?)?;
+            let hashes = writer.row_hashes(&rows.batch);
+            digest = hashes.iter().copied().fold(digest, u64::wrapping_add);
+            visit(writer, &rows, &hashes, first_row)?;
+            first_row += batch.num_rows();
         }
-        // The previous file is about to be replaced, so damage must not be copied unnoticed.
-        if digest != previous.content.digest {
+        // The file is about to be replaced, so damage must not be copied unnoticed.
+        if digest != self.content.digest {
             return Err(IcebergError::corrupt(key, "its values have changed"));
         }
         Ok(())
@@ -162,10 +197,12 @@ impl DaySink for DayBuilder<'_> {
         for offset in (0..batch.num_rows()).step_by(BATCH_ROWS) {
             let length = BATCH_ROWS.min(batch.num_rows() - offset);
             let rows = writer.convert(&batch.slice(offset, length), &self.node_ids)?;
-            if self.previous.is_some() {
-                for (&time_us, &series) in rows.times_us().iter().zip(&rows.series) {
-                    if is_before(time_us, self.cutoff_ns) {
-                        *self.early_points.entry((time_us, series)).or_default() += 1;
+            if let Some(previous) = &self.previous
+                && is_before(previous.content.min_time_us, self.cutoff_ns)
+            {
+                for (key, hash) in rows.keys().zip(writer.row_hashes(&rows.batch)) {
+                    if is_before(key.0, self.cutoff_ns) {
+                        self.replacements.entry(key).or_default().push(hash);
                     }
                 }
             }

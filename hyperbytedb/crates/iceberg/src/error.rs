@@ -37,6 +37,11 @@ pub enum IcebergError {
          export to another location"
     )]
     EarlierDatabase,
+    #[error(
+        "{0} is missing or damaged, and the node no longer has its points; restore it, or replace it with an empty \
+         file to give them up"
+    )]
+    ExpiredPointsLost(String),
     #[error("{0} was written by a newer release of HyperbyteDB; upgrade this program")]
     NewerFormat(String),
     #[error("{key} is corrupt: {reason}; restore it, or move the table's directory away")]

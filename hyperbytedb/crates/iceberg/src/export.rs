@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use file_store::FileStore;
 
-use crate::catalog::{DatabaseIndex, list_directories, read_index, update_index};
+use crate::catalog::{DatabaseIndex, IndexEntry, list_directories, read_index, update_index};
 use crate::layout::{TableDirectory, encode_name};
 use crate::retention::is_same_database;
 use crate::source::{NodeListing, Source, TableName};
@@ -148,9 +148,9 @@ fn select_tables(
             selection.extend(directories.into_iter().map(|directory| (directory, None)));
         } else {
             // A selected database may have been exported under a former name.
-            index.retain(|_, entry| {
+            index.retain(|_, IndexEntry { table, .. }| {
                 selected_databases.iter().any(|database| {
-                    is_same_database(database, &entry.database, entry.database_created)
+                    is_same_database(database, &table.database, table.database_created)
                 })
             });
         }

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use crate::source::TableName;
 
 /// File systems allow 255 bytes in a name, and S3 allows 1024 in a key.
-const NAME_BYTES_MAX: usize = 120;
+const MAX_NAME_BYTES: usize = 120;
 const HASH_DIGITS: usize = 32;
 const HINT_NAME: &str = "version-hint.text";
 const METADATA_SUFFIX: &str = ".metadata.json";
@@ -28,8 +28,12 @@ pub fn encode_name(name: &str) -> String {
             encoded.push_str(&format!("~{byte:02X}"));
         }
     }
-    if encoded.is_empty() || encoded.len() > NAME_BYTES_MAX {
-        encoded.truncate(NAME_BYTES_MAX - HASH_DIGITS - 2);
+    // Engines take a path with this ending for a metadata file.
+    if let Some(stem) = encoded.strip_suffix(".json") {
+        encoded = format!("{stem}~2Ejson");
+    }
+    if encoded.is_empty() || encoded.len() > MAX_NAME_BYTES {
+        encoded.truncate(MAX_NAME_BYTES - HASH_DIGITS - 2);
         encoded.push_str(&format!("~~{:032x}", XxHash3_128::oneshot(name.as_bytes())));
     }
     encoded
@@ -148,7 +152,7 @@ mod tests {
         ) {
             let prefix = if long { "x".repeat(118) } else { String::new() };
             let encode = |name: &str| encode_name(&format!("{prefix}{name}"));
-            prop_assert!(is_encoded_name(&encode(&a)) && encode(&a).len() <= NAME_BYTES_MAX);
+            prop_assert!(is_encoded_name(&encode(&a)) && encode(&a).len() <= MAX_NAME_BYTES);
             prop_assert_eq!(encode(&a) == encode(&b), a == b);
         }
     }

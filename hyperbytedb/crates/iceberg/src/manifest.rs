@@ -3,7 +3,7 @@
 //! The schemas and their field ids are those of the Iceberg specification, without the optional fields we do not fill.
 
 use apache_avro::types::Value;
-use apache_avro::{Schema, Writer};
+use apache_avro::{Codec, DeflateSettings, Schema, Writer};
 use serde_json::json;
 
 use crate::Result;
@@ -122,7 +122,9 @@ fn encode(
     metadata: &[(&str, String)],
     records: impl Iterator<Item = Value>,
 ) -> Result<Vec<u8>> {
-    let mut writer = Writer::new(schema, Vec::new())?;
+    // Without compression the library omits the codec from the header, and pyiceberg then assumes gzip.
+    let codec = Codec::Deflate(DeflateSettings::default());
+    let mut writer = Writer::with_codec(schema, Vec::new(), codec)?;
     writer.add_user_metadata("format-version".to_string(), "2")?;
     for (key, value) in metadata {
         writer.add_user_metadata(key.to_string(), value)?;

@@ -15,6 +15,10 @@ pub const STATE_PROPERTY: &str = "hyperbytedb.state";
 pub const DATABASE_PROPERTY: &str = "hyperbytedb.database-created";
 /// Partition fields would get ids above this one.
 const UNPARTITIONED_LAST_ID: i32 = 999;
+/// Each version lists all snapshots, so keeping every version would take quadratic space.
+const MAX_EARLIER_VERSIONS: usize = 10;
+/// A version that is further in the future than this was written with a wrong clock.
+const MAX_CLOCK_SKEW_MS: i64 = 60_000;
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -117,6 +121,31 @@ impl TableMetadata {
         });
     }
 
+    /// Sets the time of this version. Readers require that times do not decrease.
+    pub fn set_time(&mut self, now_ms: i64) {
+        if self.last_updated_ms <= now_ms + MAX_CLOCK_SKEW_MS {
+            self.last_updated_ms = now_ms.max(self.last_updated_ms + 1);
+            return;
+        }
+        // Left in the future, these entries would not expire.
+        self.last_updated_ms = now_ms;
+        let snapshots = self
+            .snapshots
+            .iter_mut()
+            .map(|entry| &mut entry.timestamp_ms);
+        let log = self
+            .snapshot_log
+            .iter_mut()
+            .map(|entry| &mut entry.timestamp_ms);
+        let versions = self
+            .metadata_log
+            .iter_mut()
+            .map(|entry| &mut entry.timestamp_ms);
+        for time in snapshots.chain(log).chain(versions) {
+            *time = now_ms.min(*time);
+        }
+    }
+
     /// The number of earlier versions whose metadata files are kept.
     pub fn earlier_versions(&self) -> u64 {
         self.metadata_log.len() as u64
@@ -165,9 +194,9 @@ impl TableMetadata {
 
     /// Forgets the snapshots, schemas and versions that were replaced at or before a time. The previous version always
     /// stays, for readers that have just read the hint.
-    pub fn expire(&mut self, replaced_by_ms: i64) {
+    pub fn expire(&mut self, cutoff_ms: i64) {
         let successors = self.snapshots.iter().skip(1);
-        let expired = successors.take_while(|next| next.timestamp_ms <= replaced_by_ms);
+        let expired = successors.take_while(|next| next.timestamp_ms <= cutoff_ms);
         let expired = expired.count();
         self.snapshots.drain(..expired);
         self.snapshot_log
@@ -177,8 +206,9 @@ impl TableMetadata {
                 .retain(|schema| schema.schema_id >= oldest.schema_id);
         }
         let successors = self.metadata_log.iter().skip(1);
-        let expired = successors.take_while(|next| next.timestamp_ms <= replaced_by_ms);
-        self.metadata_log.drain(..expired.count());
+        let expired = successors.take_while(|next| next.timestamp_ms <= cutoff_ms);
+        let excess = self.metadata_log.len().saturating_sub(MAX_EARLIER_VERSIONS);
+        self.metadata_log.drain(..expired.count().max(excess));
     }
 }
 
@@ -200,4 +230,39 @@ fn summary(snapshot: SnapshotId, state: &TableState) -> BTreeMap<String, String>
     let numbers = numbers.map(|(key, number)| (key.to_string(), number.to_string()));
     let operation = ("operation".to_string(), "overwrite".to_string());
     numbers.into_iter().chain([operation]).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::source::TableName;
+
+    /// Commits a snapshot at each time, and expires whatever was replaced a second before.
+    fn commit_at(times_ms: impl IntoIterator<Item = i64>) -> TableMetadata {
+        let mut metadata = TableMetadata::new(String::new());
+        for (sequence_number, now_ms) in (1..).zip(times_ms) {
+            metadata.begin_next_version("");
+            metadata.set_time(now_ms);
+            let snapshot = SnapshotId {
+                id: now_ms,
+                sequence_number,
+            };
+            metadata.add_snapshot(snapshot, "", &TableState::new(TableName::default()));
+            metadata.expire(metadata.last_updated_ms - 1000);
+        }
+        metadata
+    }
+
+    #[test]
+    fn snapshots_expire_after_a_commit_whose_clock_was_ahead() {
+        let metadata = commit_at([i64::MAX / 2, 5000, 7000, 9000]);
+        assert_eq!(metadata.snapshots.len(), 2);
+    }
+
+    #[test]
+    fn frequent_commits_keep_every_snapshot_but_few_versions() {
+        let metadata = commit_at(1..=100);
+        assert_eq!(metadata.snapshots.len(), 100);
+        assert_eq!(metadata.metadata_log.len(), MAX_EARLIER_VERSIONS);
+    }
 }

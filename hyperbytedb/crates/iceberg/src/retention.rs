@@ -3,25 +3,29 @@
 //! A node does not remember whether an old point was deleted or has expired, and the table may be the only place that
 //! still has it. So the table keeps every point that is old enough to have expired. All younger points follow the node.
 //!
+//! The cutoff that follows from a policy can move back: the policy is extended or dropped, a backup is restored, or the
+//! clock is corrected. So each day records which of its points have been old enough.
+//!
 //! A missing database looks the same whether it was dropped or the node has lost its disk. Only the node or cluster
 //! that exported a table may conclude the former.
 
 use serde::{Deserialize, Serialize};
 
 use crate::source::{DatabaseInfo, PolicyInfo, TableListing, TableName};
+use crate::state::TableState;
 use crate::{IcebergError, Result};
 
 /// Where a table's points came from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TableOwner {
+pub struct Provenance {
     /// See [`TableListing::origin`].
     pub origin: String,
     pub database_created: u64,
     pub policy_created: u64,
     /// 0 if points do not expire, or the policy is gone.
     pub duration_ns: i64,
-    /// Earlier points may have expired under a previous duration or policy.
-    pub expired_before_ns: Option<i64>,
+    /// See [`PolicyInfo::expired_before_ns`].
+    pub extended_at_cutoff_ns: Option<i64>,
 }
 
 /// Returns true if a point with this time in the table may be earlier than `cutoff_ns`.
@@ -34,65 +38,93 @@ pub fn is_same_database(database: &DatabaseInfo, name: &str, created: u64) -> bo
     database.created == created && (created != 0 || database.name == name)
 }
 
-impl TableOwner {
-    /// The time in nanoseconds before which points may have expired.
+impl Provenance {
+    /// The time in nanoseconds before which the policy lets points expire.
     pub fn cutoff_ns(&self, now_ns: i64) -> i64 {
-        let current = (self.duration_ns > 0).then(|| now_ns.saturating_sub(self.duration_ns));
-        current.max(self.expired_before_ns).unwrap_or(i64::MIN)
+        match self.duration_ns {
+            0 => i64::MIN,
+            duration_ns => now_ns.saturating_sub(duration_ns),
+        }
     }
 
-    /// The owner after the next export. `min_time_us` is the time of the table's oldest point, if it has any.
+    /// Follows the changes to the policy from which the table was exported. Also returns a cutoff that has applied
+    /// since the last export, but may no longer do so.
     ///
     /// # Errors
-    /// When the export could destroy the only copy of some points, or mix two databases.
-    pub fn next(
+    /// When the table has points, and the node cannot tell whether their database was dropped.
+    pub fn follow_policy(
         &self,
         name: &TableName,
         listing: &TableListing,
-        min_time_us: Option<i64>,
-    ) -> Result<Self> {
-        let databases = || listing.databases.iter();
-        let previous = databases()
+        has_points: bool,
+    ) -> Result<(Self, Option<i64>)> {
+        let mut databases = listing.databases.iter();
+        let database = databases
             .find(|database| is_same_database(database, &name.database, self.database_created));
-        if previous.is_none() && self.origin != listing.origin && min_time_us.is_some() {
+        if database.is_none() && self.origin != listing.origin && has_points {
             return Err(IcebergError::ForeignDatabase);
         }
-        let previous_policy = previous.and_then(|database| find_policy(database, name));
-        let mut owner = match previous_policy {
-            Some(policy) if policy.created == self.policy_created => self.with_policy(policy),
-            _ => Self {
-                duration_ns: 0,
-                expired_before_ns: Some(self.cutoff_ns(listing.now_ns)),
-                ..self.clone()
-            },
+        let policy = database.and_then(|database| find_policy(database, name));
+        let policy = policy.filter(|policy| policy.created == self.policy_created);
+        let current = Self {
+            origin: listing.origin.clone(),
+            duration_ns: policy.map_or(0, |policy| policy.duration_ns),
+            extended_at_cutoff_ns: policy.and_then(|policy| policy.expired_before_ns),
+            ..self.clone()
         };
-        owner.origin.clone_from(&listing.origin);
-        let has_points_before = |cutoff| min_time_us.is_some_and(|time| is_before(time, cutoff));
-        owner.expired_before_ns = owner.expired_before_ns.filter(|ns| has_points_before(*ns));
-
-        let current = databases().find(|database| database.name == name.database);
-        let current = current.filter(|_| listing.measurement.is_some());
-        let Some((database, policy)) =
-            current.and_then(|database| Some((database, find_policy(database, name)?)))
-        else {
-            return Ok(owner);
+        let past_cutoff = if current.extended_at_cutoff_ns > self.extended_at_cutoff_ns {
+            current.extended_at_cutoff_ns
+        } else {
+            (current.duration_ns != self.duration_ns).then(|| self.cutoff_ns(listing.now_ns))
         };
-        let is_new_database = database.created != owner.database_created;
-        if is_new_database && has_points_before(owner.cutoff_ns(listing.now_ns)) {
-            return Err(IcebergError::EarlierDatabase);
-        }
-        owner.database_created = database.created;
-        Ok(owner.with_policy(policy))
+        Ok((current, past_cutoff))
     }
 
-    fn with_policy(&self, policy: &PolicyInfo) -> Self {
-        Self {
+    /// The provenance of the measurement that has the table's name now, if there is one.
+    pub fn from_listing(name: &TableName, listing: &TableListing) -> Option<Self> {
+        listing.measurement.as_ref()?;
+        let mut databases = listing.databases.iter();
+        let database = databases.find(|database| database.name == name.database)?;
+        let policy = find_policy(database, name)?;
+        Some(Self {
+            origin: listing.origin.clone(),
+            database_created: database.created,
             policy_created: policy.created,
             duration_ns: policy.duration_ns,
-            expired_before_ns: self.expired_before_ns.max(policy.expired_before_ns),
-            ..self.clone()
-        }
+            extended_at_cutoff_ns: policy.expired_before_ns,
+        })
     }
+}
+
+/// Updates the provenance of a table, and records which of its points have expired. Returns false if the node's
+/// measurement must not be exported, because it would mix with the expired points of an earlier database.
+///
+/// # Errors
+/// See [`Provenance::follow_policy`].
+pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Result<bool> {
+    let has_points = !state.is_empty();
+    let (followed, past_cutoff) =
+        (state.provenance).follow_policy(&state.name, listing, has_points)?;
+    let cutoff_ns = followed.cutoff_ns(listing.now_ns);
+    let mut has_expired_points = false;
+    for day in state.days.values_mut() {
+        let Some(file) = &day.file else { continue };
+        let (first_us, last_us) = (file.content.min_time_us, file.content.max_time_us);
+        // A cutoff inside the day moves all the time. Recording it would make every run commit.
+        let is_whole_day = listing.is_clock_trusted && is_before(last_us, cutoff_ns);
+        let expired = past_cutoff.max(is_whole_day.then_some(cutoff_ns));
+        let expired = expired.filter(|cutoff_ns| is_before(first_us, *cutoff_ns));
+        let end_ns = last_us.saturating_add(1).saturating_mul(1000);
+        day.expired_before_ns = (day.expired_before_ns).max(expired.map(|ns| ns.min(end_ns)));
+        has_expired_points |= day.has_expired_points(cutoff_ns);
+    }
+    let current = Provenance::from_listing(&state.name, listing);
+    let is_blocked = |current: &Provenance| {
+        has_expired_points && current.database_created != followed.database_created
+    };
+    let is_allowed = !current.as_ref().is_some_and(is_blocked);
+    state.provenance = current.filter(|_| is_allowed).unwrap_or(followed);
+    Ok(is_allowed)
 }
 
 fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a PolicyInfo> {
@@ -104,10 +136,13 @@ fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a P
 mod tests {
     use super::*;
     use crate::source::MeasurementInfo;
+    use crate::state::{ColumnSet, DataFile, FileContent, SnapshotId};
 
     const NOW_NS: i64 = 100_000;
-    const OLD_POINT_US: Option<i64> = Some(1);
-    const YOUNG_POINT_US: Option<i64> = Some(99);
+    /// The policy's cutoff is at 90 microseconds.
+    const EXPIRED: (i64, i64) = (1, 5);
+    const PARTLY_EXPIRED: (i64, i64) = (1, 99);
+    const YOUNG: (i64, i64) = (95, 99);
 
     fn name() -> TableName {
         TableName {
@@ -139,38 +174,98 @@ mod tests {
             measurement: database.and_then(|(name, _)| (name == "db").then_some(measurement)),
             databases: databases.into_iter().collect(),
             now_ns: NOW_NS,
+            is_clock_trusted: true,
         }
     }
 
-    fn next(listing_now: &TableListing, min_time_us: Option<i64>) -> Result<TableOwner> {
-        let first = TableOwner::default().next(&name(), &listing("a", Some(("db", 5))), None);
-        first.unwrap().next(&name(), listing_now, min_time_us)
+    /// A table with one day, whose points have these bounds in microseconds.
+    fn table((min_time_us, max_time_us): (i64, i64)) -> TableState {
+        let file = DataFile {
+            path: String::new(),
+            bytes: 0,
+            content: FileContent {
+                rows: 2,
+                min_time_us,
+                max_time_us,
+                digest: 0,
+                used_columns: ColumnSet::default(),
+            },
+            columns: ColumnSet::default(),
+            added_in: SnapshotId {
+                id: 1,
+                sequence_number: 1,
+            },
+        };
+        let mut state = TableState::new(name());
+        update_provenance(&mut state, &listing("a", Some(("db", 5)))).unwrap();
+        state.days.entry(0).or_default().file = Some(file);
+        state
+    }
+
+    fn cutoff_at(state: &TableState, now_ns: i64) -> i64 {
+        state.days[&0].cutoff_ns(state.provenance.cutoff_ns(now_ns))
     }
 
     #[test]
     fn cutoff_stops_moving_once_the_database_is_dropped() {
-        let dropped = next(&listing("a", None), OLD_POINT_US).unwrap();
-        assert_eq!(dropped.cutoff_ns(2 * NOW_NS), 90_000);
-        let renamed = next(&listing("a", Some(("new", 5))), OLD_POINT_US).unwrap();
-        assert_eq!(renamed.cutoff_ns(2 * NOW_NS), 190_000);
+        for (database, later_cutoff) in [(None, 90_000), (Some(("renamed", 5)), 190_000)] {
+            let mut state = table(PARTLY_EXPIRED);
+            update_provenance(&mut state, &listing("a", database)).unwrap();
+            assert_eq!(cutoff_at(&state, 2 * NOW_NS), later_cutoff);
+        }
+    }
+
+    #[test]
+    fn expired_points_stay_when_a_backup_with_a_longer_policy_is_restored() {
+        let mut restored = listing("b", Some(("db", 5)));
+        restored.databases[0].policies[0].duration_ns = 0;
+        let mut state = table(PARTLY_EXPIRED);
+        update_provenance(&mut state, &restored).unwrap();
+        assert_eq!(cutoff_at(&state, NOW_NS), 90_000);
+    }
+
+    #[test]
+    fn expired_day_stays_when_the_clock_goes_back_unless_the_clock_was_suspect() {
+        for is_clock_trusted in [true, false] {
+            let listing = TableListing {
+                is_clock_trusted,
+                ..listing("a", Some(("db", 5)))
+            };
+            let mut state = table(EXPIRED);
+            update_provenance(&mut state, &listing).unwrap();
+            assert_eq!(is_before(EXPIRED.1, cutoff_at(&state, 0)), is_clock_trusted);
+        }
+    }
+
+    #[test]
+    fn points_written_after_a_policy_was_extended_have_not_expired() {
+        let mut extended = listing("a", Some(("db", 5)));
+        extended.databases[0].policies[0].duration_ns = 0;
+        extended.databases[0].policies[0].expired_before_ns = Some(90_000);
+        let mut state = table(YOUNG);
+        update_provenance(&mut state, &extended).unwrap();
+        state.days = table(EXPIRED).days;
+        update_provenance(&mut state, &extended).unwrap();
+        assert_eq!(cutoff_at(&state, NOW_NS), i64::MIN);
     }
 
     #[test]
     fn other_node_may_change_the_table_only_if_it_has_the_same_database() {
         for database in [None, Some(("db", 6))] {
-            let result = next(&listing("b", database), YOUNG_POINT_US);
+            let result = update_provenance(&mut table(YOUNG), &listing("b", database));
             assert!(matches!(result, Err(IcebergError::ForeignDatabase)));
         }
-        let restored = next(&listing("b", Some(("db", 5))), YOUNG_POINT_US);
-        assert_eq!(restored.unwrap().origin, "b");
+        assert!(update_provenance(&mut table(YOUNG), &listing("b", Some(("db", 5)))).unwrap());
     }
 
     #[test]
     fn recreated_database_takes_over_only_a_table_without_expired_points() {
-        let recreated = listing("a", Some(("db", 6)));
-        let result = next(&recreated, OLD_POINT_US);
-        assert!(matches!(result, Err(IcebergError::EarlierDatabase)));
-        let owner = next(&recreated, YOUNG_POINT_US).unwrap();
-        assert_eq!((owner.database_created, owner.expired_before_ns), (6, None));
+        for (points, is_allowed, database_created) in [(PARTLY_EXPIRED, false, 5), (YOUNG, true, 6)]
+        {
+            let mut state = table(points);
+            let result = update_provenance(&mut state, &listing("a", Some(("db", 6))));
+            assert_eq!(result.unwrap(), is_allowed);
+            assert_eq!(state.provenance.database_created, database_created);
+        }
     }
 }

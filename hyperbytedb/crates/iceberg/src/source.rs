@@ -50,8 +50,9 @@ pub struct TableListing {
     pub measurement: Option<MeasurementInfo>,
     /// The database with the table's name, and the one with the requested creation version, if they exist.
     pub databases: Vec<DatabaseInfo>,
-    /// The node's clock. It and the policies were read after the days, so they cover every day that had expired.
+    /// The clock and the policies are read after the days, so any day that is missing through expiry is before the cutoff.
     pub now_ns: i64,
+    pub is_clock_trusted: bool,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::columns::{ColumnId, TableColumns};
-use crate::retention::TableOwner;
+use crate::retention::{Provenance, is_before};
 use crate::source::TableName;
 
 /// The format of [`TableState`].
@@ -15,7 +15,7 @@ pub const STATE_FORMAT: u32 = 1;
 pub struct TableState {
     pub format: u32,
     pub name: TableName,
-    pub owner: TableOwner,
+    pub provenance: Provenance,
     pub columns: TableColumns,
     /// By day since 1970.
     pub days: BTreeMap<i64, DayState>,
@@ -25,12 +25,14 @@ pub struct TableState {
     pub replaced: BTreeMap<String, i64>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct DayState {
     /// The node's fingerprint for the exported rows, if it had one.
     pub fingerprint: Option<u64>,
     /// See [`crate::columns::FieldTypes`].
     pub field_types: u64,
+    /// Earlier points have been old enough to expire, whatever the policy says now.
+    pub expired_before_ns: Option<i64>,
     /// `None` if the day turned out to have no points.
     pub file: Option<DataFile>,
 }
@@ -40,8 +42,8 @@ pub struct DataFile {
     pub path: String,
     pub bytes: u64,
     pub content: FileContent,
-    /// The file has a column for each of the table's tags whose id is not higher.
-    pub last_column_id: ColumnId,
+    /// The columns in the file, with or without values.
+    pub columns: ColumnSet,
     pub added_in: SnapshotId,
 }
 
@@ -85,12 +87,24 @@ impl ColumnSet {
     }
 }
 
+impl DayState {
+    /// The time before which the day's points stay, given the policy's current cutoff.
+    pub fn cutoff_ns(&self, policy_cutoff_ns: i64) -> i64 {
+        policy_cutoff_ns.max(self.expired_before_ns.unwrap_or(i64::MIN))
+    }
+
+    pub fn has_expired_points(&self, policy_cutoff_ns: i64) -> bool {
+        let cutoff_ns = self.cutoff_ns(policy_cutoff_ns);
+        (self.file.as_ref()).is_some_and(|file| is_before(file.content.min_time_us, cutoff_ns))
+    }
+}
+
 impl TableState {
     pub fn new(name: TableName) -> Self {
         Self {
             format: STATE_FORMAT,
             name,
-            owner: TableOwner::default(),
+            provenance: Provenance::default(),
             columns: TableColumns::default(),
             days: BTreeMap::new(),
             manifests: Vec::new(),
@@ -106,18 +120,14 @@ impl TableState {
         self.data_files().next().is_none()
     }
 
+    /// Returns true if the table has no points, not even in an old snapshot.
+    pub fn is_obsolete(&self) -> bool {
+        self.is_empty() && self.replaced.is_empty()
+    }
+
     /// The paths of the files that the current snapshot consists of.
     pub fn current_paths(&self) -> BTreeSet<&str> {
         let data = self.data_files().map(|file| &file.path);
         data.chain(&self.manifests).map(String::as_str).collect()
-    }
-
-    /// The columns that have a value in some file.
-    pub fn used_columns(&self) -> BTreeSet<ColumnId> {
-        let mut ids = BTreeSet::new();
-        for file in self.data_files() {
-            ids.extend(file.content.used_columns.ids());
-        }
-        ids
     }
 }

@@ -7,19 +7,19 @@ use chrono::NaiveDate;
 use file_store::FileStore;
 use uuid::Uuid;
 
-use crate::catalog::CatalogEntry;
+use crate::catalog::{CatalogEntry, IndexEntry};
 use crate::columns::{FieldTypes, TIME_ID};
 use crate::commit::StoredTable;
 use crate::day::{BuiltDay, DayBuilder, PreviousFile};
 use crate::export::ExportReport;
 use crate::layout::{TableDirectory, unique_path};
-use crate::retention::is_before;
+use crate::retention::{is_before, update_provenance};
 use crate::source::{MeasurementInfo, Source, TableName};
 use crate::state::{DataFile, DayState, SnapshotId, TableState};
 use crate::{IcebergError, Result};
 
 /// A tag or a type that appears during a pass makes the days before it stale again.
-const PASSES_MAX: usize = 4;
+const MAX_PASSES: usize = 5;
 /// JSON parsers that use floats keep only this many bits of an id.
 const SNAPSHOT_ID_BITS: u32 = 53;
 
@@ -32,44 +32,52 @@ struct TableExport<'a, 'b> {
     snapshot: SnapshotId,
     /// `None` if the node does not have the measurement. The columns are those of the latest scan.
     measurement: Option<MeasurementInfo>,
-    /// Earlier points stay in the table.
+    /// The current cutoff of the policy.
     cutoff_ns: i64,
     /// The days that this run has read. Later writes to them wait for the next run.
     refreshed: BTreeSet<i64>,
 }
 
-/// Exports the table in a directory. `name` is its name if the node has it. Returns its entry, unless it has no points.
+/// Exports the table in a directory. `name` is its name if the node has it. Returns its entry, unless it is gone.
 pub fn export_table(
     source: &mut dyn Source,
     store: &FileStore,
     (directory, name): (&TableDirectory, Option<&TableName>),
     keep: Duration,
     report: &mut ExportReport,
-) -> Result<Option<CatalogEntry>> {
-    let mut table = match StoredTable::open(store, directory) {
-        Err(IcebergError::ForeignTable) if name.is_none() => return Ok(None),
-        result => result?,
+) -> Result<Option<IndexEntry>> {
+    let Some(mut table) = StoredTable::open(store, directory, name.is_some())? else {
+        return Ok(None);
     };
     let result = update(source, &mut table, name, keep, report);
     match &result {
         Err(IcebergError::Store(error)) if error.is_unreachable() => {}
         _ => table.discard_uncommitted(),
     }
-    result?;
+    let is_exported = result?;
     table.clean_up()?;
+    if !is_exported {
+        return Err(IcebergError::EarlierDatabase);
+    }
     let state = table.latest.map(|latest| latest.state);
-    let state = state.filter(|state| !state.is_empty());
-    report.tables += u64::from(state.is_some());
-    Ok(state.map(|state| CatalogEntry::new(state.name, state.owner.database_created)))
+    let Some(state) = state.filter(|state| !state.is_obsolete()) else {
+        return Ok(None);
+    };
+    report.tables += u64::from(!state.is_empty());
+    Ok(Some(IndexEntry {
+        is_empty: state.is_empty(),
+        table: CatalogEntry::new(state.name, state.provenance.database_created),
+    }))
 }
 
+/// Commits the node's points. Returns false if they must not be exported; see [`update_provenance`].
 fn update(
     source: &mut dyn Source,
     table: &mut StoredTable<'_>,
     name: Option<&TableName>,
     keep: Duration,
     report: &mut ExportReport,
-) -> Result<()> {
+) -> Result<bool> {
     let snapshot = SnapshotId {
         id: (Uuid::new_v4().as_u64_pair().1 % (1 << SNAPSHOT_ID_BITS)).cast_signed(),
         sequence_number: table.next_version(),
@@ -80,27 +88,25 @@ fn update(
         // A killed run may have left files for a measurement that is gone by now.
         (None, None) => {
             let nameless = TableState::new(TableName::default());
-            return table.commit(nameless, snapshot, keep).map(drop);
+            return table.commit(nameless, snapshot, keep).map(|_| true);
         }
     };
     match name {
         // The operator may have moved the directory here, to keep its expired points after a rename.
         Some(name) => state.name = name.clone(),
-        // It was moved aside, as several errors advise, and is no longer ours to change.
+        // The operator has moved the directory away, as several errors advise, so leave it unchanged.
         None if TableDirectory::new(&state.name) != *table.directory => {
             (table.latest, table.files) = Default::default();
-            return Ok(());
+            return Ok(true);
         }
         None => {}
     }
-    let created = (table.latest.as_ref()).map(|_| state.owner.database_created);
+    let created = (table.latest.as_ref()).map(|_| state.provenance.database_created);
     let listing = source.describe(&state.name, created)?;
-    let files = state.data_files();
-    let min_time_us = files.map(|file| file.content.min_time_us).min();
-    state.owner = state.owner.next(&state.name, &listing, min_time_us)?;
+    let is_allowed = update_provenance(&mut state, &listing)?;
     let mut export = TableExport {
-        cutoff_ns: state.owner.cutoff_ns(listing.now_ns),
-        measurement: listing.measurement,
+        cutoff_ns: state.provenance.cutoff_ns(listing.now_ns),
+        measurement: listing.measurement.filter(|_| is_allowed),
         refreshed: BTreeSet::new(),
         source,
         table,
@@ -109,19 +115,19 @@ fn update(
     };
     let warnings = export.forget_missing_files()?;
     export.refresh_days()?;
-    let state = export.finish();
+    let state = export.state;
     let added = state.data_files().filter(|file| file.added_in == snapshot);
     let sizes: Vec<u64> = added.map(|file| file.bytes).collect();
     report.changed_tables += u64::from(table.commit(state, snapshot, keep)?);
     report.files += sizes.len() as u64;
     report.bytes += sizes.iter().sum::<u64>();
     report.warnings.extend(warnings);
-    Ok(())
+    Ok(is_allowed)
 }
 
 impl TableExport<'_, '_> {
     /// Forgets the days whose files are missing or truncated, so that the node supplies them again. Returns a warning
-    /// for each day that it cannot supply.
+    /// for each day with expired points that the operator has given up by emptying its file.
     fn forget_missing_files(&mut self) -> Result<Vec<String>> {
         let (mut warnings, mut lost) = (Vec::new(), Vec::new());
         for (day, state) in &self.state.days {
@@ -130,13 +136,13 @@ impl TableExport<'_, '_> {
             if bytes == Some(&file.bytes) {
                 continue;
             }
-            if is_before(file.content.min_time_us, self.cutoff_ns) {
+            if state.has_expired_points(self.cutoff_ns) {
                 let key = self.table.directory.key(&file.path);
-                if bytes.is_some() {
-                    return Err(IcebergError::corrupt(&key, "its length has changed"));
+                if bytes != Some(&0) {
+                    return Err(IcebergError::ExpiredPointsLost(key));
                 }
                 warnings.push(format!(
-                    "{key} is missing, so the table no longer has the expired points of that day"
+                    "{key} is empty, so the table no longer has the expired points of that day"
                 ));
             }
             lost.push(*day);
@@ -148,11 +154,9 @@ impl TableExport<'_, '_> {
     }
 
     fn refresh_days(&mut self) -> Result<()> {
-        if let Some(measurement) = &self.measurement {
-            self.state.columns.set_current(&measurement.columns);
-        }
-        for _ in 0..PASSES_MAX {
+        for _ in 0..MAX_PASSES {
             self.remove_deleted_days();
+            self.update_columns();
             let stale = self.stale_days();
             if stale.is_empty() {
                 return Ok(());
@@ -175,31 +179,42 @@ impl TableExport<'_, '_> {
     fn remove_deleted_days(&mut self) {
         let mut days = std::mem::take(&mut self.state.days);
         days.retain(|day, state| {
-            let min_time_us = state.file.as_ref().map(|file| file.content.min_time_us);
-            self.node_fingerprint(*day).is_some()
-                || min_time_us.is_some_and(|time| is_before(time, self.cutoff_ns))
+            self.node_fingerprint(*day).is_some() || state.has_expired_points(self.cutoff_ns)
         });
         self.state.days = days;
     }
 
+    /// Keeps the node's columns and those that expired points use. Without a measurement, the columns stay as they are.
+    fn update_columns(&mut self) {
+        let Some(measurement) = &self.measurement else {
+            return;
+        };
+        let mut needed = BTreeSet::from([TIME_ID]);
+        needed.extend(self.state.columns.set_current(&measurement.columns));
+        let days = self.state.days.values();
+        let expired = days.filter(|day| day.has_expired_points(self.cutoff_ns));
+        for file in expired.filter_map(|day| day.file.as_ref()) {
+            needed.extend(file.content.used_columns.ids());
+        }
+        self.state.columns.retain(&needed);
+    }
+
     fn stale_days(&self) -> BTreeSet<i64> {
-        let (field_types, last_tag_id) = (self.field_types(), self.state.columns.last_tag_id());
+        let (field_types, fits_columns) = (self.field_types(), self.state.columns.file_check());
         let is_stale = |day: &i64| {
             let Some(state) = self.state.days.get(day) else {
                 return true;
             };
-            let file = state.file.as_ref();
+            let (file, cutoff_ns) = (state.file.as_ref(), state.cutoff_ns(self.cutoff_ns));
             let differs = match self.node_fingerprint(*day) {
                 Some(fingerprint) => {
                     let used = file.map(|file| &file.content.used_columns);
                     (state.fingerprint != Some(fingerprint) && !self.refreshed.contains(day))
                         || used.is_some_and(|used| field_types.hash(used) != state.field_types)
                 }
-                None => {
-                    file.is_some_and(|file| !is_before(file.content.max_time_us, self.cutoff_ns))
-                }
+                None => file.is_some_and(|file| !is_before(file.content.max_time_us, cutoff_ns)),
             };
-            differs || file.is_some_and(|file| file.last_column_id < last_tag_id)
+            differs || file.is_some_and(|file| !fits_columns(&file.columns))
         };
         let node_days = self.measurement.iter().flat_map(|info| info.days.keys());
         let days = node_days.chain(self.state.days.keys()).copied();
@@ -213,7 +228,8 @@ impl TableExport<'_, '_> {
         let path = unique_path("data", self.snapshot.sequence_number, &date, "parquet");
         let (store, directory) = (self.table.store, self.table.directory);
         let staged = store.stage(&directory.key(&path))?;
-        let previous = self.state.days.remove(&day).and_then(|state| state.file);
+        let old_state = self.state.days.remove(&day).unwrap_or_default();
+        let (cutoff_ns, previous) = (old_state.cutoff_ns(self.cutoff_ns), old_state.file);
         let is_on_node = self.node_fingerprint(day).is_some();
         let mut builder = DayBuilder::new(
             &mut self.state.columns,
@@ -223,31 +239,30 @@ impl TableExport<'_, '_> {
                 content: &file.content,
             }),
             self.measurement.as_ref().map(|info| info.identity),
-            self.cutoff_ns,
+            cutoff_ns,
         );
         if is_on_node {
             self.source.scan(&self.state.name, day, &mut builder)?;
         }
         let BuiltDay {
             content,
+            columns,
             fingerprint,
             node_columns,
         } = builder.finish(store)?;
-        if let (Some(measurement), Some(columns)) = (&mut self.measurement, node_columns) {
-            measurement.columns = columns;
+        if let (Some(measurement), Some(scanned)) = (&mut self.measurement, node_columns) {
+            measurement.columns = scanned;
         }
         let field_types = self.field_types().hash(&content.used_columns);
-        let last_tag_id = self.state.columns.last_tag_id();
+        let fits_columns = self.state.columns.file_check();
         let file = match previous {
             _ if content.rows == 0 => None,
-            Some(file) if file.content == content && file.last_column_id >= last_tag_id => {
-                Some(file)
-            }
+            Some(file) if file.content == content && fits_columns(&file.columns) => Some(file),
             _ => {
                 self.table.add_uncommitted(&path);
                 Some(DataFile {
                     bytes: store.publish(staged)?,
-                    last_column_id: self.state.columns.last_id,
+                    columns,
                     added_in: self.snapshot,
                     path,
                     content,
@@ -257,23 +272,11 @@ impl TableExport<'_, '_> {
         let state = DayState {
             fingerprint,
             field_types,
+            expired_before_ns: old_state.expired_before_ns,
             file,
         };
         self.state.days.insert(day, state);
         self.refreshed.insert(day);
         Ok(())
-    }
-
-    /// Removes the retired columns that have no values. An emptied table keeps its columns, so that queries still run.
-    fn finish(mut self) -> TableState {
-        if !self.state.is_empty() {
-            let mut needed = self.state.used_columns();
-            needed.insert(TIME_ID);
-            if let Some(measurement) = &self.measurement {
-                needed.extend(self.state.columns.set_current(&measurement.columns));
-            }
-            self.state.columns.retain(&needed);
-        }
-        self.state
     }
 }

@@ -59,8 +59,10 @@ impl Bucket {
             let request = request.if_none_match("*");
             match self.send_put(key, request, bytes.len() as u64).await {
                 // If the response to a successful attempt is lost, the retry conflicts with that attempt.
+                // That attempt may even be still in flight.
                 Err(error) if error.has_code(&CONFLICT_CODES) => {
-                    Ok(self.get(key).await?.as_deref() == Some(bytes))
+                    let existing = self.get(key).await?;
+                    existing.map(|existing| existing == bytes).ok_or(error)
                 }
                 result => result.map(|()| true),
             }

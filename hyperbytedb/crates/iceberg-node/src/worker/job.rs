@@ -1,17 +1,17 @@
 //! The blocking part of the periodic export: everything that accesses the location.
 
-use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use config::Config;
-use file_store::{FileStore, StoreError};
+use file_store::StoreError;
 use iceberg::{ExportOptions, ExportReport, IcebergError};
 use replication::{ReplicationError, SchemaChanger};
 
 use super::schedule::{self, LastSuccess};
 use crate::NodeSource;
 use crate::status::{ExportStatus, MAX_LISTED_MESSAGES, RunSummary};
+use crate::store::{LazyStore, scratch_dir};
 
 /// The file at the root of the location. The directory of a database never begins with `_`.
 const LAST_SUCCESS_KEY: &str = "_last_export.json";
@@ -25,11 +25,6 @@ pub(super) enum JobError {
     Export(#[from] IcebergError),
     #[error("{0}")]
     Cluster(#[from] ReplicationError),
-    #[error("cannot create {}: {error}", directory.display())]
-    Scratch {
-        directory: PathBuf,
-        error: std::io::Error,
-    },
     #[error("cannot encode {LAST_SUCCESS_KEY}: {0}")]
     Encode(#[from] serde_json::Error),
     #[error("internal error, please report it: {0}")]
@@ -51,11 +46,6 @@ impl ExportOutcome {
     }
 }
 
-/// The directory for files that are being uploaded.
-fn scratch_dir(config: &Config) -> PathBuf {
-    Path::new(&config.storage.meta_dir).join("iceberg")
-}
-
 /// Removes what a killed process left behind. The storage engine has locked `storage.meta_dir`, so nobody uses it.
 pub(super) fn remove_scratch_dir(config: &Config) {
     let directory = scratch_dir(config);
@@ -70,33 +60,16 @@ pub(super) fn remove_scratch_dir(config: &Config) {
 pub(super) struct ExportJobs {
     config: Config,
     status: ExportStatus,
-    store: OnceLock<FileStore>,
+    store: LazyStore,
 }
 
 impl ExportJobs {
     pub fn new(config: Config, status: ExportStatus) -> Self {
         Self {
+            store: LazyStore::new(&config),
             config,
             status,
-            store: OnceLock::new(),
         }
-    }
-
-    /// Opens the location on first use, since that may fail or take long.
-    fn store(&self) -> Result<&FileStore, JobError> {
-        if let Some(store) = self.store.get() {
-            return Ok(store);
-        }
-        let (config, directory) = (&self.config, scratch_dir(&self.config));
-        if let Err(error) = std::fs::create_dir_all(&directory) {
-            return Err(JobError::Scratch { directory, error });
-        }
-        let store = FileStore::open(
-            &config.iceberg.location,
-            |bucket, prefix| config.bucket(bucket, prefix),
-            Some(&directory),
-        )?;
-        Ok(self.store.get_or_init(|| store))
     }
 
     /// Tells this node's exports from those of an unrelated or wiped node with the same location.
@@ -108,7 +81,7 @@ impl ExportJobs {
 
     /// The stored last success, if it describes the tables that this node is configured for.
     pub fn read_last_success(&self) -> Result<Option<LastSuccess>, JobError> {
-        let contents = self.store()?.read(LAST_SUCCESS_KEY)?;
+        let contents = self.store.get()?.read(LAST_SUCCESS_KEY)?;
         // A corrupt file is like a missing one: the next export replaces it.
         let success = contents.and_then(|json| serde_json::from_slice::<LastSuccess>(&json).ok());
         let databases = &self.config.iceberg.databases;
@@ -157,7 +130,7 @@ impl ExportJobs {
             ..ExportOptions::default()
         };
         let mut source = NodeSource::new(engine.clone(), cancelled);
-        Ok(iceberg::export(&mut source, self.store()?, &options)?)
+        Ok(iceberg::export(&mut source, self.store.get()?, &options)?)
     }
 
     fn write_last_success(&self, started_ns: i64) -> Result<LastSuccess, JobError> {
@@ -170,7 +143,7 @@ impl ExportJobs {
             keep: settings.keep.clone(),
         };
         let contents = serde_json::to_vec(&success)?;
-        self.store()?.write(LAST_SUCCESS_KEY, &contents)?;
+        self.store.get()?.write(LAST_SUCCESS_KEY, &contents)?;
         Ok(success)
     }
 }

@@ -23,17 +23,21 @@ use crate::state::{ColumnSet, FileContent};
 
 /// Iceberg has no unsigned integers. This many decimal digits hold all of them.
 const UNSIGNED_DIGITS: u8 = 20;
+/// A row group is held in memory until it is complete.
+const MAX_ROW_GROUP_BYTES: usize = 64 << 20;
 
 /// Rows in the columns of a [`DayWriter`], with the hash of each row's tags.
 pub struct TableRows {
     pub batch: RecordBatch,
-    pub series: Vec<u64>,
+    series: Vec<u64>,
 }
 
 impl TableRows {
-    pub fn times_us(&self) -> &[i64] {
+    /// The microsecond and the series of each row.
+    pub fn keys(&self) -> impl Iterator<Item = (i64, u64)> {
         let times = self.batch.column(0);
-        times.as_primitive::<TimestampMicrosecondType>().values()
+        let times = times.as_primitive::<TimestampMicrosecondType>().values();
+        times.iter().copied().zip(self.series.iter().copied())
     }
 }
 
@@ -90,16 +94,22 @@ impl DayWriter {
         Ok(TableRows { batch, series })
     }
 
-    /// The sum of the hashes of converted rows.
-    pub fn digest(&self, batch: &RecordBatch) -> u64 {
+    /// The columns of the file.
+    pub fn column_ids(&self) -> BTreeSet<ColumnId> {
+        self.columns.iter().map(|column| column.id).collect()
+    }
+
+    /// The hash of each converted row.
+    pub fn row_hashes(&self, batch: &RecordBatch) -> Vec<u64> {
         let mut hashes = vec![0; batch.num_rows()];
         for (column, values) in self.columns.iter().zip(batch.columns()) {
             add_hashes(column, values, &mut hashes);
         }
-        // Without hashing again, the sum would not notice values that move between rows.
-        let hashes = hashes.iter();
-        let hashes = hashes.map(|hash| XxHash3_64::oneshot(&hash.to_le_bytes()));
-        hashes.fold(0, u64::wrapping_add)
+        // Without hashing again, a sum over rows would not notice values that move between them.
+        for hash in &mut hashes {
+            *hash = XxHash3_64::oneshot(&hash.to_le_bytes());
+        }
+        hashes
     }
 
     pub fn write(&mut self, batch: &RecordBatch) -> Result<()> {
@@ -109,13 +119,18 @@ impl DayWriter {
             }
         }
         self.content.rows += batch.num_rows() as u64;
-        self.content.digest = self.content.digest.wrapping_add(self.digest(batch));
+        let hashes = self.row_hashes(batch).into_iter();
+        self.content.digest = hashes.fold(self.content.digest, u64::wrapping_add);
         let times = batch.column(0).as_primitive::<TimestampMicrosecondType>();
         for time in times.values() {
             self.content.min_time_us = self.content.min_time_us.min(*time);
             self.content.max_time_us = self.content.max_time_us.max(*time);
         }
-        Ok(self.writer.write(batch)?)
+        self.writer.write(batch)?;
+        if self.writer.in_progress_size() > MAX_ROW_GROUP_BYTES {
+            self.writer.flush()?;
+        }
+        Ok(())
     }
 
     pub fn finish(self) -> Result<FileContent> {
