@@ -211,12 +211,8 @@ impl RouteBackends {
             }
             RouteAction::BucketV2 => Box::pin(buckets::handle_item(queries, request, engine)).await,
             RouteAction::PrometheusWrite => {
-                Box::pin(remote_write::handle(
-                    self.write.unguarded(),
-                    request,
-                    engine,
-                ))
-                .await
+                let service = self.write.unguarded();
+                Box::pin(remote_write::handle(service, request, engine)).await
             }
             RouteAction::PrometheusRead => Box::pin(remote_read::handle(queries, request)).await,
             RouteAction::Ping => Ok(ping::ping(parameters)),

@@ -53,7 +53,7 @@ impl CatalogNode {
             "" => client.send(method, target, &headers, ()),
             body => client.send(method, target, &headers, body),
         };
-        reply.unwrap()
+        reply.expect("a valid catalog response")
     }
 
     fn run(&self, statements: &str) {
@@ -87,15 +87,18 @@ impl CatalogNode {
         let mut names = Vec::new();
         for levels in self.json(token, "namespaces")["namespaces"]
             .as_array()
-            .unwrap()
+            .expect("a valid catalog response")
         {
-            let namespace = levels[0].as_str().unwrap();
+            let namespace = levels[0].as_str().expect("a valid catalog response");
             let path = format!("namespaces/{}", url_encode(namespace));
             assert_eq!(self.json(token, &path)["namespace"], *levels);
             let tables = self.json(token, &format!("{path}/tables"));
-            for table in tables["identifiers"].as_array().unwrap() {
+            for table in tables["identifiers"]
+                .as_array()
+                .expect("a valid catalog response")
+            {
                 assert_eq!(table["namespace"], *levels);
-                let name = table["name"].as_str().unwrap();
+                let name = table["name"].as_str().expect("a valid catalog response");
                 self.json(token, &format!("{path}/tables/{}", url_encode(name)));
                 names.push(format!("{namespace}.{name}"));
             }
@@ -106,10 +109,19 @@ impl CatalogNode {
     /// The last column of a table. The tests identify tables by it.
     fn last_column(&self, token: &str, path: &str) -> String {
         let metadata = &self.json(token, &format!("namespaces/{path}"))["metadata"];
-        let mut schemas = metadata["schemas"].as_array().unwrap().iter();
+        let mut schemas = metadata["schemas"]
+            .as_array()
+            .expect("a valid catalog response")
+            .iter();
         let schema = schemas.find(|schema| schema["schema-id"] == metadata["current-schema-id"]);
-        let field = schema.unwrap()["fields"].as_array().unwrap().last();
-        field.unwrap()["name"].as_str().unwrap().to_string()
+        let field = schema.expect("a valid catalog response")["fields"]
+            .as_array()
+            .expect("a valid catalog response")
+            .last();
+        field.expect("a valid catalog response")["name"]
+            .as_str()
+            .expect("a valid catalog response")
+            .to_string()
     }
 
     /// The responses to all requests about the table `m` of a namespace.
@@ -138,7 +150,10 @@ fn assert_error(reply: &Reply, status: u16, exception: &str) -> String {
     let error = &reply.json()["error"];
     assert_eq!(error["code"], status);
     assert_eq!(error["type"], format!("{exception}Exception"));
-    error["message"].as_str().unwrap().to_string()
+    error["message"]
+        .as_str()
+        .expect("a valid catalog response")
+        .to_string()
 }
 
 #[test]

@@ -105,7 +105,8 @@ pub fn load_table(store: &FileStore, entry: &CatalogEntry) -> Result<Option<Load
     let Some((version, metadata)) = read_latest_metadata(store, &directory)? else {
         return Ok(None);
     };
-    if metadata["properties"][DATABASE_PROPERTY] != entry.database_created.to_string() {
+    let created = metadata["properties"][DATABASE_PROPERTY].as_str();
+    if created.and_then(|text| text.parse().ok()) != Some(entry.database_created) {
         return Ok(None);
     }
     Ok(Some(LoadedTable {

@@ -29,6 +29,7 @@ const BATCH_ROWS: usize = 8192;
 pub struct PreviousFile<'a> {
     pub key: String,
     pub content: &'a FileContent,
+    pub is_from_same_policy: bool,
 }
 
 pub struct DayBuilder<'a> {
@@ -183,7 +184,10 @@ impl DaySink for DayBuilder<'_> {
         if Some(header.identity) != self.identity {
             return Err(IcebergError::MeasurementChanged);
         }
-        self.cutoff_ns = self.cutoff_ns.max(header.expired_before_ns);
+        let previous = self.previous.as_ref();
+        if previous.is_some_and(|file| file.is_from_same_policy) {
+            self.cutoff_ns = self.cutoff_ns.max(header.expired_before_ns);
+        }
         self.node_ids = self.columns.set_current(&header.columns);
         self.header = Some(header);
         self.writer = Some(self.new_writer()?);

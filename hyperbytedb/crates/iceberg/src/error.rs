@@ -19,6 +19,8 @@ pub enum IcebergError {
     Node(BoxError),
     #[error("{kind} not found: {name}")]
     NotFound { kind: &'static str, name: String },
+    #[error("database {old} was renamed to {new}; select its new name too, or instead")]
+    RenamedDatabase { old: String, new: String },
     #[error("the measurement was renamed, dropped or altered during the export; export again")]
     MeasurementChanged,
     #[error("another export is writing the same table; export again when it has finished")]

@@ -64,8 +64,8 @@ pub fn export(
     options: &ExportOptions,
 ) -> Result<ExportReport> {
     let node = source.list()?;
-    let selection = select_tables(&node, store, options)?;
     let mut report = ExportReport::default();
+    let selection = select_tables(&node, store, options, &mut report)?;
     check_names(&node, &selection, options, &mut report)?;
     let mut tables: Vec<_> = selection.into_iter().collect();
     // After a rename, write the points under the new name before removing them under the old one.
@@ -134,16 +134,22 @@ fn select_tables(
     node: &NodeListing,
     store: &FileStore,
     options: &ExportOptions,
+    report: &mut ExportReport,
 ) -> Result<Selection> {
     let mut selected_databases = node.databases.clone();
     selected_databases.retain(|database| options.selects_database(&encode_name(&database.name)));
-    let mut selection = Selection::new();
+    let (mut selection, mut skipped) = (Selection::new(), BTreeSet::new());
     for database in list_directories(store, "")? {
         let mut index = match read_index(store, &database) {
             Err(IcebergError::CorruptIndex { .. }) => DatabaseIndex::new(),
             result => result?,
         };
         if options.selects_database(&database) {
+            if let Err(error) = check_not_renamed(node, &index, options) {
+                report.add_failure(database.clone(), error)?;
+                skipped.insert(database);
+                continue;
+            }
             let directories = list_table_directories(store, &database)?;
             selection.extend(directories.into_iter().map(|directory| (directory, None)));
         } else {
@@ -165,8 +171,32 @@ fn select_tables(
             selection.remove(&directory);
         }
     }
-    selection.retain(|directory, _| options.selects_policy_and_measurement(directory));
+    selection.retain(|directory, _| {
+        options.selects_policy_and_measurement(directory) && !skipped.contains(&directory.database)
+    });
     Ok(selection)
+}
+
+/// Without the new name in the selection, a rename would empty the old tables and write no new ones.
+fn check_not_renamed(
+    node: &NodeListing,
+    index: &DatabaseIndex,
+    options: &ExportOptions,
+) -> Result<()> {
+    for IndexEntry { table, .. } in index.values().filter(|entry| !entry.is_empty) {
+        let mut databases = node.databases.iter();
+        let current = databases
+            .find(|database| is_same_database(database, &table.database, table.database_created));
+        if let Some(current) = current
+            && !options.selects_database(&encode_name(&current.name))
+        {
+            return Err(IcebergError::RenamedDatabase {
+                old: table.database.clone(),
+                new: current.name.clone(),
+            });
+        }
+    }
+    Ok(())
 }
 
 fn list_table_directories(store: &FileStore, database: &str) -> Result<Vec<TableDirectory>> {
@@ -195,7 +225,10 @@ fn check_names(
     };
     let with_tables: BTreeSet<_> = selection.keys().map(|table| &table.database).collect();
     for name in &options.databases {
-        if node.databases.iter().any(|database| database.name == *name) {
+        let is_reported = |failure: &TableFailure| failure.table == encode_name(name);
+        if node.databases.iter().any(|database| database.name == *name)
+            || report.failures.iter().any(is_reported)
+        {
             continue;
         } else if with_tables.contains(&encode_name(name)) {
             report.warnings.push(format!(
@@ -207,7 +240,7 @@ fn check_names(
             report.add_failure(encode_name(name), not_found("database", name))?;
         }
     }
-    if !selection.is_empty() {
+    if !selection.is_empty() || !report.failures.is_empty() {
         return Ok(());
     }
     let databases = node.databases.iter();

@@ -96,12 +96,21 @@ impl Provenance {
     }
 }
 
-/// Updates the provenance of a table, and records which of its points have expired. Returns false if the node's
-/// measurement must not be exported, because it would mix with the expired points of an earlier database.
+/// How the node's measurement relates to the points that a table has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Succession {
+    SamePolicy,
+    /// The points came from another policy, so the current policy's cutoff says nothing about them.
+    NewPolicy,
+    /// The measurement must not be exported, because it would mix with the expired points of an earlier database.
+    Blocked,
+}
+
+/// Updates the provenance of a table, and records which of its points have expired.
 ///
 /// # Errors
 /// See [`Provenance::follow_policy`].
-pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Result<bool> {
+pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Result<Succession> {
     let has_points = !state.is_empty();
     let (followed, past_cutoff) =
         (state.provenance).follow_policy(&state.name, listing, has_points)?;
@@ -118,13 +127,21 @@ pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Resu
         day.expired_before_ns = (day.expired_before_ns).max(expired.map(|ns| ns.min(end_ns)));
         has_expired_points |= day.has_expired_points(cutoff_ns);
     }
-    let current = Provenance::from_listing(&state.name, listing);
-    let is_blocked = |current: &Provenance| {
-        has_expired_points && current.database_created != followed.database_created
+    state.provenance = followed;
+    let Some(current) = Provenance::from_listing(&state.name, listing) else {
+        return Ok(Succession::SamePolicy);
     };
-    let is_allowed = !current.as_ref().is_some_and(is_blocked);
-    state.provenance = current.filter(|_| is_allowed).unwrap_or(followed);
-    Ok(is_allowed)
+    let is_same_database = current.database_created == state.provenance.database_created;
+    if has_expired_points && !is_same_database {
+        return Ok(Succession::Blocked);
+    }
+    let is_same_policy = current.policy_created == state.provenance.policy_created;
+    state.provenance = current;
+    Ok(if is_same_database && is_same_policy {
+        Succession::SamePolicy
+    } else {
+        Succession::NewPolicy
+    })
 }
 
 fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a PolicyInfo> {
@@ -255,16 +272,19 @@ mod tests {
             let result = update_provenance(&mut table(YOUNG), &listing("b", database));
             assert!(matches!(result, Err(IcebergError::ForeignDatabase)));
         }
-        assert!(update_provenance(&mut table(YOUNG), &listing("b", Some(("db", 5)))).unwrap());
+        let restored = update_provenance(&mut table(YOUNG), &listing("b", Some(("db", 5))));
+        assert_eq!(restored.unwrap(), Succession::SamePolicy);
     }
 
     #[test]
     fn recreated_database_takes_over_only_a_table_without_expired_points() {
-        for (points, is_allowed, database_created) in [(PARTLY_EXPIRED, false, 5), (YOUNG, true, 6)]
-        {
+        for (points, expected, database_created) in [
+            (PARTLY_EXPIRED, Succession::Blocked, 5),
+            (YOUNG, Succession::NewPolicy, 6),
+        ] {
             let mut state = table(points);
             let result = update_provenance(&mut state, &listing("a", Some(("db", 6))));
-            assert_eq!(result.unwrap(), is_allowed);
+            assert_eq!(result.unwrap(), expected);
             assert_eq!(state.provenance.database_created, database_created);
         }
     }

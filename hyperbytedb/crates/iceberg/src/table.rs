@@ -13,7 +13,7 @@ use crate::commit::StoredTable;
 use crate::day::{BuiltDay, DayBuilder, PreviousFile};
 use crate::export::ExportReport;
 use crate::layout::{TableDirectory, unique_path};
-use crate::retention::{is_before, update_provenance};
+use crate::retention::{Succession, is_before, update_provenance};
 use crate::source::{MeasurementInfo, Source, TableName};
 use crate::state::{DataFile, DayState, SnapshotId, TableState};
 use crate::{IcebergError, Result};
@@ -32,7 +32,8 @@ struct TableExport<'a, 'b> {
     snapshot: SnapshotId,
     /// `None` if the node does not have the measurement. The columns are those of the latest scan.
     measurement: Option<MeasurementInfo>,
-    /// The current cutoff of the policy.
+    succession: Succession,
+    /// The current cutoff of the policy from which the table's points came.
     cutoff_ns: i64,
     /// The days that this run has read. Later writes to them wait for the next run.
     refreshed: BTreeSet<i64>,
@@ -70,7 +71,7 @@ pub fn export_table(
     }))
 }
 
-/// Commits the node's points. Returns false if they must not be exported; see [`update_provenance`].
+/// Commits the node's points. Returns false if they must not be exported; see [`Succession::Blocked`].
 fn update(
     source: &mut dyn Source,
     table: &mut StoredTable<'_>,
@@ -103,9 +104,14 @@ fn update(
     }
     let created = (table.latest.as_ref()).map(|_| state.provenance.database_created);
     let listing = source.describe(&state.name, created)?;
-    let is_allowed = update_provenance(&mut state, &listing)?;
+    let succession = update_provenance(&mut state, &listing)?;
+    let is_allowed = succession != Succession::Blocked;
     let mut export = TableExport {
-        cutoff_ns: state.provenance.cutoff_ns(listing.now_ns),
+        cutoff_ns: match succession {
+            Succession::NewPolicy => i64::MIN,
+            _ => state.provenance.cutoff_ns(listing.now_ns),
+        },
+        succession,
         measurement: listing.measurement.filter(|_| is_allowed),
         refreshed: BTreeSet::new(),
         source,
@@ -237,6 +243,7 @@ impl TableExport<'_, '_> {
             previous.as_ref().map(|file| PreviousFile {
                 key: directory.key(&file.path),
                 content: &file.content,
+                is_from_same_policy: self.succession != Succession::NewPolicy,
             }),
             self.measurement.as_ref().map(|info| info.identity),
             cutoff_ns,

@@ -6,7 +6,7 @@ use process_tests::Sandbox;
 use process_tests::clock::FakeClock;
 use serde_json::json;
 
-use super::fixture::{IcebergFixture, TABLE_FAILED, assert_no_stray_files, modification_times};
+use super::fixture::{IcebergFixture, TABLE_FAILED, assert_no_stray_files};
 use crate::copy::{DAY_US, now_us};
 
 /// A time in hours after the start of the day ten days ago. Midnight during a test does not move it.
@@ -200,12 +200,69 @@ fn recreated_database_cannot_take_over_a_table_with_expired_points() {
     let table = fixture.table("m");
     fixture.execute("DROP DATABASE db; CREATE DATABASE db");
     fixture.write("m v=5", hour(1));
-    let before = modification_times(&table.0);
     let message = fixture.failing_export(&[], TABLE_FAILED);
     assert!(message.contains("db/autogen/m"), "{message}");
-    assert_eq!(modification_times(&table.0), before);
+    // The dropped database's younger points are removed all the same.
+    table.assert_rows(&json!([{"time": hour(1), "v": 1}]));
 
     fs::rename(&table.0, fixture.sandbox.path().join("moved")).expect("the table");
     fixture.export(&[]);
     table.assert_rows(&json!([{"time": hour(1), "v": 5}]));
+}
+
+#[test]
+fn missing_file_with_expired_points_fails_the_export_until_they_are_given_up() {
+    let (fixture, hour) = (IcebergFixture::start(), hours());
+    let table = fixture.table("m");
+    fixture.write("m v=1", hour(1));
+    fixture.export(&[]);
+    let [expired_file] = table.data_files().try_into().expect("one file");
+    fixture.expire_before(hour(24));
+    fixture.write("m v=2", hour(30));
+    fs::remove_file(&expired_file).expect("the file");
+    let message = fixture.failing_export(&[], TABLE_FAILED);
+    assert!(message.contains("is missing or damaged"), "{message}");
+
+    fs::write(&expired_file, "").expect("an empty file");
+    fixture.export(&["--keep", "0s"]);
+    table.assert_rows(&json!([{"time": hour(30), "v": 2}]));
+    assert_no_stray_files(&table.address());
+}
+
+#[test]
+fn points_backfilled_after_a_policy_was_extended_can_be_deleted() {
+    let (fixture, hour) = (IcebergFixture::start(), hours());
+    fixture.expire_before(hour(48));
+    fixture.set_retention_days(30);
+    fixture.write("m v=1", hour(1));
+    fixture.write("m v=2", hour(2));
+    fixture.export(&[]);
+    fixture.execute(&format!("DELETE FROM m WHERE time = {}000", hour(1)));
+    fixture.export(&[]);
+    fixture.assert_matches_node("db", "m");
+}
+
+#[test]
+fn expired_points_follow_a_rename_if_the_directory_is_moved() {
+    let hour = hours();
+    let fixture = node_with_expired_point(&hour);
+    fixture.execute("DELETE FROM m");
+    fixture.write("m v=5", hour(40));
+    fixture.execute("ALTER MEASUREMENT m RENAME TO n");
+    fs::rename(fixture.table("m").0, fixture.table("n").0).expect("the table");
+    fixture.export(&[]);
+    let rows = json!([{"time": hour(1), "v": 1}, {"time": hour(40), "v": 5}]);
+    fixture.table("n").assert_rows(&rows);
+}
+
+#[test]
+fn points_of_a_dropped_policy_do_not_count_as_expired_under_a_shorter_successor() {
+    let (fixture, hour) = (IcebergFixture::start(), hours());
+    fixture.write("m v=1", hour(1));
+    fixture.export(&[]);
+    fixture.execute("DROP RETENTION POLICY autogen ON db");
+    fixture.execute("CREATE RETENTION POLICY autogen ON db DURATION 2d REPLICATION 1 DEFAULT");
+    fixture.write("m v=2", now_us());
+    fixture.export(&[]);
+    fixture.assert_matches_node("db", "m");
 }

@@ -214,3 +214,32 @@ fn only_administrators_may_export() {
     fixture.export(&login("admin"));
     assert!(fixture.table("m").exists());
 }
+
+#[test]
+fn table_with_metadata_from_another_catalog_is_refused_even_after_a_drop() {
+    let fixture = IcebergFixture::start();
+    let table = fixture.table("m");
+    fixture.write("m v=1", JANUARY);
+    fixture.export(&[]);
+    let foreign = table.0.join("metadata/00002-8a1f6c1e.metadata.json");
+    fs::copy(table.metadata_path(1), foreign).expect("the metadata");
+    fixture.execute("DROP MEASUREMENT m");
+    let message = fixture.failing_export(&["--keep", "0s"], TABLE_FAILED);
+    assert!(message.contains("another program"), "{message}");
+    assert_eq!(table.data_files().len(), 1);
+}
+
+#[test]
+fn export_of_a_renamed_database_removes_the_files_under_its_former_name() {
+    let fixture = IcebergFixture::start();
+    fixture.write("m v=1", JANUARY);
+    fixture.export(&[]);
+    fixture.execute("ALTER DATABASE db RENAME TO renamed");
+    let message = fixture.failing_export(&["--db", "db", "--keep", "0s"], TABLE_FAILED);
+    assert!(message.contains("renamed to renamed"), "{message}");
+    assert_eq!(fixture.table("m").version(), 1);
+    fixture.export(&["--db", "renamed"]);
+    assert!(fixture.table("m").exists());
+    fixture.export(&["--db", "renamed", "--keep", "0s"]);
+    assert!(!fixture.location.join("db").exists());
+}
