@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::fixture::{IcebergFixture, assert_no_stray_files, normalize, rows_of};
+use super::fixture::{IcebergFixture, assert_no_stray_files, normalize, rows_from_json};
 use super::readers::IcebergReader;
 use crate::copy::{DAY_US, FEBRUARY, JANUARY};
 
@@ -67,7 +67,7 @@ fn filtered_counts_and_sums_match_influxql() {
         let in_utc = |zone: &str| condition.replace(":00'", &format!(":00{zone}'"));
         let influxql = format!("SELECT count(v), sum(v) FROM m WHERE {}", in_utc("Z"));
         let totals = &fixture.node.client().rows("db", &influxql)[0];
-        let expected = rows_of(&json!([{"n": totals[1], "total": totals[2]}]));
+        let expected = rows_from_json(&json!([{"n": totals[1], "total": totals[2]}]));
         for reader in IcebergReader::ALL {
             // ClickHouse takes the zone from the column.
             let is_clickhouse = reader == IcebergReader::ClickHouse;

@@ -175,7 +175,7 @@ impl TableDirectory {
     pub fn assert_rows(&self, expected: &Value) {
         for reader in IcebergReader::ALL {
             let rows = normalize(reader.read(&self.address()));
-            assert_eq!(json!(rows), json!(rows_of(expected)), "{reader:?}");
+            assert_eq!(json!(rows), json!(rows_from_json(expected)), "{reader:?}");
         }
     }
 
@@ -229,7 +229,7 @@ pub fn modification_times(directory: &Path) -> BTreeMap<PathBuf, SystemTime> {
 }
 
 /// Converts a JSON array to normalized rows.
-pub fn rows_of(array: &Value) -> Vec<Row> {
+pub fn rows_from_json(array: &Value) -> Vec<Row> {
     normalize(serde_json::from_value(array.clone()).expect("an array of objects"))
 }
 

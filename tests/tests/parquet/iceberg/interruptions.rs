@@ -14,7 +14,9 @@ use process_tests::node::{find_files, kill_and_reap};
 use process_tests::{S3Service, Sandbox, setting, tools, wait};
 use serde_json::{Value, json};
 
-use super::fixture::{IcebergFixture, TABLE_FAILED, assert_no_stray_files, normalize, rows_of};
+use super::fixture::{
+    IcebergFixture, TABLE_FAILED, assert_no_stray_files, normalize, rows_from_json,
+};
 use super::readers::{IcebergReader, TableAddress};
 use crate::copy::{DAY_US, FEBRUARY, JANUARY};
 
@@ -144,7 +146,7 @@ impl InterruptedExports {
     fn assert_reads_one_of(&self, reader: IcebergReader, states: &[Value]) {
         let result = reader.try_read(&self.address()).map(normalize);
         let matches = |state: &Value| match &result {
-            Ok(rows) if !rows.is_empty() => !state.is_null() && *rows == rows_of(state),
+            Ok(rows) if !rows.is_empty() => !state.is_null() && *rows == rows_from_json(state),
             _ => state.is_null(),
         };
         assert!(

@@ -140,8 +140,8 @@ impl TableModel {
                 "{context}"
             );
             assert_eq!(
-                cells(&actual_expired, key_of),
-                cells(&expired, key_of),
+                cells(&actual_expired, column_key),
+                cells(&expired, column_key),
                 "{context}"
             );
         }
@@ -149,7 +149,7 @@ impl TableModel {
 }
 
 /// The tag or field key of a column. The columns of expired points are renamed when the node's columns change.
-fn key_of(column: &str) -> String {
+fn column_key(column: &str) -> String {
     let name = column.trim_start_matches("tag_");
     name.split('_').next().unwrap_or(name).to_string()
 }

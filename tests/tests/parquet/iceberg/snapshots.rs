@@ -7,7 +7,7 @@ use process_tests::clock::FakeClock;
 use serde_json::json;
 
 use super::fixture::{
-    IcebergFixture, assert_no_stray_files, modification_times, normalize, rows_of,
+    IcebergFixture, assert_no_stray_files, modification_times, normalize, rows_from_json,
 };
 use super::readers::IcebergReader;
 use crate::copy::{DAY_US, FEBRUARY, JANUARY, now_us};
@@ -91,7 +91,7 @@ fn earlier_snapshot_is_readable_with_its_own_schema() {
     fixture.export(&[]);
     table.assert_rows(&json!([{"time": FEBRUARY, "v": "2"}]));
 
-    let expected = rows_of(&json!([{"time": JANUARY, "v": 1}, {"time": FEBRUARY, "v": 2}]));
+    let expected = rows_from_json(&json!([{"time": JANUARY, "v": 1}, {"time": FEBRUARY, "v": 2}]));
     for reader in IcebergReader::ALL {
         let query = match reader {
             IcebergReader::PyIceberg => {
