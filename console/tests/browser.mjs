@@ -1,6 +1,7 @@
 // Uses the page in a browser, in front of a running node: node tests/browser.mjs URL [ROWS]
 // ROWS is how large the large tables are. A user in the URL (http://admin:secret@…) says that the node wants to know
-// who asks; then, signing in is tested.
+// who asks; then, signing in is tested. ONLY=REGEX selects tests by name. The node must have no databases.
+import { readdirSync } from 'node:fs'
 import { openBrowser } from './browser/browser.mjs'
 import { fill, Node } from './browser/node.mjs'
 import * as asking from './browser/asking.mjs'
@@ -10,28 +11,42 @@ import * as pages from './browser/pages.mjs'
 import * as prefix from './browser/prefix.mjs'
 import * as signingIn from './browser/signing-in.mjs'
 import * as sql from './browser/sql.mjs'
-import * as writing from './browser/writing.mjs'
+
+/** The tests of all modules in a directory. They run both with and without authentication. */
+async function testsIn(directory) {
+  const base = new URL(`browser/${directory}/`, import.meta.url)
+  const modules = await Promise.all(readdirSync(base).map((name) => import(new URL(name, base))))
+  return modules.flatMap(Object.entries)
+}
 
 async function run(url, rows) {
   const node = new Node(url)
-  const tests = Object.entries(
-    node.user ? signingIn : { ...pages, ...asking, ...sql, ...writing, ...prefix, ...origins, ...large },
-  )
+  const selected = (tests) => tests.filter(([name]) => new RegExp(process.env.ONLY ?? '').test(name))
+  const onEmptyNode = selected(await testsIn('empty-node'))
+  const onFilledNode = selected([
+    ...Object.entries(node.user ? signingIn : { ...pages, ...asking, ...sql, ...prefix, ...origins, ...large }),
+    ...(await testsIn('features')),
+  ])
+  const total = onEmptyNode.length + onFilledNode.length
   const browser = await openBrowser()
-  const remove = await fill(node, Number(rows))
   let failed = 0
-  for (const [name, test] of tests) {
-    const began = performance.now()
-    const outcome = await test(browser, node).catch((error) => error)
-    const took = `${((performance.now() - began) / 1000).toFixed(1)} s`
-    const isFailed = outcome instanceof Error
-    failed += Number(isFailed)
-    console.log(isFailed ? `FAILED ${name} (${took})\n${outcome.message.trim()}` : `ok ${name} (${outcome ?? took})`)
+  const runAll = async (tests) => {
+    for (const [name, test] of tests) {
+      const began = performance.now()
+      const outcome = await test(browser, node).catch((error) => error)
+      const took = `${((performance.now() - began) / 1000).toFixed(1)} s`
+      const isFailed = outcome instanceof Error
+      failed += Number(isFailed)
+      console.log(isFailed ? `FAILED ${name} (${took})\n${outcome.stack.trim()}` : `ok ${name} (${outcome ?? took})`)
+    }
   }
+  await runAll(onEmptyNode)
+  const remove = await fill(node, Number(rows))
+  await runAll(onFilledNode)
   await remove()
   await browser.close()
-  console.log(`${tests.length - failed} passed, ${failed} failed`)
-  return failed === 0
+  console.log(`${total - failed} passed, ${failed} failed`)
+  return total > 0 && failed === 0
 }
 
 const [url, rows = '20000'] = process.argv.slice(2)

@@ -1,11 +1,8 @@
 // Every page with data: what it shows, whether it can be read, and whether a phone has room for it.
-import { readFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { assertAccessible } from './accessibility.mjs'
 import { go, withPage } from './browser.mjs'
 import { pretendCluster } from './cluster.mjs'
 import { DATABASE, HOSTILE } from './node.mjs'
-
-const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
 /** Pages, their parameters, and a text that is there once they have their data. */
 const PAGES = [
@@ -54,45 +51,15 @@ const FAILED_EXPORT = {
   },
 }
 
-async function seriousFindings(page, options) {
-  const { violations } = await page.evaluate(
-    (options) => globalThis.axe.run({ ...options, resultTypes: ['violations'] }),
-    options,
-  )
-  const serious = violations.filter(({ impact }) => impact === 'serious' || impact === 'critical')
-  return serious.map(({ id, help, nodes }) => `${id}: ${help}: ${nodes[0].html.slice(0, 200)}`)
-}
-
-/** What is wrong with the page that is open. */
-async function faults(page) {
-  await page.emulateMedia({ colorScheme: 'light' })
-  const found = await seriousFindings(page, {})
-  await page.emulateMedia({ colorScheme: 'dark' })
-  found.push(
-    ...(await seriousFindings(page, { runOnly: ['color-contrast'] })).map((finding) => `in the dark: ${finding}`),
-  )
-  await page.setViewportSize({ width: 380, height: 700 })
-  // Charts follow the new width a moment later.
-  await page
-    .waitForFunction(() => document.scrollingElement.scrollWidth <= innerWidth, null, { timeout: 10_000 })
-    .catch(() => found.push('it scrolls sideways on a phone'))
-  await page.setViewportSize({ width: 1280, height: 800 })
-  if (await page.locator('img').count()) found.push('a name became an element')
-  return found
-}
-
 export const every_page_shows_its_data_to_everybody = (browser, node) =>
   withPage(browser, node.url, async (page) => {
     await go(page, 'iceberg')
     await page.getByText('iceberg.location').waitFor()
     await page.route('**/api/v1/iceberg', (route) => route.fulfill({ json: FAILED_EXPORT }))
     await pretendCluster(page)
-    await page.evaluate(AXE)
-    const found = []
-    for (const [name, parameters, text] of PAGES) {
+    for (const [index, [name, parameters, text]] of PAGES.entries()) {
       await go(page, name, parameters)
       await page.getByText(text).filter({ visible: true }).first().waitFor()
-      found.push(...(await faults(page)).map((fault) => `${name} ${JSON.stringify(parameters)}: ${fault}`))
+      await assertAccessible(page, `${name}-${index}`)
     }
-    if (found.length) throw new Error(found.join('\n'))
   })
