@@ -14,6 +14,10 @@ export interface PolicyUsage {
   files: number
   bytes: number
   rows: number
+  /** Rows that are only in memory and in the WAL so far. `rows` does not count them. */
+  unflushed_rows: number
+  /** The memory that the unflushed rows take. */
+  unflushed_bytes: number
   /** Files that are still to be merged. */
   debt_files: number
   expired_bytes: number
