@@ -198,6 +198,7 @@ impl NodeServices {
             scrape,
             // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
+            auth_enabled: config.auth.enabled,
             console_enabled: config.console.enabled,
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             max_row_limit: config.query.max_row_limit,

@@ -9,3 +9,4 @@ pub mod iceberg;
 pub mod import;
 pub mod migration;
 pub mod monitoring;
+pub mod session;

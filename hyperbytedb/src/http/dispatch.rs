@@ -28,7 +28,9 @@ use tower::Service;
 
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
-use super::admin::{backup, cardinality, cluster, files, iceberg, import, migration, monitoring};
+use super::admin::{
+    backup, cardinality, cluster, files, iceberg, import, migration, monitoring, session,
+};
 use super::common::compress::compress;
 use super::common::cors;
 use super::common::error::HttpError;
@@ -66,6 +68,8 @@ pub struct RouteBackends {
     pub iceberg_export: Option<ExportStatus>,
     /// `None` if `iceberg.location` is empty.
     pub iceberg_catalog: Option<IcebergCatalog>,
+    /// Whether authentication is on.
+    pub auth_enabled: bool,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
     /// `None` if metrics are off.
@@ -230,6 +234,7 @@ impl RouteBackends {
                 Ok(json(StatusCode::OK, &vars))
             }
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
+            RouteAction::Session => Ok(session::describe(request, self.auth_enabled, engine)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }

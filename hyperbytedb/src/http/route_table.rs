@@ -52,6 +52,7 @@ pub enum RouteAction {
     BucketV2,
     PrometheusWrite,
     PrometheusRead,
+    Session,
     Statements,
     ContinuousQueries,
     Storage,

@@ -9,11 +9,12 @@ const ADMIN_TOKEN: &str = "Token root:pw";
 const CREATE_ROGUE_ADMIN: &str = "CREATE USER x WITH PASSWORD 'x' WITH ALL PRIVILEGES";
 
 /// Routes that require a user.
-const ROUTES: [(&str, &str, &str); 9] = [
+const ROUTES: [(&str, &str, &str); 10] = [
     ("GET", "/query?q=SHOW%20DATABASES", ""),
     ("POST", "/write?db=d", "m v=1 1"),
     ("POST", "/api/v2/write?bucket=d", "m v=1 1"),
     ("GET", "/api/v2/buckets", ""),
+    ("GET", "/api/v1/session", ""),
     ("GET", "/metrics", ""),
     ("GET", "/debug/vars", ""),
     ("GET", "/api/v1/storage", ""),
@@ -49,10 +50,11 @@ fn unauthenticated_status(client: &Client, state: &str) -> u16 {
 }
 
 /// Routes with their expected status for three users: a reader of database `d`, a writer of `d`, and the admin.
-const EXPECTED_STATUSES: [(&str, &str, &str, [u16; 3]); 6] = [
+const EXPECTED_STATUSES: [(&str, &str, &str, [u16; 3]); 7] = [
     ("GET", "/query?db=d&q=SHOW%20SERIES", "", [200, 403, 200]),
     ("GET", "/query?q=SHOW%20USERS", "", [403, 403, 200]),
     ("POST", "/write?db=d", "m v=1 1", [403, 204, 204]),
+    ("GET", "/api/v1/session", "", [200, 200, 200]),
     ("GET", "/debug/vars", "", [403, 403, 200]),
     ("GET", "/api/v1/storage", "", [403, 403, 200]),
     ("GET", "/cluster/nodes", "", [403, 403, 200]),

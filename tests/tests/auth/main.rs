@@ -8,4 +8,5 @@ mod authorization;
 mod late_requests;
 mod private_files;
 mod secured_cluster;
+mod session;
 mod tls;

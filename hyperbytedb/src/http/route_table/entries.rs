@@ -182,6 +182,17 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::new("/api/v1/sql", "OPTIONS, GET, POST", RouteAction::Sql)
     },
     Route {
+        description: "Describes the caller and what the caller may do.\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `authentication` | Whether `auth.enabled` is on. |\n\
+        | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
+        | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
+        | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/session""#,
+        ..Route::new("/api/v1/session", "GET", RouteAction::Session)
+    },
+    Route {
         access: RouteAccess::Statements,
         description: "Lists statistics for each normalized statement: execution count, duration and errors. The \
         parameters `db` and `stmt_type` filter the list, `sort_by` and `order` sort it, and `limit` sets the maximum \

@@ -1,0 +1,35 @@
+//! `/api/v1/session`: who the caller is and what they may do.
+
+use hyper::StatusCode;
+use serde_json::{Value, json};
+use storage::Engine;
+
+use crate::http::common::request::HttpRequest;
+use crate::http::common::response::{HttpResponse, json};
+
+/// `GET /api/v1/session`. The response is built with the checks that authorize requests, so it cannot disagree with
+/// them.
+pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -> HttpResponse {
+    let body = engine.with_schema(|schema| {
+        // Privileges refer to databases by name, so both must come from the same schema.
+        let identity = request.identity.refreshed(schema);
+        let names = schema.databases.keys();
+        let databases: Vec<Value> = names
+            .filter(|name| identity.can_see(name))
+            .map(|name| {
+                json!({
+                    "name": name,
+                    "read": identity.can_read(name),
+                    "write": identity.can_write(name),
+                })
+            })
+            .collect();
+        json!({
+            "authentication": is_auth_enabled,
+            "user": identity.name(),
+            "admin": identity.is_admin(),
+            "databases": databases,
+        })
+    });
+    json(StatusCode::OK, &body)
+}
