@@ -349,6 +349,32 @@ fn backfill_skips_intervals_beyond_target_retention() {
     assert_eq!(status["error"], Value::Null);
     let rows = client.rows("d", "SELECT count FROM d.short.o");
     assert!((46..=49).contains(&rows.len()), "{rows:?}");
+    let from = status["from"].as_str().expect("a time");
+    let at_start = format!("SELECT count FROM d.short.o WHERE time = '{from}'");
+    assert_eq!(client.rows("d", &at_start), rows[..1]);
+}
+
+#[test]
+fn backfill_is_incomplete_when_all_results_are_beyond_target_retention() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY short ON d DURATION 2d REPLICATION 1");
+    client.write("d", &minutely_points(3));
+    for (name, source) in [("old", "m"), ("empty", "missing")] {
+        client.run(&format!(
+            "CREATE CONTINUOUS QUERY {name} ON d BACKFILL BEGIN SELECT count(v) INTO d.short.o FROM {source} GROUP BY time(1h) END"
+        ));
+    }
+    let status = wait_for_state(client, "old", "incomplete");
+    assert_eq!(status["points_written"], 0);
+    let error = status["error"].as_str().unwrap_or_default();
+    assert!(
+        error.contains("too old for the target's retention policy"),
+        "{status}"
+    );
+    // Without source points, nothing is missing.
+    wait_for_state(client, "empty", "finished");
 }
 
 #[test]

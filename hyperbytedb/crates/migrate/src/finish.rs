@@ -271,6 +271,8 @@ fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
 }
 
 const STALLED_MESSAGE: &str = "is stalled: are continuous queries enabled on the node?";
+/// Part of the error of a backfill whose results would all have expired. The migration has lost nothing in that case.
+const TOO_OLD_ERROR: &str = "too old for the target's retention policy";
 
 /// Waits until none of the queries' backfills is running. Returns an error message for each unfinished one.
 fn wait_for_backfills(
@@ -302,6 +304,7 @@ fn wait_for_backfills(
         let failures = backfills
             .iter()
             .filter(|row| row.text("state") != "finished")
+            .filter(|row| !row.text("error").contains(TOO_OLD_ERROR))
             .map(|row| {
                 let (name, state) = (row.text("name"), row.text("state"));
                 let reason = if is_running(state) {

@@ -41,6 +41,7 @@ pub fn prepare(
     let (now, schedule) = (engine.now_ns(), &definition.schedule);
     let sources = SourceTables::new(definition, engine);
     let progress = &mut backfill.progress;
+    let is_first_step = progress.times.is_none();
     let (_, end) = *progress.times.get_or_insert_with(|| {
         let range = aligned_range(schedule, &backfill.range, sources.next_time(i64::MIN), now);
         progress.done_ns = range.start;
@@ -53,17 +54,23 @@ pub fn prepare(
     let writable_from =
         target::writable_since(definition, engine, now.saturating_add(EXPIRY_MARGIN_NS));
     let readable_from = schedule.first_complete_from(retention.retained_since);
-    let allowed_from = readable_from.max(schedule.first_start_from(writable_from));
+    let writable_from = schedule.first_start_from(writable_from);
+    let allowed_from = readable_from.max(writable_from);
     let next_point = |time| sources.next_time(time);
-    let Some(mut times) = next_step(
-        schedule,
-        &remaining,
-        allowed_from,
-        next_point,
-        interval_count,
-    ) else {
-        return Ok(PreparedStep::default());
+    let step_from = |from| next_step(schedule, &remaining, from, next_point, interval_count);
+    let Some(mut times) = step_from(allowed_from) else {
+        // There are points to compute, but the target accepts none of the results.
+        let is_too_old = is_first_step && step_from(readable_from).is_some();
+        return Ok(PreparedStep {
+            skip_reason: is_too_old.then(|| too_old_message(writable_from)),
+            ..PreparedStep::default()
+        });
     };
+    if is_first_step && writable_from > remaining.start {
+        // The reported time range must not include the intervals that are skipped.
+        progress.times = Some((writable_from, end));
+        progress.done_ns = writable_from;
+    }
     let intact_from = schedule.first_complete_from(retention.expired_before);
     let (ranges, skip_reason) = if times.start < intact_from {
         // These intervals may have lost source points to expiry. Compute only those that have no result yet, so that a
@@ -95,6 +102,15 @@ pub fn prepare(
         has_mixed_types: sources.has_mixed_types(),
         skip_reason,
     })
+}
+
+/// `migrate finish` recognizes this message by the words "too old for the target's retention policy".
+fn too_old_message(writable_from: i64) -> String {
+    format!(
+        "nothing was written, because all results are too old for the target's retention policy, which accepts \
+         intervals from {} on; lengthen that policy or write to another one",
+        rfc3339(writable_from)
+    )
 }
 
 fn retained_results_message(intact_from: i64) -> String {
