@@ -58,6 +58,26 @@ fn compaction_debt(client: &Client) -> u64 {
 }
 
 #[test]
+fn storage_usage_counts_rows_before_and_after_a_flush() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client().write("db", "m v=1 1\nm v=2 2\nn v=3 3");
+    let counts = |client: &Client| {
+        let usage = client.get("/api/v1/storage").json();
+        let policy = &usage["databases"][0]["policies"][0];
+        ["rows", "unflushed_rows", "unflushed_bytes"]
+            .map(|member| policy[member].as_u64().expect("a count"))
+    };
+    let [rows, unflushed_rows, unflushed_bytes] = counts(node.client());
+    assert_eq!((rows, unflushed_rows), (0, 3));
+    assert!(unflushed_bytes > 0);
+    node.stop();
+    let node = sandbox.start();
+    assert_eq!(counts(node.client())[..2], [3, 0]);
+}
+
+#[test]
 fn manual_compaction_is_visible_to_inspect() {
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
     let node = start_with_data(&sandbox);

@@ -177,6 +177,13 @@ impl TableInner {
         self.memtable.bytes() + self.frozen.iter().map(|run| run.bytes).sum::<usize>()
     }
 
+    /// The number of rows that are not flushed yet.
+    #[must_use]
+    pub fn unflushed_rows(&self) -> usize {
+        let runs = self.memtable.runs().iter().chain(self.frozen.iter());
+        runs.map(|run| run.rows.len()).sum()
+    }
+
     /// Returns the ids of the series with the given keys, creating any that are missing. New series are matched against
     /// the existing tombstones.
     pub fn register_series(&mut self, keys: &[Vec<u8>]) -> RegisteredSeries {

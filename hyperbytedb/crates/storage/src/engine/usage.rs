@@ -26,6 +26,7 @@ impl Engine {
             let policies = database.policies.iter().map(|policy| {
                 let mut usage = FileUsage::default();
                 let (mut measurements, mut by_measurement) = (0, Vec::new());
+                let (mut unflushed_rows, mut unflushed_bytes) = (0, 0);
                 let policy_tables = tables.iter().filter(|table| {
                     table.stored_name.database == database.stored_name()
                         && table.policy() == policy.name
@@ -33,6 +34,8 @@ impl Engine {
                 for table in policy_tables.filter(|table| is_selected(table)) {
                     let inner = table.read();
                     measurements += usize::from(!inner.series.is_empty());
+                    unflushed_rows += inner.unflushed_rows() as u64;
+                    unflushed_bytes += inner.unflushed_bytes() as u64;
                     let files = inner.files.iter();
                     let files = files.map(|file| (&***file, inner.has_deletes_in(file)));
                     let before = usage;
@@ -48,6 +51,8 @@ impl Engine {
                     policy: policy.name.clone(),
                     measurements,
                     usage,
+                    unflushed_rows,
+                    unflushed_bytes,
                     largest: largest_measurements(by_measurement),
                 }
             });

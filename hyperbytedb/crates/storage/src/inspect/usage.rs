@@ -25,6 +25,10 @@ pub struct PolicyUsage {
     pub measurements: usize,
     #[serde(flatten)]
     pub usage: FileUsage,
+    /// Rows that are not in a file yet. A point that was written twice may count twice.
+    pub unflushed_rows: u64,
+    /// The memory that the unflushed rows take.
+    pub unflushed_bytes: u64,
     /// Up to 20 measurements with files, the largest first.
     pub largest: Vec<MeasurementUsage>,
 }
