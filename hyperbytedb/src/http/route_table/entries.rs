@@ -211,7 +211,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Lists the disk usage of each retention policy and its largest measurements.",
+        description: "Lists the disk usage of each retention policy and its largest measurements. `files`, `rows` and \
+        `bytes` count only data files. Rows that are not flushed yet are in `unflushed_rows`, where a point that was \
+        written twice may count twice. `unflushed_bytes` is the memory that they take.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/storage""#,
         ..Route::for_admins("/api/v1/storage", "GET", RouteAction::Storage)
     },
