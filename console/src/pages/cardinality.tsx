@@ -1,5 +1,5 @@
+import { useCurrent } from '../current'
 import { count, counted } from '../format'
-import { useLoaded } from '../loaded'
 import { FirstPoints } from '../parts/first-points'
 import { type Column, Loading, Rows } from '../parts/list'
 import { Page } from '../parts/page'
@@ -42,7 +42,7 @@ interface Parameters {
 export function Cardinality({ parameters }: { parameters: Parameters }) {
   const { database: db, databases } = useDatabase(parameters.db)
   const { measurement } = parameters
-  const { value, error, isLoading } = useLoaded(JSON.stringify([db, measurement]), async (signal) =>
+  const { value, error, isLoading } = useCurrent(JSON.stringify([db, measurement]), async (signal) =>
     db ? json<Answer>('api/v1/cardinality', { parameters: { db, measurement, top: '50' }, signal }) : undefined,
   )
   if (databases.value?.length === 0)
@@ -62,7 +62,7 @@ export function Cardinality({ parameters }: { parameters: Parameters }) {
       {value && (
         <div class="columns even">
           <Measurements {...value} db={db} chosen={measurement} />
-          {measurement && <Tags {...value} measurement={measurement} />}
+          {measurement && <Tags {...value} db={db} measurement={measurement} />}
         </div>
       )}
     </Page>
@@ -75,8 +75,10 @@ function Total({ series, limits }: Answer) {
   return (
     <p class={isClose ? 'verdict doubtful' : 'lead'}>
       <strong>{counted(series, 'series', 'series')}</strong>
-      {limits.series !== null && ` of ${count(limits.series)} allowed`}
-      {limits.values_per_tag !== null && `; each tag may have ${count(limits.values_per_tag)} values in a measurement`}
+      {limits.series !== null && `, with a limit of ${count(limits.series)}`}
+      {limits.values_per_tag !== null &&
+        `. The limit for each tag of a measurement is ${count(limits.values_per_tag)} values`}
+      .
     </p>
   )
 }
@@ -90,6 +92,7 @@ function parts<T>(name: string, value: (item: T) => number, of: number): Column<
 }
 
 function Measurements({ series: all, measurements, db, chosen }: Answer & { db: string; chosen?: string }) {
+  const unlisted = measurements.reduce((rest, { series }) => rest - series, all)
   const name: Column<Measurement> = {
     name: 'Measurement',
     cell: ({ name }) => <a href={link('cardinality', { db, measurement: name })}>{name}</a>,
@@ -106,16 +109,24 @@ function Measurements({ series: all, measurements, db, chosen }: Answer & { db: 
           columns={[name, ...parts<Measurement>('Series', ({ series }) => series, all)]}
         />
       ) : (
-        <p class="empty">This database has no points.</p>
+        <p class="empty">This database has no series.</p>
+      )}
+      {unlisted > 0 && (
+        <p class="note below">
+          Smaller measurements, with {counted(unlisted, 'series', 'series')} in total, are not listed.
+        </p>
+      )}
+      {!chosen && measurements.length > 0 && (
+        <p class="note below">Select a measurement to see the cardinality of its tags.</p>
       )}
     </section>
   )
 }
 
-function Tags({ tags = [], top_values: top = [], measurement }: Answer & { measurement: string }) {
+function Tags({ tags = [], top_values: top = [], db, measurement }: Answer & { db: string; measurement: string }) {
   const most = Math.max(...tags.map(({ values }) => values))
   const value: Column<TagValue> = {
-    name: 'Value',
+    name: 'Tag value',
     cell: ({ key, value }) => (
       <>
         <span class="faint">{key} = </span>
@@ -127,21 +138,26 @@ function Tags({ tags = [], top_values: top = [], measurement }: Answer & { measu
     return (
       <section>
         <h2>{measurement}</h2>
-        <p class="empty">This measurement has no tags.</p>
+        <p class="empty">No tags were found for this measurement.</p>
       </section>
     )
   return (
     <section>
-      <h2>Values by tag of {measurement}</h2>
+      <h2>
+        Tags of <a href={link('query', { db, measurement })}>{measurement}</a>
+      </h2>
       <Rows
-        label="Values by tag"
+        label="Tags"
         items={tags}
         id={({ key }) => key}
-        columns={[{ name: 'Tag', cell: ({ key }) => key }, ...parts<Tag>('Values', ({ values }) => values, most)]}
+        columns={[
+          { name: 'Tag key', cell: ({ key }) => key },
+          ...parts<Tag>('Distinct values', ({ values }) => values, most),
+        ]}
       />
-      <h2>Values with most series</h2>
+      <h2>Tag values with most series</h2>
       <Rows
-        label="Values with most series"
+        label="Tag values with most series"
         items={top}
         id={({ key, value }) => JSON.stringify([key, value])}
         columns={[value, ...parts<TagValue>('Series', ({ series }) => series, top[0]?.series ?? 0)]}

@@ -1,130 +1,120 @@
-import { bytes, count, counted, distance, duration } from '../format'
-import { useLoaded } from '../loaded'
+import type { JSX } from 'preact'
+import { useCurrent } from '../current'
+import { count } from '../format'
 import { Equality } from '../parts/equality'
-import { Loading, Rows } from '../parts/list'
+import { type Column, Loading, Rows } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
-import { cluster, type Cluster as State, type Comparison, type Node, type Peer } from '../server/cluster'
+import { StatusCell } from '../parts/status'
+import {
+  type Cluster as ClusterState,
+  type Comparison,
+  checkData,
+  type Difference,
+  type Membership,
+  membership,
+} from '../server/cluster'
+import { type NodeReport, type NodeStatus, nodeReports, nodeStatus } from '../server/node-status'
 import { verdict } from '../server/verdict'
 
-const EVERY_MS = 15_000
+const MEMBERSHIP_REFRESH_MS = 3000
+const COMPARISON_REFRESH_MS = 15_000
 
-export function Cluster() {
-  const loaded = useLoaded('cluster', async (signal) => ({ cluster: await cluster(signal) }), EVERY_MS)
-  const state = loaded.value?.cluster
+export function Cluster(): JSX.Element {
+  const load = async (signal: AbortSignal): Promise<{ members?: Membership }> => ({ members: await membership(signal) })
+  const { value, error, isLoading, again } = useCurrent('membership', load, MEMBERSHIP_REFRESH_MS)
+  const members = value?.members
+  // The comparison is loaded separately, because a frozen peer holds it up for minutes. Any change of a node's state
+  // makes its last result obsolete.
+  const states = JSON.stringify(members?.nodes.map(({ addr, state }) => [addr, state]) ?? [])
+  const check = useCurrent(states, async (signal) => members && checkData(signal), COMPARISON_REFRESH_MS)
+  const state: ClusterState | undefined = members && { ...members, dataCheck: check.value ?? { state: 'pending' } }
+  const reload = (): void => {
+    again()
+    check.again()
+  }
+  const tools = (
+    <button type="button" onClick={reload}>
+      Reload
+    </button>
+  )
   return (
-    <Page
-      title="Cluster"
-      tools={
-        state && (
-          <button type="button" onClick={loaded.again}>
-            Compare again
-          </button>
-        )
-      }
-    >
-      <Problem error={loaded.error} />
-      {loaded.isLoading && <Loading />}
-      {loaded.value && !state && <p class="empty">This node is not part of a cluster.</p>}
-      {state && <Equality {...verdict(state)} />}
-      {state && <Nodes state={state} />}
-      {state && <Differences replicas={state.replicas} />}
+    <Page title="Cluster" tools={tools}>
+      <Problem error={error} />
+      {isLoading && <Loading />}
+      {value && !state && <p class="empty">This node is not part of a cluster.</p>}
+      {state && (
+        <>
+          <Equality {...verdict(state)} />
+          <Nodes state={state} />
+          {state.dataCheck.state === 'done' && <Differences comparisons={state.dataCheck.comparisons} />}
+        </>
+      )}
     </Page>
   )
 }
 
-interface Row extends Node {
-  peer?: Peer
-  replica?: Comparison
+function NodeName({ node, leader }: { node: NodeReport; leader: ClusterState['leader'] }): JSX.Element {
+  const facts = [node.node_id > 0 && `ID ${node.node_id}`, node.self && 'this node', node.addr === leader && 'leader']
+  return (
+    <>
+      {node.addr}
+      <small>{facts.filter(Boolean).join(', ')}</small>
+    </>
+  )
 }
 
-function Nodes({ state: { nodes, peers, replicas } }: { state: State }) {
-  const rows = nodes.map((node): Row => {
-    const isOf = ({ node_id }: { node_id: number }) => node_id === node.node_id
-    return { ...node, peer: peers.find(isOf), replica: replicas.find(isOf) }
+function Nodes({ state }: { state: ClusterState }): JSX.Element {
+  const column = (name: string, part: keyof NodeStatus): Column<NodeReport> => ({
+    name,
+    cell: (node) => {
+      const status = nodeStatus(node, state)[part]
+      return status && <StatusCell status={status} />
+    },
   })
-  return (
-    <Rows
-      label="Nodes"
-      items={rows}
-      id={({ node_id }) => String(node_id)}
-      columns={[
-        {
-          name: 'Node',
-          cell: ({ addr, self }) => (
-            <>
-              {addr}
-              {self && <small>this node</small>}
-            </>
-          ),
-        },
-        { name: 'Id', cell: ({ node_id }) => node_id },
-        { name: 'State', cell: ({ state }) => <span class={state === 'active' ? 'good' : 'doubtful'}>{state}</span> },
-        { name: 'Data', cell: (row) => <Data {...row} /> },
-        {
-          name: 'Behind',
-          cell: ({ peer }) =>
-            peer &&
-            (peer.lag_entries ? `${counted(peer.lag_entries, 'write')}, ${duration(peer.lag_seconds * 1000)}` : 'no'),
-        },
-        { name: 'Kept for it', cell: ({ peer }) => peer && bytes(peer.hint_bytes) },
-        {
-          name: 'Clock',
-          cell: ({ peer }) =>
-            peer && (Math.abs(peer.clock_offset_ms) < 10 ? 'same' : `${count(peer.clock_offset_ms)} ms`),
-        },
-        { name: 'Last heard', cell: (row) => <Heard {...row} /> },
-      ]}
-    />
-  )
-}
-
-function Heard({ self, last_heartbeat: at, peer }: Row) {
-  if (self) return null
+  const columns: Column<NodeReport>[] = [
+    { name: 'Node', cell: (node) => <NodeName node={node} leader={state.leader} /> },
+    column('State', 'state'),
+    column('Data', 'data'),
+    column('Replication lag', 'lag'),
+    column('Hinted handoff', 'hints'),
+    column('Clock offset', 'clockOffset'),
+    column('Last heartbeat', 'heartbeat'),
+  ]
   return (
     <>
-      {at > 0 ? distance(at) : 'never'}
-      {peer?.error && <small class="bad">{peer.error}</small>}
+      <Rows label="Nodes" items={nodeReports(state)} id={({ addr }): string => addr} columns={columns} />
+      <p class="note below">
+        All values are relative to this node. Replication lag and hinted handoff cover the writes that this node
+        accepted.
+      </p>
     </>
   )
 }
 
-function Data({ self, replica }: Row) {
-  if (self) return null
-  const state = replica?.state ?? 'unknown'
-  const tone = { equal: 'good', differs: 'bad', unknown: 'doubtful' }[state]
-  return (
-    <>
-      <span class={tone}>{state}</span>
-      {replica?.error && <small>{replica.error}</small>}
-    </>
-  )
-}
+type PeerDifference = Difference & { addr: string }
 
-/** The days that another node has other points of. */
-function Differences({ replicas }: { replicas: Comparison[] }) {
-  const days = replicas.flatMap(({ addr, differing }) => differing.map((day) => ({ addr, ...day })))
+const DIFFERENCE_COLUMNS: Column<PeerDifference>[] = [
+  { name: 'Peer', cell: ({ addr }) => addr },
+  { name: 'Database', cell: ({ database }) => database },
+  { name: 'Retention policy', cell: ({ policy }) => policy },
+  { name: 'Measurement', kind: 'long', cell: ({ measurement }) => measurement },
+  { name: 'Day (UTC)', cell: ({ day }) => day },
+  { name: 'Values on this node', kind: 'number', cell: ({ values_here: values }) => count(values) },
+  { name: 'Values on the peer', kind: 'number', cell: ({ values_there: values }) => count(values) },
+]
+
+const differenceId = ({ addr, database, policy, measurement, day }: PeerDifference): string =>
+  JSON.stringify([addr, database, policy, measurement, day])
+
+function Differences({ comparisons }: { comparisons: Comparison[] }): JSX.Element | null {
+  const days = comparisons.flatMap(({ addr, differing }) => differing.map((day) => ({ addr, ...day })))
   if (!days.length) return null
   return (
     <>
-      <h2>Days that differ</h2>
-      <p class="faint">Nodes compare their data once a minute and fetch what they lack.</p>
-      <Rows
-        label="Days that differ"
-        items={days}
-        id={({ addr, database, policy, measurement, day }) =>
-          JSON.stringify([addr, database, policy, measurement, day])
-        }
-        columns={[
-          { name: 'Node', cell: ({ addr }) => addr },
-          { name: 'Database', cell: ({ database }) => database },
-          { name: 'Policy', cell: ({ policy }) => policy },
-          { name: 'Measurement', kind: 'long', cell: ({ measurement }) => measurement },
-          { name: 'Day', cell: ({ day }) => day },
-          { name: 'Values here', kind: 'number', cell: ({ values_here }) => count(values_here) },
-          { name: 'Values there', kind: 'number', cell: ({ values_there }) => count(values_there) },
-        ]}
-      />
+      <h2>Data differences</h2>
+      <p class="faint">Anti-entropy repairs these automatically: each node fetches the points that it is missing.</p>
+      <Rows label="Data differences" items={days} id={differenceId} columns={DIFFERENCE_COLUMNS} />
     </>
   )
 }

@@ -1,137 +1,154 @@
-import { count, distance, duration } from '../format'
+import type { JSX } from 'preact'
+import { useCurrent } from '../current'
+import { useDraft } from '../drafts'
 import { identifier } from '../influxql/quote'
-import { useLoaded } from '../loaded'
+import { BackfillForm } from '../parts/backfill-form'
 import { askToChange } from '../parts/change'
-import { List } from '../parts/list'
+import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
-import { Problem } from '../parts/problem'
+import { WithReadableDatabase } from '../parts/readable-database'
+import { StatusCell } from '../parts/status'
 import { useDatabase } from '../parts/target'
 import { link } from '../route'
-import { query } from '../server/query'
-import { json } from '../server/request'
+import { useAccess } from '../server/access'
+import { type ContinuousQuery, continuousQueries, queryKey } from '../server/continuous'
+import {
+  backfillStatus,
+  isBackfilling,
+  lastRunStatus,
+  nextRunStatus,
+  stateStatus,
+  targetDatabase,
+} from '../server/continuous-status'
 
-/** How a query ran on this node; only admins may know. */
-interface State {
-  database: string
-  name: string
-  state: 'running' | 'waiting' | 'failing' | 'idle'
-  last_run?: string | null
-  next_run?: string
-  points_written?: number
-  duration_seconds?: number
-  last_error?: string | null
-  backfill?: { state: string; percent: number } | null
-}
+const REFRESH_MS = 5000
 
-interface Continuous {
-  database: string
-  name: string
-  text: string
-  state?: State
-}
+const example = (database: string): string =>
+  `CREATE CONTINUOUS QUERY "hourly" ON ${identifier(database)} BEGIN SELECT mean(*) INTO "hourly" FROM "measurement" GROUP BY time(1h), * END`
 
-async function continuousQueries(database: string, signal: AbortSignal): Promise<Continuous[]> {
-  const [[series = []], { continuous_queries: states }] = await Promise.all([
-    query('SHOW CONTINUOUS QUERIES', { database }, signal),
-    json<{ continuous_queries: State[] }>('api/v1/continuous_queries', { signal }).catch(() => ({
-      continuous_queries: [],
-    })),
-  ])
-  return series.flatMap(({ name: database = '', values = [] }) =>
-    values.map(([name, text]) => ({
-      database,
-      name: String(name),
-      text: String(text),
-      state: states.find((state) => state.database === database && state.name === name),
-    })),
+export function ContinuousQueries(): JSX.Element {
+  const { canRead, canWrite } = useAccess()
+  const { database: latest, databases } = useDatabase(undefined)
+  const db = [latest, ...(databases.value ?? [])].find((name) => name && canRead(name) && canWrite(name))
+  const create = db && (
+    <a class="button" href={link('query', { db, q: example(db) })}>
+      New continuous query…
+    </a>
   )
-}
-
-const EXAMPLE = `CREATE CONTINUOUS QUERY "hourly" ON "database" BEGIN SELECT mean(*) INTO "hourly" FROM "measurement" GROUP BY time(1h), * END`
-const TONES = { running: 'good', waiting: '', failing: 'bad', idle: 'doubtful' }
-const when = (time: string | null | undefined) => (time ? distance(Date.parse(time)) : '')
-
-export function ContinuousQueries() {
-  const { database, databases } = useDatabase(undefined)
   return (
-    <Page
-      title="Continuous queries"
-      tools={
-        <a class="button" href={link('query', { q: EXAMPLE })}>
-          New…
-        </a>
-      }
-    >
-      <Problem error={databases.error} />
-      {databases.value && <Queries database={database} />}
+    <Page title="Continuous queries" tools={create}>
+      <WithReadableDatabase>{(database): JSX.Element => <Queries database={database} />}</WithReadableDatabase>
     </Page>
   )
 }
 
-/** Whoever may read the database may see those of all databases that are open to them. */
-function Queries({ database }: { database: string }) {
-  const loaded = useLoaded('continuous', (signal) => continuousQueries(database, signal), 10_000)
-  const drop = async ({ database, name }: Continuous) => {
-    const statement = `DROP CONTINUOUS QUERY ${identifier(name)} ON ${identifier(database)}`
-    if (await askToChange('Drop continuous query', statement)) loaded.again()
+const DEFINITION_COLUMNS: Column<ContinuousQuery>[] = [
+  {
+    name: 'Name',
+    kind: 'long',
+    cell: ({ name, text }) => (
+      <>
+        {name}
+        <small>
+          <code>{text}</code>
+        </small>
+      </>
+    ),
+  },
+  { name: 'Database', cell: ({ database }) => database },
+]
+
+const RUN_COLUMNS: Column<ContinuousQuery>[] = [
+  { name: 'State', cell: ({ runs }) => <StatusCell status={stateStatus(runs, Date.now())} /> },
+  { name: 'Last run', cell: ({ runs }) => <StatusCell status={lastRunStatus(runs, Date.now())} /> },
+  { name: 'Next run', cell: ({ runs }) => <StatusCell status={nextRunStatus(runs, Date.now())} /> },
+]
+
+const BACKFILL_COLUMN: Column<ContinuousQuery> = {
+  name: 'Backfill',
+  kind: 'long',
+  cell: ({ backfill }) => <StatusCell status={backfillStatus(backfill)} />,
+}
+
+function Queries({ database }: { database: string }): JSX.Element {
+  const { isAdmin, canWrite } = useAccess()
+  const load = (signal: AbortSignal): Promise<ContinuousQuery[]> => continuousQueries(database, isAdmin, signal)
+  const loaded = useCurrent(JSON.stringify([database, isAdmin]), load, REFRESH_MS)
+  const [selectedKey, select] = useDraft('backfill.query', '')
+  const queries = loaded.value ?? []
+  const selected = queries.find((query) => queryKey(query) === selectedKey)
+  const closeForm = (): void => {
+    select('')
+    loaded.again()
+  }
+  const actionColumn: Column<ContinuousQuery> = {
+    name: '',
+    kind: 'action',
+    cell: (query) =>
+      canWrite(query.database) && (
+        <Actions query={query} onBackfill={(): void => select(queryKey(query))} onChange={loaded.again} />
+      ),
   }
   return (
-    <List
-      label="Continuous queries"
-      loaded={loaded}
-      id={({ database, name }) => JSON.stringify([database, name])}
-      empty="None. They compute means, sums and the like at regular intervals and store them, so that long ranges stay fast."
-      columns={[
-        {
-          name: 'Name',
-          kind: 'long',
-          cell: ({ name, text }) => (
-            <>
-              {name}
-              <small>
-                <code>{text}</code>
-              </small>
-            </>
-          ),
-        },
-        { name: 'Database', cell: ({ database }) => database },
-        {
-          name: 'State',
-          cell: ({ state }) =>
-            state && (
-              <>
-                <span class={TONES[state.state]}>{state.state}</span>
-                <small>{state.last_error}</small>
-                {state.backfill && (
-                  <small>
-                    Backfill {state.backfill.state}, {state.backfill.percent} %
-                  </small>
-                )}
-              </>
-            ),
-        },
-        { name: 'Last run', cell: ({ state }) => when(state?.last_run) },
-        { name: 'Next run', cell: ({ state }) => when(state?.next_run) },
-        {
-          name: 'Points',
-          kind: 'number',
-          cell: ({ state }) => state?.points_written !== undefined && count(state.points_written),
-        },
-        {
-          name: 'Took',
-          kind: 'number',
-          cell: ({ state }) => state?.duration_seconds !== undefined && duration(state.duration_seconds * 1000),
-        },
-        {
-          name: '',
-          kind: 'action',
-          cell: (item) => (
-            <button type="button" aria-label={`Drop ${item.name}`} onClick={() => drop(item)}>
-              Drop…
-            </button>
-          ),
-        },
-      ]}
-    />
+    <>
+      {selected && <BackfillForm key={selectedKey} query={selected} onClose={closeForm} />}
+      <List
+        label="Continuous queries"
+        loaded={loaded}
+        id={queryKey}
+        isCurrent={(query): boolean => query === selected}
+        empty="No continuous queries. A continuous query downsamples data at regular intervals, so that queries over long time ranges stay fast."
+        columns={[
+          ...DEFINITION_COLUMNS,
+          ...(isAdmin ? RUN_COLUMNS : []),
+          BACKFILL_COLUMN,
+          ...(queries.some((query) => canWrite(query.database)) ? [actionColumn] : []),
+        ]}
+      />
+      {!isAdmin && queries.length > 0 && (
+        <p class="note below">Only administrators can see whether the scheduled runs succeed.</p>
+      )}
+    </>
+  )
+}
+
+interface ActionProps {
+  query: ContinuousQuery
+  onBackfill(): void
+  onChange(): void
+}
+
+/** The buttons for a user who may write to the query's database. Backfills also require WRITE on the target. */
+function Actions({ query, onBackfill, onChange }: ActionProps): JSX.Element {
+  const { database, name } = query
+  const mayBackfill = useAccess().canWrite(targetDatabase(query)) && query.runs?.state !== 'idle'
+  const confirm = (action: string, keywords: string) => async (): Promise<void> => {
+    const statement = `${keywords} ${identifier(name)} ON ${identifier(database)}`
+    if (await askToChange(action, statement, { database })) onChange()
+  }
+  return (
+    <>
+      {mayBackfill && !isBackfilling(query) && (
+        <button type="button" aria-label={`Backfill ${name}`} onClick={onBackfill}>
+          Backfill…
+        </button>
+      )}
+      {mayBackfill && isBackfilling(query) && (
+        <button
+          type="button"
+          aria-label={`Kill backfill of ${name}`}
+          onClick={confirm('Kill backfill', 'KILL BACKFILL')}
+        >
+          Kill backfill…
+        </button>
+      )}
+      <button
+        type="button"
+        aria-label={`Drop ${name}`}
+        onClick={confirm('Drop continuous query', 'DROP CONTINUOUS QUERY')}
+      >
+        Drop…
+      </button>
+    </>
   )
 }

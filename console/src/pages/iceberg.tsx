@@ -1,6 +1,6 @@
-import { bytes, count, counted, distance, duration, moment } from '../format'
-import { useLoaded } from '../loaded'
-import { Rows } from '../parts/list'
+import { useCurrent } from '../current'
+import { bytes, count, counted, duration, moment } from '../format'
+import { Loading, Rows } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { json } from '../server/request'
@@ -35,14 +35,15 @@ interface ExportStatus {
 
 export function Iceberg() {
   const load = (signal: AbortSignal) => json<ExportStatus | { enabled: false }>('api/v1/iceberg', { signal })
-  const { value: status, error } = useLoaded('iceberg', load, REFRESH_MS)
+  const { value: status, error, isLoading } = useCurrent('iceberg', load, REFRESH_MS)
   return (
     <Page title="Iceberg">
       <Problem error={error} />
+      {isLoading && <Loading />}
       {status?.enabled === false && (
         <p class="empty">
-          Set <code>iceberg.location</code>, and the node keeps Iceberg tables there for Trino, Spark, ClickHouse and
-          other engines.
+          The Iceberg export is off. Set <code>iceberg.location</code> to export the data as Iceberg tables for Trino,
+          Spark, ClickHouse and other engines.
         </p>
       )}
       {status?.enabled && (
@@ -50,7 +51,7 @@ export function Iceberg() {
           <Lag {...status} />
           <p>
             <Exporter {...status} />
-            {status.running_since && ` An export started ${distance(Date.parse(status.running_since))}.`}
+            {status.running_since && ` An export has been running since ${moment(Date.parse(status.running_since))}.`}
           </p>
           {status.last_run && <LastRun run={status.last_run} />}
         </>
@@ -60,17 +61,19 @@ export function Iceberg() {
 }
 
 function Lag({ lag_seconds: lag, interval_seconds: interval }: ExportStatus) {
-  if (lag === null) return <p class="lead">This node knows of no complete export yet.</p>
+  if (lag === null) return <p class="lead">No successful export has been recorded yet.</p>
   const isLate = interval > 0 && lag > LAG_INTERVALS_MAX * interval + LAG_MARGIN_SECONDS
   return (
     <p class="lead">
-      The tables are <strong class={isLate ? 'bad' : ''}>{duration(lag * 1000)}</strong> behind.
+      The last successful export started <strong class={isLate ? 'bad' : ''}>{duration(lag * 1000)}</strong> ago.
+      {isLate && ' The tables are out of date.'}
     </p>
   )
 }
 
 function Exporter({ location, interval_seconds: interval, node_id: self, exporter_node_id: exporter }: ExportStatus) {
-  if (exporter === null) return <span class="bad">No node exports, because the cluster has no leader.</span>
+  if (exporter === null)
+    return <span class="bad">Only the cluster's leader exports, and this node knows of no leader.</span>
   return (
     <>
       {exporter === self ? `This node (${self})` : `Node ${exporter}`} exports to <code>{location}</code>{' '}
@@ -91,12 +94,12 @@ function LastRun({ run }: { run: ExportRun }) {
         id={({ started }) => started}
         columns={[
           { name: 'Started', cell: ({ started }) => moment(Date.parse(started)) },
-          { name: 'Result', cell: ({ failures }) => (failures.length ? <span class="bad">failed</span> : 'complete') },
-          { name: 'Took', kind: 'number', cell: ({ duration_seconds: seconds }) => duration(seconds * 1000) },
+          { name: 'Result', cell: (run) => <Outcome {...run} /> },
+          { name: 'Duration', kind: 'number', cell: ({ duration_seconds: seconds }) => duration(seconds * 1000) },
           { name: 'Tables', kind: 'number', cell: ({ tables }) => count(tables) },
-          { name: 'Changed', kind: 'number', cell: ({ changed_tables: changed }) => count(changed) },
+          { name: 'Tables changed', kind: 'number', cell: ({ changed_tables: changed }) => count(changed) },
           { name: 'Files written', kind: 'number', cell: ({ files }) => count(files) },
-          { name: 'Size', kind: 'number', cell: ({ bytes: size }) => bytes(size) },
+          { name: 'Bytes written', kind: 'number', cell: ({ bytes: size }) => bytes(size) },
         ]}
       />
       <Messages title="Failures" messages={run.failures} />
@@ -104,6 +107,11 @@ function LastRun({ run }: { run: ExportRun }) {
       <Messages title="Warnings" messages={run.warnings} />
     </>
   )
+}
+
+function Outcome({ failures, warnings }: ExportRun) {
+  if (failures.length) return <span class="bad">failed</span>
+  return warnings.length ? <span class="doubtful">succeeded with warnings</span> : <span class="good">succeeded</span>
 }
 
 function Messages({ title, messages }: { title: string; messages: string[] }) {

@@ -1,9 +1,9 @@
-import { useLoaded } from '../loaded'
+import { useCurrent } from '../current'
 import { askToChange } from '../parts/change'
-import { List } from '../parts/list'
+import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
-import { Problem } from '../parts/problem'
-import { useDatabase } from '../parts/target'
+import { WithReadableDatabase } from '../parts/readable-database'
+import { useAccess } from '../server/access'
 import { rows } from '../server/query'
 
 const OWN = 'SHOW QUERIES'
@@ -22,7 +22,7 @@ async function running(database: string, signal: AbortSignal): Promise<Query[]> 
   const found = (await rows(OWN, { database }, signal)).map(([id, text, database, duration, status, user]) => ({
     id: String(id),
     text: String(text),
-    database: String(database),
+    database: String(database ?? ''),
     duration: String(duration),
     status: String(status),
     user: String(user ?? ''),
@@ -31,42 +31,42 @@ async function running(database: string, signal: AbortSignal): Promise<Query[]> 
 }
 
 export function Running() {
-  const { database, databases } = useDatabase(undefined)
   return (
-    <Page title="Running">
-      <Problem error={databases.error} />
-      {databases.value && <Queries database={database} />}
+    <Page title="Running queries">
+      <WithReadableDatabase>{(database) => <Queries database={database} />}</WithReadableDatabase>
     </Page>
   )
 }
 
 /** Whoever may read the database may see all queries. */
 function Queries({ database }: { database: string }) {
-  const loaded = useLoaded('running', (signal) => running(database, signal), EVERY_MS)
-  const kill = async (id: string) => {
-    if (await askToChange('Kill query', `KILL QUERY ${id}`)) loaded.again()
+  const { isAdmin } = useAccess()
+  const loaded = useCurrent(database, (signal) => running(database, signal), EVERY_MS)
+  const kill = async ({ id, database }: Query) => {
+    if (await askToChange('Kill query', `KILL QUERY ${id}`, { database: database || undefined })) loaded.again()
+  }
+  const killColumn: Column<Query> = {
+    name: '',
+    kind: 'action',
+    cell: (query) => (
+      <button type="button" aria-label={`Kill query ${query.id}`} onClick={() => kill(query)}>
+        Kill…
+      </button>
+    ),
   }
   return (
     <List
       label="Running queries"
       loaded={loaded}
       id={({ id }) => id}
-      empty="No query is running. This list renews itself."
+      empty="No query is running on this node. The list refreshes every two seconds."
       columns={[
         { name: 'Query', kind: 'long', cell: ({ text }) => <code>{text}</code> },
         { name: 'Database', cell: ({ database }) => database },
         { name: 'User', cell: ({ user }) => user },
-        { name: 'For', kind: 'number', cell: ({ duration }) => duration },
+        { name: 'Duration', kind: 'number', cell: ({ duration }) => duration },
         { name: 'State', cell: ({ status }) => status },
-        {
-          name: '',
-          kind: 'action',
-          cell: ({ id }) => (
-            <button type="button" aria-label={`Kill query ${id}`} onClick={() => kill(id)}>
-              Kill…
-            </button>
-          ),
-        },
+        ...(isAdmin ? [killColumn] : []),
       ]}
     />
   )

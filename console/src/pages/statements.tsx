@@ -1,5 +1,7 @@
+import { useCurrent } from '../current'
+import { useDraft } from '../drafts'
 import { count, distance, duration } from '../format'
-import { useLast, useLoaded } from '../loaded'
+import { useLast } from '../loaded'
 import { askFirst } from '../parts/change'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
@@ -28,33 +30,40 @@ const time = (us: number) => duration(us / 1000)
 /** What the list can be sorted by, under the names that the node has for it. */
 const SORTS: { by: string; name: string; cell(statement: Statement): preact.ComponentChildren }[] = [
   { by: 'latency_total', name: 'Total time', cell: (statement) => time(statement.sum_latency_us) },
-  { by: 'latency_avg', name: 'Average', cell: (statement) => time(statement.avg_latency_us) },
-  { by: 'latency_max', name: 'Longest', cell: (statement) => time(statement.max_latency_us) },
-  { by: 'count', name: 'Runs', cell: (statement) => count(statement.exec_count) },
+  { by: 'latency_avg', name: 'Average time', cell: (statement) => time(statement.avg_latency_us) },
+  { by: 'latency_max', name: 'Maximum time', cell: (statement) => time(statement.max_latency_us) },
+  { by: 'count', name: 'Executions', cell: (statement) => count(statement.exec_count) },
   {
     by: 'errors',
     name: 'Errors',
     cell: ({ error_count: errors }) => <span class={errors ? 'bad' : ''}>{count(errors)}</span>,
   },
-  { by: 'rows', name: 'Rows', cell: (statement) => count(statement.rows_returned) },
+  { by: 'rows', name: 'Rows returned', cell: (statement) => count(statement.rows_returned) },
 ]
 
-export function Statements({ parameters: { sort = 'latency_total' } }: { parameters: { sort?: string } }) {
+const LISTED_MAX = 200
+
+export function Statements({ parameters }: { parameters: { sort?: string } }) {
+  const [lastSort, setLastSort] = useDraft('statements.sort', 'latency_total')
+  const sort = parameters.sort ?? lastSort
   const loaded = useLast(
-    useLoaded(sort, async (signal) => {
-      const parameters = { sort_by: sort, limit: '200' }
+    useCurrent(sort, async (signal) => {
+      const parameters = { sort_by: sort, limit: String(LISTED_MAX) }
       return (await json<{ statements: Statement[] }>('api/v1/statements', { parameters, signal })).statements
     }),
   )
   const forget = async () => {
     const run = () => request('api/v1/statements', { method: 'DELETE' })
-    if (await askFirst('Forget statements', 'DELETE /api/v1/statements', run)) loaded.again()
+    if (await askFirst('Reset statistics', 'DELETE /api/v1/statements', run)) loaded.again()
   }
   const sorted = SORTS.map(({ by, ...column }): Column<Statement> => ({
     ...column,
     kind: 'number',
     isSorted: by === sort,
-    onSort: () => go('statements', { sort: by }),
+    onSort: () => {
+      setLastSort(by)
+      go('statements', { sort: by })
+    },
   }))
   const tools = (
     <>
@@ -62,25 +71,35 @@ export function Statements({ parameters: { sort = 'latency_total' } }: { paramet
         Reload
       </button>
       <button type="button" onClick={forget}>
-        Forget all…
+        Reset statistics…
       </button>
     </>
   )
   return (
     <Page title="Statements" tools={tools}>
-      <p class="lead faint">Statements that differ only in their values are counted together.</p>
+      <p class="lead faint">
+        Statistics of this node. Statements that differ only in their literal values are counted together.
+      </p>
       <List
         label="Statements"
         loaded={loaded}
         id={({ digest, db }) => digest + db}
-        empty="No statement has run since the node started."
+        empty={
+          <>
+            No statements have been recorded since the node started or the statistics were reset. Recording requires{' '}
+            <code>statement_summary.enabled</code>.
+          </>
+        }
         columns={[
           { name: 'Statement', kind: 'long', cell: (statement) => <Text {...statement} /> },
           { name: 'Database', cell: ({ db }) => db },
           ...sorted,
-          { name: 'Last run', cell: ({ last_seen }) => distance(last_seen * 1000) },
+          { name: 'Last executed', cell: ({ last_seen }) => distance(last_seen * 1000) },
         ]}
       />
+      {loaded.value?.length === LISTED_MAX && (
+        <p class="note below">Only the top {LISTED_MAX} statements are listed.</p>
+      )}
     </Page>
   )
 }
@@ -96,7 +115,7 @@ function Text({ normalized_query: text, sample_query: sample, db, last_error: er
           <code>{text}</code>
         </a>
       )}
-      {error && <small class="bad">{error}</small>}
+      {error && <small class="bad">Last error: {error}</small>}
     </>
   )
 }

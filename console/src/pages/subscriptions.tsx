@@ -1,6 +1,7 @@
+import { useCurrent } from '../current'
 import { identifier } from '../influxql/quote'
-import { useLoaded } from '../loaded'
 import { askToChange } from '../parts/change'
+import { Deliveries } from '../parts/deliveries'
 import { List } from '../parts/list'
 import { Page } from '../parts/page'
 import { cellText } from '../result/table'
@@ -28,33 +29,35 @@ async function subscriptions(signal: AbortSignal): Promise<Subscription[]> {
   )
 }
 
+const REFRESH_MS = 10_000
 const EXAMPLE = `CREATE SUBSCRIPTION "name" ON "database"."autogen" DESTINATIONS ALL 'http://host:9092'`
 
 export function Subscriptions() {
-  const loaded = useLoaded('subscriptions', subscriptions)
+  const loaded = useCurrent('subscriptions', subscriptions, REFRESH_MS)
   const drop = async ({ database, policy, name }: Subscription) => {
     const statement = `DROP SUBSCRIPTION ${identifier(name)} ON ${identifier(database)}.${identifier(policy)}`
-    if (await askToChange('Drop subscription', statement)) loaded.again()
+    if (await askToChange('Drop subscription', statement, { database })) loaded.again()
   }
   return (
     <Page
       title="Subscriptions"
       tools={
         <a class="button" href={link('query', { q: EXAMPLE })}>
-          New…
+          New subscription…
         </a>
       }
     >
+      {!!loaded.value?.length && <Deliveries every={REFRESH_MS} />}
       <List
         label="Subscriptions"
         loaded={loaded}
         id={({ database, policy, name }) => JSON.stringify([database, policy, name])}
-        empty="None. They send new points on to other servers, such as Kapacitor."
+        empty="No subscriptions. A subscription forwards new points to another server, such as Kapacitor."
         columns={[
           { name: 'Name', cell: ({ name }) => name },
           { name: 'Database', cell: ({ database }) => database },
-          { name: 'Policy', cell: ({ policy }) => policy },
-          { name: 'Sends to', cell: ({ mode }) => (mode === 'ALL' ? 'all' : 'one after the other') },
+          { name: 'Retention policy', cell: ({ policy }) => policy },
+          { name: 'Mode', cell: ({ mode }) => (mode === 'ALL' ? 'ALL (every destination)' : 'ANY (round robin)') },
           { name: 'Destinations', kind: 'long', cell: ({ destinations }) => destinations },
           {
             name: '',

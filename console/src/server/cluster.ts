@@ -33,36 +33,77 @@ export interface Comparison {
 /** What this node knows of another one's progress. */
 export interface Peer {
   node_id: number
+  addr: string
   lag_entries: number
   lag_seconds: number
   hint_bytes: number
+  hint_age_seconds: number
   clock_offset_ms: number
   error: string
 }
 
-export interface Cluster {
+/** The nodes of a cluster as this node sees them. */
+export interface Membership {
   nodes: Node[]
   peers: Peer[]
-  replicas: Comparison[]
-  /** Why the data could not be compared. */
-  error: string
-  at: number
+  /** Without its replicator, this node knows nothing about the others. */
+  isReplicatorDown: boolean
+  /** The address of the Raft leader: `null` if there is none, `undefined` if this node could not tell. */
+  leader?: string | null
+  /** The problems that this node's replicator reports. */
+  problems: string[]
 }
 
-/** The cluster as this node sees it; `undefined` of a node alone. */
-export async function cluster(signal?: AbortSignal): Promise<Cluster | undefined> {
-  const at = Date.now()
-  const ask = <T>(path: string) => json<T>(`cluster/${path}`, { signal })
+/** The outcome of comparing this node's data with that of its peers. */
+export type DataCheck =
+  | { state: 'pending' }
+  | { state: 'failed'; error: string }
+  | { state: 'done'; comparisons: Comparison[]; started: number }
+
+export interface Cluster extends Membership {
+  dataCheck: DataCheck
+}
+
+/** How long `cluster` waits for the comparison. */
+const COMPARISON_LIMIT_MS = 4000
+
+/** Returns `undefined` if the node is not part of a cluster. */
+export async function membership(signal?: AbortSignal): Promise<Membership | undefined> {
+  const get = <T>(path: string) => json<T>(`cluster/${path}`, { signal })
   try {
     // A node alone is asked only once.
-    const { nodes } = await ask<{ nodes: Node[] }>('nodes')
-    const [{ peers }, compared] = await Promise.all([
-      ask<{ peers: Peer[] }>('metrics'),
-      ask<{ peers: Comparison[] }>('replicas').catch((error: Error) => ({ peers: [], error: error.message })),
+    const { nodes, replicator } = await get<{ nodes: Node[]; replicator?: string }>('nodes')
+    if (replicator === 'down') return { nodes, peers: [], isReplicatorDown: true, problems: [] }
+    const [metrics, leader] = await Promise.all([
+      get<{ peers: Peer[]; replicator: string; degraded: string[] }>('metrics'),
+      get<{ leader_addr: string | null }>('leader').catch(() => undefined),
     ])
-    return { nodes, peers, replicas: compared.peers, error: 'error' in compared ? compared.error : '', at }
+    return {
+      nodes,
+      peers: metrics.peers,
+      isReplicatorDown: metrics.replicator === 'down',
+      leader: leader?.leader_addr,
+      problems: metrics.degraded,
+    }
   } catch (error) {
     if (error instanceof RequestError && error.status === 404) return undefined
     throw error
   }
+}
+
+/** This can take minutes: a peer may have to read all its files, and the node waits as long for a frozen peer. */
+export async function checkData(signal: AbortSignal): Promise<DataCheck> {
+  const started = Date.now()
+  try {
+    const { peers } = await json<{ peers: Comparison[] }>('cluster/replicas', { signal })
+    return { state: 'done', comparisons: peers, started }
+  } catch (error) {
+    return signal.aborted ? { state: 'pending' } : { state: 'failed', error: (error as Error).message }
+  }
+}
+
+/** The membership, with the comparison if that is quick. Returns `undefined` if the node is not part of a cluster. */
+export async function cluster(signal?: AbortSignal): Promise<Cluster | undefined> {
+  const members = await membership(signal)
+  return members && { ...members, dataCheck: await checkData(AbortSignal.timeout(COMPARISON_LIMIT_MS)) }
 }

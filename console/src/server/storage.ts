@@ -1,5 +1,6 @@
 import { query } from './query'
-import { json, request } from './request'
+import { json } from './request'
+import { metricSamples } from './samples'
 
 export interface MeasurementUsage {
   measurement: string
@@ -67,9 +68,8 @@ export interface Free {
 
 /** The room on the fullest of the node's disks. */
 export async function free(signal?: AbortSignal): Promise<Free> {
-  const text = await (await request('metrics', { signal })).text()
-  const values = (name: string) =>
-    [...text.matchAll(new RegExp(`^${name}(?:{.*})? (.+)$`, 'gm'))].map(([, value]) => Number(value))
+  const values = await metricSamples(signal)
+  if (!values('hyperbytedb_disk_free_bytes').length) throw new Error('The node does not report its free disk space.')
   return {
     bytes: Math.min(...values('hyperbytedb_disk_free_bytes')),
     least: values('hyperbytedb_disk_free_limit_bytes')[0] ?? 0,

@@ -1,30 +1,35 @@
 // A cluster's answers, since a test has a single node.
 import { HOSTILE } from './node.mjs'
 
-const node = (node_id, state) => ({
-  node_id,
-  addr: `db${node_id}.example.com:8086`,
+const address = (id) => `db${id}.example.com:8086`
+
+export const member = (id, state) => ({
+  node_id: id,
+  addr: address(id),
   state,
-  self: node_id === 1,
-  last_heartbeat: Date.now() - 1000 * node_id,
+  self: id === 1,
+  last_heartbeat: 1_800_000_000_000 - 1000 * id,
   raft: 'voter',
 })
-const peer = (node_id, lag_entries, error) => ({
-  node_id,
-  lag_entries,
-  lag_seconds: lag_entries / 100,
-  hint_bytes: 500 * lag_entries,
+export const peer = (id, pendingWrites = 0, error = '') => ({
+  node_id: id,
+  addr: address(id),
+  lag_entries: pendingWrites,
+  lag_seconds: pendingWrites / 100,
+  hint_bytes: 500 * pendingWrites,
+  hint_age_seconds: pendingWrites / 100,
   clock_offset_ms: 2,
   error,
 })
-const replica = (node_id, state, differing) => ({
-  node_id,
-  addr: `db${node_id}.example.com:8086`,
+export const comparison = (id, state, details = {}) => ({
+  node_id: id,
+  addr: address(id),
   state,
   error: '',
   measurements: 9,
-  busy_hours: 1,
-  differing,
+  busy_hours: 0,
+  differing: [],
+  ...details,
 })
 const day = {
   database: 'telegraf',
@@ -35,13 +40,17 @@ const day = {
   values_there: 812_123,
 }
 
-const ANSWERS = {
-  nodes: { nodes: [node(1, 'active'), node(2, 'active'), node(3, 'syncing')] },
-  metrics: { peers: [peer(2, 0, ''), peer(3, 1213, 'connection refused')] },
-  replicas: { schema_index: 41, peers: [replica(2, 'equal', []), replica(3, 'differs', [day])] },
+/** The responses of a cluster in which the third node is in its initial sync. */
+export const SYNCING = {
+  nodes: { nodes: [member(1, 'active'), member(2, 'active'), member(3, 'syncing')] },
+  metrics: { replicator: 'up', degraded: [], peers: [peer(2), peer(3, 1213, 'connection refused')] },
+  leader: { leader_addr: address(2) },
+  replicas: { peers: [comparison(2, 'equal'), comparison(3, 'differs', { differing: [day] })] },
 }
 
-export const pretendCluster = (page) =>
-  page.route('**/cluster/*', (route) =>
-    route.fulfill({ json: ANSWERS[new URL(route.request().url()).pathname.split('/').at(-1)] }),
-  )
+/** Serves `/cluster/NAME` from `responses[NAME]`, which may change later. Without an entry, the request hangs. */
+export const pretendCluster = (page, responses = SYNCING) =>
+  page.route('**/cluster/*', (route) => {
+    const json = responses[new URL(route.request().url()).pathname.split('/').at(-1)]
+    return json && route.fulfill({ json })
+  })

@@ -1,0 +1,80 @@
+/** What the Continuous queries page says about runs and backfills. */
+import { count, counted, distance, duration, moment } from '../format'
+import { type Status, UNKNOWN } from '../status'
+import type { Backfill, ContinuousQuery, Runs } from './continuous'
+
+/** A run starts up to `continuous_queries.run_interval` after it is due, and may then wait for other queries. */
+const OVERDUE_MS = 120_000
+
+const timeRange = (from: string, to: string): string => `${moment(Date.parse(from))} to ${moment(Date.parse(to))}`
+
+export function stateStatus(runs: Runs | undefined, now: number): Status {
+  if (!runs) return UNKNOWN
+  const { state, failures, last_error: error, left_out: skipped, next_run: nextRun } = runs
+  if (state === 'idle') return { text: 'never runs', tone: 'doubtful', details: [error] }
+  const skipNote = skipped && `Missed runs were skipped from ${timeRange(skipped.from, skipped.to)}.`
+  // A query that is being retried is reported as running.
+  if (failures) return { text: 'failing', tone: 'bad', details: [error, skipNote] }
+  if (state === 'waiting' && nextRun && now - Date.parse(nextRun) > OVERDUE_MS) {
+    return { text: 'overdue', tone: 'doubtful', details: [skipNote] }
+  }
+  return { text: state === 'waiting' ? 'scheduled' : state, tone: skipped && 'doubtful', details: [skipNote] }
+}
+
+export function lastRunStatus(runs: Runs | undefined, now: number): Status {
+  if (!runs) return UNKNOWN
+  const { last_run: time, points_written: points, duration_seconds: seconds, failures } = runs
+  // The time and the figures may belong to an earlier run that succeeded.
+  if (failures) return { text: 'failed', tone: 'bad', details: [failures > 1 && `${count(failures)} times in a row`] }
+  if (!time) return { text: 'never', tone: 'faint' }
+  const result =
+    points !== undefined && seconds !== undefined && `${counted(points, 'point')} in ${duration(seconds * 1000)}`
+  return { text: distance(Date.parse(time), now), details: [result] }
+}
+
+export function nextRunStatus(runs: Runs | undefined, now: number): Status {
+  if (!runs) return UNKNOWN
+  if (!runs.next_run) return { text: 'never', tone: 'faint' }
+  const time = Date.parse(runs.next_run)
+  if (time > now) return { text: distance(time, now) }
+  return { text: `due ${distance(time, now)}` }
+}
+
+export const isBackfilling = ({ backfill }: ContinuousQuery): boolean =>
+  backfill?.state === 'waiting' || backfill?.state === 'running'
+
+/** The percentage says how much of the time range was processed, not written, so it is never shown as an outcome. */
+export function backfillStatus(backfill: Backfill | undefined): Status {
+  if (!backfill) return { text: 'none', tone: 'faint' }
+  const { state, from, to, percent, points_written: points, error } = backfill
+  const range = from && to && from !== to && timeRange(from, to)
+  const written = `${counted(points, 'point')} written`
+  switch (state) {
+    case 'waiting':
+      return { text: state, tone: error ? 'doubtful' : undefined, details: [error] }
+    case 'running':
+      return { text: `running, ${percent} %`, tone: error ? 'doubtful' : undefined, details: [error, range] }
+    case 'finished':
+      return points > 0
+        ? { text: state, tone: 'good', details: [written, range] }
+        : { text: 'no points written', tone: 'doubtful', details: ['The query produced no results.', range] }
+    case 'incomplete':
+      return { text: state, tone: 'bad', details: [error, points > 0 && `at least ${written}`] }
+    default:
+      return {
+        text: `${state} at ${percent} %`,
+        tone: state === 'cancelled' ? 'doubtful' : 'bad',
+        details: [error, points > 0 && written],
+      }
+  }
+}
+
+/** The database that a query writes to. The node stores the target with its database and retention policy. */
+export function targetDatabase({ database, text }: ContinuousQuery): string {
+  const tokens: string[] = text.match(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\w+/g) ?? []
+  const index = tokens.indexOf('INTO')
+  const name = index < 0 ? undefined : tokens[index + 1]
+  if (name === undefined) return database
+  if (!name.startsWith('"')) return name
+  return name.slice(1, -1).replace(/\\(.)/g, (_, escaped: string) => (escaped === 'n' ? '\n' : escaped))
+}

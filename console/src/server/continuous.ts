@@ -1,0 +1,77 @@
+import { query, type Series } from './query'
+import { json } from './request'
+
+/** A row of `SHOW BACKFILLS`. */
+export interface Backfill {
+  state: string
+  from: string | null
+  to: string | null
+  percent: number
+  /** Does not count the points of a batch in which some points were rejected. */
+  points_written: number
+  error: string | null
+}
+
+/** An entry of `/api/v1/continuous_queries`. A query that never runs has only a state and an error. */
+export interface Runs {
+  state: 'running' | 'waiting' | 'failing' | 'idle'
+  last_run?: string | null
+  next_run?: string
+  /** Of the last successful run on this node, like `duration_seconds`. */
+  points_written?: number
+  duration_seconds?: number
+  /** The number of failures since the last successful run. */
+  failures?: number
+  last_error?: string | null
+  /** Missed intervals that were too old to be computed automatically. */
+  left_out?: { from: string; to: string }
+}
+
+interface QueryName {
+  database: string
+  name: string
+}
+
+export interface ContinuousQuery extends QueryName {
+  text: string
+  backfill?: Backfill
+  /** Only administrators may see the runs. */
+  runs?: Runs
+}
+
+export const queryKey = ({ database, name }: QueryName): string => JSON.stringify([database, name])
+
+/** The rows of a statement that returns one series for each database, as objects. */
+function records<T>(series: Series[]): (T & QueryName)[] {
+  return series.flatMap(({ name: database, columns, values = [] }) =>
+    values.map((row) => {
+      const cells = Object.fromEntries(columns.map((column, index) => [column, row[index]]))
+      return { ...cells, database } as T & QueryName
+    }),
+  )
+}
+
+const byQuery = <T extends QueryName>(items: T[]): Map<string, T> =>
+  new Map(items.map((item) => [queryKey(item), item]))
+
+/** All continuous queries that the user may see. `database` is any database that the user may read. */
+export async function continuousQueries(
+  database: string,
+  includeRuns: boolean,
+  signal: AbortSignal,
+): Promise<ContinuousQuery[]> {
+  const [[definitions = [], backfillSeries = []], status] = await Promise.all([
+    query('SHOW CONTINUOUS QUERIES; SHOW BACKFILLS', { database }, signal),
+    includeRuns
+      ? json<{ continuous_queries: (Runs & QueryName)[] }>('api/v1/continuous_queries', { signal })
+      : undefined,
+  ])
+  const backfills = byQuery(records<Backfill>(backfillSeries))
+  const runs = byQuery(status?.continuous_queries ?? [])
+  return records<{ query: string }>(definitions).map(({ query: text, ...name }) => ({
+    ...name,
+    text,
+    backfill: backfills.get(queryKey(name)),
+    runs: runs.get(queryKey(name)),
+  }))
+}
