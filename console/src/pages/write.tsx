@@ -1,57 +1,163 @@
-import { useState } from 'preact/hooks'
-import { FirstPoints } from '../parts/first-points'
-import { Import } from '../parts/import'
+import type { JSX } from 'preact'
+import { useDraft } from '../drafts'
+import { measurementName } from '../import/point'
+import type { Preview } from '../import/preview'
+import { NO_SETTINGS, type Settings } from '../import/settings'
+import { identifier } from '../influxql/quote'
+import { askToChange } from '../parts/change'
+import { ImportPreview } from '../parts/import'
+import { type Attempt, ImportOutcome } from '../parts/import-report'
+import { SourcePicker } from '../parts/import-source'
+import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
+import { Problem } from '../parts/problem'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
-import { go } from '../route'
-import type { Source } from '../server/import'
+import { go, route } from '../route'
+import { useAccess } from '../server/access'
+import { type Destination, importFile, type Source } from '../server/import'
 
-export function Write({ parameters }: { parameters: { db?: string; rp?: string } }) {
-  const { database: db, databases } = useDatabase(parameters.db)
-  const rp = parameters.rp ?? ''
-  const [source, setSource] = useState<Source>()
-  const [isOver, setOver] = useState(false)
-  const take = (content: Blob | undefined, name: string) =>
-    setSource(content?.size ? { name, content, at: performance.now() } : undefined)
-  const takeFile = (files: FileList | null | undefined) => files?.[0] && take(files[0], files[0].name)
-  const drop = (event: DragEvent) => {
-    event.preventDefault()
-    setOver(false)
-    takeFile(event.dataTransfer?.files)
+export function Write({ parameters }: { parameters: { db?: string; rp?: string } }): JSX.Element {
+  const access = useAccess()
+  const { database: preferred, databases } = useDatabase(parameters.db)
+  const [wantsNewDatabase, setWantsNewDatabase] = useDraft('write.wantsNewDatabase', false)
+  const writable = (databases.value ?? []).filter((name) => name !== '_internal' && access.canWrite(name))
+  const db = preferred && preferred !== '_internal' && access.canWrite(preferred) ? preferred : (writable[0] ?? '')
+  const rp = (db === parameters.db && parameters.rp) || ''
+  const isNew = access.isAdmin && (wantsNewDatabase || !db)
+  const onCreated = (name: string): void => {
+    databases.again()
+    setWantsNewDatabase(false)
+    if (route.value.page === 'write') go('write', { db: name })
   }
-  if (databases.value?.length === 0)
-    return (
-      <Page title="Write">
-        <FirstPoints />
-      </Page>
-    )
   const tools = (
     <>
-      <DatabaseSelect database={db} all={databases.value ?? []} onChange={(db) => go('write', { db })} />
-      <PolicySelect database={db} policy={rp} onChange={(rp) => go('write', { db, rp })} />
+      {!isNew && <DatabaseSelect database={db} all={writable} onChange={(name) => go('write', { db: name })} />}
+      {!isNew && access.canRead(db) && (
+        <PolicySelect database={db} policy={rp} onChange={(name) => go('write', { db, rp: name })} />
+      )}
+      {access.isAdmin && db && (
+        <button type="button" onClick={() => setWantsNewDatabase(!isNew)}>
+          {isNew ? 'Use an existing database' : 'New database'}
+        </button>
+      )}
     </>
   )
+  if (!databases.value)
+    return <Page title="Write">{databases.error ? <Problem error={databases.error} /> : <Loading />}</Page>
   return (
     <Page title="Write" tools={tools}>
-      <div
-        class={`drop ${isOver ? 'over' : ''}`}
-        onDragOver={(event) => (event.preventDefault(), setOver(true))}
-        onDragLeave={() => setOver(false)}
-        onDrop={drop}
-      >
-        <label class="button">
-          Choose a file
-          <input class="hidden" type="file" onChange={(event) => takeFile(event.currentTarget.files)} />
-        </label>
-        <span>or drop it here: line protocol or CSV, also gzipped</span>
-        <textarea
-          aria-label="Line protocol"
-          placeholder="… or type points: weather,city=Oslo temperature=3.5"
-          spellcheck={false}
-          onInput={(event) => take(new Blob([event.currentTarget.value]), 'Typed points')}
-        />
-      </div>
-      {source && <Import key={source.name} source={source} target={{ db, rp }} />}
+      {db || isNew ? (
+        <Importer destination={isNew ? undefined : { db, rp }} existing={databases.value} onCreated={onCreated} />
+      ) : (
+        <p class="empty">You may not write to any database. An admin can grant you that privilege.</p>
+      )}
     </Page>
+  )
+}
+
+interface ImporterProps {
+  /** Undefined if the user names a new database. */
+  destination: Destination | undefined
+  existing: string[]
+  onCreated(database: string): void
+}
+
+function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Element {
+  const { isAdmin } = useAccess()
+  const [source, setSource] = useDraft<Source | undefined>('write.source', undefined)
+  const [settings, setSettings] = useDraft('write.settings', NO_SETTINGS)
+  const [attempt, setAttempt] = useDraft<Attempt | undefined>('write.attempt', undefined)
+  const isWriting = attempt !== undefined && !attempt.report && !attempt.error
+  // An outcome is only shown beside what it was written from. A running write stays visible until it ends.
+  const forgetOutcome = (): void => setAttempt(isWriting ? attempt : undefined)
+  const changeSource = (next: Source | undefined): void => {
+    if (next?.fileName || source?.fileName) setSettings(NO_SETTINGS)
+    forgetOutcome()
+    setSource(next)
+  }
+  const changeSettings = (next: Settings): void => {
+    forgetOutcome()
+    setSettings(next)
+  }
+  const write = async (from: Source, { parameters, report }: Preview, target: Destination): Promise<void> => {
+    const started = {
+      ...target,
+      sourceId: from.id,
+      measurement: measurementName(report?.points[0] ?? ''),
+      knownWarnings: report?.warnings ?? [],
+    }
+    setAttempt(started)
+    try {
+      setAttempt({ ...started, report: await importFile(from, parameters, target) })
+    } catch (error) {
+      setAttempt({ ...started, error: error as Error })
+    }
+  }
+  return (
+    <>
+      <SourcePicker source={source} onChange={changeSource} />
+      {source && (
+        <ImportPreview
+          key={source.fileName && source.id}
+          source={source}
+          database={isAdmin ? undefined : destination?.db}
+          settings={settings}
+          onChange={changeSettings}
+          footer={(preview) => (
+            <WriteForm
+              destination={destination}
+              existing={existing}
+              onCreated={onCreated}
+              onWrite={preview && !isWriting ? (target) => write(source, preview, target) : undefined}
+            />
+          )}
+        />
+      )}
+      {!source && !destination && <p class="note below">After the preview, you name the new database.</p>}
+      {attempt && <ImportOutcome attempt={attempt} isOfEarlierSource={attempt.sourceId !== source?.id} />}
+    </>
+  )
+}
+
+interface FormProps extends ImporterProps {
+  /** Undefined while nothing can be written. */
+  onWrite: ((destination: Destination) => Promise<void>) | undefined
+}
+
+function WriteForm({ destination, existing, onCreated, onWrite }: FormProps): JSX.Element {
+  const [typedName, setTypedName] = useDraft('write.databaseName', '')
+  const name = typedName.trim()
+  const isTaken = !destination && existing.includes(name)
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault()
+    if (!onWrite) return
+    if (destination) return onWrite(destination)
+    if (!(await askToChange('Create database and write', `CREATE DATABASE ${identifier(name)}`, { database: name })))
+      return
+    setTypedName('')
+    onCreated(name)
+    await onWrite({ db: name, rp: '' })
+  }
+  return (
+    <form class="tools import-write" onSubmit={submit}>
+      {!destination && (
+        <label class="choose">
+          New database
+          <input
+            required
+            pattern=".*\S.*"
+            value={typedName}
+            placeholder="Name"
+            spellcheck={false}
+            autocapitalize="off"
+            onInput={(event) => setTypedName(event.currentTarget.value)}
+          />
+        </label>
+      )}
+      <button type="submit" class="primary" disabled={!onWrite || isTaken}>
+        {destination ? `Write to ${destination.db}` : 'Create database and write'}
+      </button>
+      {isTaken && <span role="alert">This database already exists.</span>}
+    </form>
   )
 }

@@ -1,101 +1,111 @@
-import type { Options } from '../server/import'
-
-interface Option {
-  name: string
-  label: string
-  hint?: string
-  /** Values with the words that stand for them. The first one holds if nothing is said. */
-  choices?: Record<string, string>
-}
-
-const FORMAT: Option = { name: 'csv', label: 'Format', choices: { false: 'line protocol', true: 'CSV' } }
-
-const ENCODING: Option = { name: 'encoding', label: 'Encoding', hint: 'utf-8, cp1252, …' }
-
-const CSV: Option[] = [
-  { name: 'measurement', label: 'Measurement', hint: 'the name of the file' },
-  { name: 'tags', label: 'Columns that are tags', hint: 'city,sensor' },
-  { name: 'time', label: 'Column with the time', hint: 'found by its name' },
-  { name: 'time-format', label: 'Form of the time', hint: 'dmy, mdy, ymd, s, ms, …' },
-  { name: 'timezone', label: 'Time zone', hint: 'UTC' },
-  { name: 'ambiguous-time', label: 'Repeated hour', hint: 'earlier, later' },
-  { name: 'period-start', label: 'Times are periods', choices: { false: 'no', true: 'yes, store their start' } },
-  { name: 'delimiter', label: 'Between cells', hint: 'found by itself' },
-  { name: 'decimal', label: 'Before decimals', hint: 'found by itself' },
-  { name: 'accounting', label: 'Accounting format', choices: { false: 'no', true: '(3.5) and 3.5- are negative' } },
-  { name: 'missing', label: 'Stands for no value', hint: 'n/a,-' },
-  { name: 'types', label: 'Types of fields', hint: 'code=string' },
-  { name: 'columns', label: 'Names of all columns', hint: 'if there is no header' },
-  { name: 'skip-rows', label: 'Lines to leave out', hint: '0' },
-  ENCODING,
-]
-
-const LINES: Option[] = [
-  {
-    name: 'precision',
-    label: 'Unit of times',
-    choices: { ns: 'nanoseconds', u: 'microseconds', ms: 'milliseconds', s: 'seconds', m: 'minutes', h: 'hours' },
-  },
-  ENCODING,
-]
+import type { JSX } from 'preact'
+import { parseAdvice } from '../import/advice'
+import {
+  ADVANCED_CSV_OPTIONS,
+  ADVANCED_LINE_OPTIONS,
+  type ImportOption,
+  MEASUREMENT,
+  PRECISION,
+  TIME_ZONE,
+} from '../import/options'
+import { NO_SETTINGS, type Settings, withOption } from '../import/settings'
+import type { Table } from '../server/import'
 
 interface Props {
-  options: Options
-  onChange(options: Options): void
+  settings: Settings
+  onChange(settings: Settings): void
 }
 
-/** Each has the name and the meaning that it has in `hyperbytedb import`. */
-export function ImportOptions({ options, onChange }: Props) {
-  const set = (name: string) => (event: { currentTarget: { value: string } }) =>
-    // The options of the other format are hidden, so they must not stay in effect.
-    onChange({ ...(name === 'csv' ? {} : options), [name]: event.currentTarget.value })
+interface ControlProps extends Props {
+  option: ImportOption
+  /** The id of a `datalist` with values to offer. */
+  list?: string
+}
+
+function OptionControl({ option, list, settings, onChange }: ControlProps): JSX.Element {
+  const { name, label, placeholder, choices } = option
+  const value = settings.options[name] ?? ''
+  // The options of the other format are hidden, so they must not stay in effect.
+  const set = (text: string): void => onChange(withOption(name === 'csv' ? NO_SETTINGS : settings, name, text))
+  if (!choices)
+    return (
+      <label>
+        {label}
+        <input
+          value={value}
+          placeholder={placeholder}
+          list={list}
+          spellcheck={false}
+          autocapitalize="off"
+          onInput={(event) => set(event.currentTarget.value)}
+        />
+      </label>
+    )
   return (
-    <div class="options">
-      {[FORMAT, ...(options.csv === 'true' ? CSV : LINES)].map(({ name, label, hint, choices }) => (
-        <label key={name}>
-          {label}
-          {choices ? (
-            <select value={options[name] || Object.keys(choices)[0]} onChange={set(name)}>
-              {Object.entries(choices).map(([value, words]) => (
-                <option key={value} value={value}>
-                  {words}
-                </option>
-              ))}
-            </select>
-          ) : (
-            <input
-              value={options[name] ?? ''}
-              placeholder={hint}
-              spellcheck={false}
-              autocapitalize="off"
-              onInput={set(name)}
-            />
-          )}
-        </label>
-      ))}
+    <label>
+      {label}
+      <select value={value} onChange={(event) => set(event.currentTarget.value)}>
+        {Object.entries(choices).map(([choice, text]) => (
+          <option key={choice} value={choice}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  )
+}
+
+/** The options that are always visible. `table` is undefined for line protocol. */
+export function MainOptions({ table, ...props }: Props & { table: Table | undefined }): JSX.Element {
+  if (!table)
+    return (
+      <div class="options">
+        <OptionControl {...props} option={PRECISION} />
+      </div>
+    )
+  const hasMeasurementColumn = table.columns.some(({ role }) => role === 'measurement')
+  return (
+    <div class="options import-main">
+      {!hasMeasurementColumn && (
+        <OptionControl {...props} option={{ ...MEASUREMENT, placeholder: table.measurement }} />
+      )}
+      <OptionControl {...props} option={{ ...TIME_ZONE, placeholder: table.timezone }} list="import-zones" />
+      <datalist id="import-zones">
+        {[...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])].map((zone) => (
+          <option key={zone} value={zone} />
+        ))}
+      </datalist>
     </div>
   )
 }
 
-/** An option in a message of the node, maybe with a value that it proposes. */
-const PROPOSAL = /(--[a-z-]+(?: (?:'[^']*'|[.,](?= )))?)/
-
-/** What has to be said before a file can be read. The node writes options as on a command line; here, they are fields. */
-export function ImportAdvice({ text, options, onChange }: Props & { text: string }) {
-  const part = (text: string, at: number) => {
-    const [, name = '', value] = /^--([a-z-]+)(?: (.+))?/.exec(text) ?? []
-    const label = [...CSV, ...LINES].find((option) => option.name === name)?.label
-    if (at % 2 === 0 || !label) return text
-    if (!value) return <strong key={at}>{label}</strong>
-    return (
-      <button key={at} type="button" onClick={() => onChange({ ...options, [name]: value })}>
-        {label}: {value === "''" ? 'none' : value.replaceAll("'", '')}
-      </button>
-    )
-  }
+export function AdvancedOptions({ isCsv, ...props }: Props & { isCsv: boolean }): JSX.Element {
+  const options = isCsv ? ADVANCED_CSV_OPTIONS : ADVANCED_LINE_OPTIONS
+  const inEffect = options.filter(({ name }) => props.settings.options[name]).map(({ label }) => label)
   return (
-    <p class="problem advice" role="alert">
-      {text.split(PROPOSAL).map(part)}
-    </p>
+    <details>
+      <summary>Advanced options{inEffect.length > 0 && ` (set: ${inEffect.join(', ')})`}</summary>
+      <div class="options">
+        {options.map((option) => (
+          <OptionControl key={option.name} {...props} option={option} />
+        ))}
+      </div>
+    </details>
+  )
+}
+
+/** A message of the node, in which the fixes that it proposes are buttons. */
+export function Advice({ message, settings, onChange }: Props & { message: string }): JSX.Element {
+  return (
+    <>
+      {parseAdvice(message).map(({ text, isControl, apply }, index) => {
+        if (!apply) return isControl ? <strong key={index}>{text}</strong> : text
+        return (
+          <button key={index} type="button" onClick={() => onChange(apply(settings))}>
+            {text}
+          </button>
+        )
+      })}
+    </>
   )
 }

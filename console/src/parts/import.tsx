@@ -1,140 +1,114 @@
-import { useEffect, useState } from 'preact/hooks'
-import { count, counted } from '../format'
+import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { measurementName, utcTime } from '../import/point'
+import { loadPreview, type Preview } from '../import/preview'
+import type { Settings } from '../import/settings'
 import { typingRests, useLast, useLoaded } from '../loaded'
-import { link } from '../route'
-import { type Imported, importFile, isCsv, type Options, type Source } from '../server/import'
-import { ImportAdvice, ImportOptions } from './import-options'
-import { Rows } from './list'
-import { latestPoints } from './overview'
+import type { Source, Table } from '../server/import'
+import { AdvancedOptions, Advice, MainOptions } from './import-options'
+import { RejectedLines } from './import-report'
+import { ImportTable } from './import-table'
+import { Loading } from './list'
 import { Problem } from './problem'
 
-interface Written {
-  answer: Imported
-  /** The first point. */
-  point: string
+interface SettingsProps {
+  settings: Settings
+  onChange(settings: Settings): void
 }
 
-/** Shows how a file is read, and writes it when its reader agrees. */
-export function Import({ source, target }: { source: Source; target: { db: string; rp: string } }) {
-  const [options, setOptions] = useState<Options>({ csv: String(isCsv(source)) })
-  const [written, setWritten] = useState<Written>()
-  const [error, setError] = useState<Error>()
-  const [isWriting, setWriting] = useState(false)
-  const all = { ...options, ...target }
-  const {
-    value: preview,
-    error: question,
-    isLoading,
-  } = useLast(
-    useLoaded(`${source.at} ${JSON.stringify(all)}`, async (signal) => {
-      await typingRests()
-      return importFile(source, all, true, signal)
-    }),
-  )
-  const begin = () => {
-    setWritten(undefined)
-    setError(undefined)
-  }
-  const change = (options: Options) => {
-    begin()
-    setOptions(options)
-  }
-  useEffect(begin, [source])
-  // The node has seen that it is a table.
-  useEffect(() => {
-    if (options.csv !== 'true' && /--(csv|measurement|time|tags)\b/.test(question?.message ?? ''))
-      change({ ...options, csv: 'true' })
-  }, [question])
-  const write = async () => {
-    begin()
-    setWriting(true)
-    try {
-      setWritten({ answer: await importFile(source, all, false), point: preview!.points[0]! })
-    } catch (error) {
-      setError(error as Error)
-    }
-    setWriting(false)
-  }
+interface Props extends SettingsProps {
+  source: Source
+  /** A database that the user may write to. An admin needs none. */
+  database: string | undefined
+  /** Renders what follows the preview. `preview` is undefined unless it is current and has points to write. */
+  footer(preview: Preview | undefined): JSX.Element
+}
+
+const INCOMPLETE_POINT = 'This is not a point yet. Write measurement,tag=value field=value, or paste CSV with a header.'
+
+/** A typed point looks like a header until it has a `=`. */
+const isIncompletePoint = (source: Source, preview: Preview | undefined): boolean =>
+  !source.fileName && preview?.table?.rows.length === 0
+
+/** Shows how the node reads a source, and lets the user change that. */
+export function ImportPreview({ source, database, footer, ...props }: Props): JSX.Element {
+  const { settings } = props
+  const key = JSON.stringify([source.id, database, settings.options, [...settings.roles], [...settings.types]])
+  const loaded = useLoaded(key, async (signal) => {
+    await typingRests()
+    return loadPreview(source, settings, database, signal)
+  })
+  const { value: preview, error, isLoading } = useLast(loaded)
+  // An invalid option gives no table. The controls must stay, so that it can be corrected.
+  const lastTable = useRef<Table | undefined>(undefined)
+  const isIncomplete = isIncompletePoint(source, preview)
+  if (!isIncomplete && (preview?.report || preview?.table)) lastTable.current = preview.table
+  const isCsv = Boolean(lastTable.current) || (Boolean(source.fileName) && preview?.problem !== undefined)
+  const table = isIncomplete ? undefined : preview?.table
+  if (!preview && !error) return <Loading />
   return (
-    <section aria-busy={isLoading || isWriting}>
-      <h2>{source.name}</h2>
-      {question && <ImportAdvice text={question.message} options={options} onChange={change} />}
-      <ImportOptions options={options} onChange={change} />
-      {preview && !written && (
-        <>
-          <Warnings {...preview} />
-          <h3>{preview.points.length ? 'The first points' : 'No points'}</h3>
-          {preview.points.length > 0 && (
-            <pre class="statement" tabIndex={0}>
-              {preview.points.join('\n')}
-            </pre>
-          )}
-          <Refused {...preview} />
-          <button
-            type="button"
-            class="primary below"
-            disabled={isLoading || isWriting || !preview.points.length}
-            onClick={write}
-          >
-            Write to {target.db}
-          </button>
-        </>
-      )}
+    <section class="import" aria-busy={isLoading}>
+      {(lastTable.current || !isCsv) && <MainOptions {...props} table={lastTable.current} />}
+      {table && <ImportTable {...props} table={table} />}
       <Problem error={error} />
-      {written && <Outcome {...written} db={target.db} />}
+      {error && (
+        <button type="button" onClick={loaded.again}>
+          Try again
+        </button>
+      )}
+      {preview?.problem && (
+        <p class="problem advice" role="alert">
+          <Advice {...props} message={isIncomplete ? INCOMPLETE_POINT : problemText(preview.problem, table)} />
+        </p>
+      )}
+      {preview && <FirstPoints {...props} preview={preview} />}
+      <AdvancedOptions {...props} isCsv={isCsv} />
+      {footer(!isLoading && preview?.report?.points.length ? preview : undefined)}
     </section>
   )
 }
 
-function Outcome({ answer, point, db }: Written & { db: string }) {
-  const measurement = /^((?:\\.|[^\\, ])+)/.exec(point)?.[1]?.replace(/\\([, ])/g, '$1')
-  const { csv } = answer
-  return (
-    <div role="status">
-      <p class={`verdict ${answer.refused || csv?.conflicts ? 'doubtful' : 'good'}`}>
-        {csv?.exact === false && 'At most '}
-        {counted(csv?.points ?? answer.written, 'point')} written
-        {!!csv?.replaced && `, ${count(csv.replaced)} replaced`}
-        {answer.refused > 0 && `, ${counted(answer.refused, 'line')} refused`}.{' '}
-        {measurement && <a href={link('query', { db, range: 'all', q: latestPoints(measurement) })}>Look at them</a>}
-      </p>
-      <Warnings {...answer} />
-      <Refused {...answer} />
-    </div>
-  )
+function problemText(problem: string, table: Table | undefined): string {
+  const lacksTime = table?.rows.length && !table.columns.some(({ role }) => role === 'time')
+  // Other problems, such as the encoding, have to be solved first.
+  if (lacksTime && /^use --time |that column is the time$/.test(problem))
+    return 'Every point needs a time. Give --time to the column that holds it.'
+  return problem.replace(/^[a-z]/, (letter) => letter.toUpperCase())
 }
 
-function Warnings({ warnings }: Imported) {
+function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }): JSX.Element | null {
+  const { report, table, parameters } = preview
+  if (!report) return null
+  const [first] = report.points
+  // The node converts the times of a CSV file to nanoseconds.
+  const time = first && utcTime(first, table ? 'ns' : parameters.precision)
   return (
     <>
-      {warnings.map((warning) => (
-        <p key={warning} class="note">
-          {warning}
+      {report.warnings.map((warning) => (
+        <p key={warning} class="verdict advice import-warning">
+          <Advice {...props} message={warning.replace(/^[a-z]/, (letter) => letter.toUpperCase())} />
         </p>
       ))}
+      <RejectedLines label="Invalid lines" reasons={report.reasons} />
+      {first ? (
+        <>
+          <p>
+            The first point goes to <strong>{measurementName(first)}</strong> at {time ?? 'the time of writing'}.
+            {table && ` Times without a zone are read as ${table.timezone}.`}
+          </p>
+          <details open={!table}>
+            <summary>First points as line protocol</summary>
+            {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the keyboard must be able to scroll the text. */}
+            <pre class="statement" tabIndex={0}>
+              {report.points.join('\n')}
+            </pre>
+          </details>
+        </>
+      ) : (
+        <p class="problem" role="alert">
+          There are no points to write.
+        </p>
+      )}
     </>
-  )
-}
-
-function Refused({ reasons }: Imported) {
-  if (!reasons.length) return null
-  return (
-    <Rows
-      label="Refused lines"
-      items={reasons}
-      id={({ line }) => String(line)}
-      columns={[
-        {
-          name: 'Line',
-          cell: ({ line, lines }) => (
-            <>
-              {count(line)}
-              {lines > 1 && <small>and {counted(lines - 1, 'other')}</small>}
-            </>
-          ),
-        },
-        { name: 'Why it is refused', kind: 'long', cell: ({ reason }) => reason },
-      ]}
-    />
   )
 }

@@ -1,52 +1,102 @@
+/** The route that imports line protocol and CSV. */
 import { json, RequestError } from './request'
 
-/** How a file is read: the options of `hyperbytedb import`, under their names there. */
-export type Options = Record<string, string>
+export type ImportParameters = Record<string, string>
+export type Role = 'time' | 'tag' | 'field' | 'measurement' | 'ignored' | 'tag_set' | 'field_name' | 'field_value'
+export type FieldType = 'float' | 'integer' | 'unsigned' | 'boolean' | 'string'
 
-export interface Imported {
-  /** The first points as line protocol, if none is written. */
+export interface TableColumn {
+  name: string
+  role: Role
+  type: FieldType | null
+}
+
+/** The columns and first rows of a CSV file. docs/csv.md describes the members. */
+export interface Table {
+  columns: TableColumn[]
+  rows: string[][]
+  delimiter: string
+  has_header: boolean
+  has_other_tables: boolean
+  measurement: string
+  timezone: string
+  suggested: { time?: string[]; tags?: string[]; columns?: string[]; skip_rows?: number }
+}
+
+export interface Report {
+  /** The first points as line protocol, in a dry run. */
   points: string[]
   written: number
   refused: number
-  /** Why lines were refused: the first one of each reason, and how many there are. */
+  /** For each reason: the first line that was rejected for it, and the number of such lines. */
   reasons: { line: number; lines: number; reason: string }[]
   warnings: string[]
-  /** What has become of the rows of a CSV file. In a conflict, a value was replaced by a different one. */
-  csv?: { rows: number; points: number; values: number; replaced: number; conflicts: number; exact: boolean }
+  /** In a conflict, a row replaced a value of an earlier row with a different one. */
+  csv?: { points: number; replaced: number; conflicts: number; empty_rows: number; exact: boolean }
+}
+
+/** Has a report if the file can be imported, and a problem otherwise. */
+export interface DryRun {
+  report?: Report
+  problem?: string
+  table?: Table
 }
 
 export interface Source {
-  name: string
+  /** Tells apart the versions of a file or text. */
+  id: number
+  /** Empty for typed text. */
+  fileName: string
   content: Blob
-  /** When it was given, which tells it apart from others of its name. */
-  at: number
 }
 
-/** What a file is, by its name. Exports say themselves what they are. */
-export const isCsv = ({ name }: Source) => /\.(csv|tsv)(\.gz)?$/i.test(name)
+export interface Destination {
+  db: string
+  rp: string
+}
 
-/** As on a command line, quotes are no part of a value. The node reads an empty list as none that is given. */
-const unquoted = (value: string) => value.replace(/^'(.*)'$/, '$1') || ','
+let lastSourceId = 0
 
-/** Reads a file, and writes its points unless it is a dry run. */
-export async function importFile(
-  source: Source,
-  options: Options,
-  isDry: boolean,
+export function newSource(fileName: string, content: Blob): Source {
+  lastSourceId += 1
+  return { id: lastSourceId, fileName, content }
+}
+
+async function upload<T>(
+  { fileName, content }: Source,
+  parameters: Partial<ImportParameters>,
   signal?: AbortSignal,
-): Promise<Imported> {
-  const given = Object.entries(options).filter(([, value]) => value)
-  const parameters = Object.fromEntries(given.map(([name, value]) => [name.replace('-', '_'), unquoted(value)]))
-  const call = {
-    method: 'POST',
-    parameters: { ...parameters, file_name: isCsv(source) ? source.name : '', dry_run: String(isDry) },
-    body: source.content,
-    signal,
-  } as const
+): Promise<T> {
   try {
-    return await json<Imported>('api/v1/import', call)
+    return await json<T>('api/v1/import', {
+      method: 'POST',
+      parameters: { ...parameters, file_name: fileName },
+      body: content,
+      signal,
+    })
   } catch (error) {
     if (!(error instanceof RequestError) || error.status !== 413) throw error
-    throw new Error('The file is too large for a browser. `hyperbytedb import` takes files of any size.')
+    throw new Error('The file is larger than the node accepts in one request. Use `hyperbytedb import` for it.')
   }
+}
+
+export async function dryRun(
+  source: Source,
+  parameters: ImportParameters,
+  db: string | undefined,
+  signal: AbortSignal,
+): Promise<DryRun> {
+  try {
+    const report = await upload<Report & { table?: Table }>(source, { ...parameters, db, dry_run: 'true' }, signal)
+    return { report, table: report.table }
+  } catch (error) {
+    if (!(error instanceof RequestError) || error.status !== 400) throw error
+    const prefix = `${source.fileName || 'the file'}: `
+    const problem = error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message
+    return { problem, table: (error.body as { table?: Table } | undefined)?.table }
+  }
+}
+
+export function importFile(source: Source, parameters: ImportParameters, destination: Destination): Promise<Report> {
+  return upload<Report>(source, { ...parameters, ...destination })
 }

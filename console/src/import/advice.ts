@@ -1,0 +1,79 @@
+/** The node's messages name command-line options. This turns them into the labels and buttons of the page. */
+import type { FieldType } from '../server/import'
+import { ADVANCED_CSV_OPTIONS, MEASUREMENT, TIME_ZONE } from './options'
+import { type Settings, withOption, withRoles, withType } from './settings'
+
+/** A piece of a message: plain text, the name of a control, or a fix that a click applies. */
+export interface AdvicePart {
+  text: string
+  isControl?: boolean
+  apply?(settings: Settings): Settings
+}
+
+const OPTIONS = [MEASUREMENT, TIME_ZONE, ...ADVANCED_CSV_OPTIONS]
+const COLUMN_CONTROLS = new Map([
+  ['time', 'the role Time'],
+  ['tags', 'the role Tag'],
+  ['fields', 'the role Field'],
+  ['ignore', 'the role Ignore'],
+  ['measurement_column', 'the role Measurement'],
+  ['types', 'Type'],
+])
+
+/** Cells and names are in double quotes. They are matched so that an option inside of them stays text. */
+const QUOTED = /"(?:\\.|[^"\\])*"/
+const SHELL_WORD = /'[^']*'(?:\\''[^']*')*/
+const BARE_VALUE = /[.,](?= (?:or|to) )|windows-1252|\d+$|[mun]?s(?= or |$)/
+const TOKEN = new RegExp(`${QUOTED.source}|--([a-z-]+)(?: (${SHELL_WORD.source}|${BARE_VALUE.source}))?`, 'g')
+
+const unquote = (word: string): string => word.replace(/^'(.*)'$/s, '$1').replaceAll("'\\''", "'")
+const unescapeItem = (item: string): string => item.replaceAll('\\,', ',')
+
+function proposeOption(name: string, label: string, value: string): AdvicePart {
+  const choice = OPTIONS.find((option) => option.name === name)?.choices?.[value]
+  return { text: `${label}: ${choice ?? value}`, apply: (settings) => withOption(settings, name, value) }
+}
+
+function proposal(name: string, label: string, value: string): AdvicePart {
+  const item = unescapeItem(value)
+  switch (name) {
+    case 'tags':
+      if (!item) return { text: 'the role Field', isControl: true }
+      return { text: 'Role: Tag', apply: (settings) => withRoles(settings, [[item, 'tag']]) }
+    case 'types': {
+      const separator = item.lastIndexOf('=')
+      const type = item.slice(separator + 1) as FieldType
+      return { text: `Type: ${type}`, apply: (settings) => withType(settings, item.slice(0, separator), type) }
+    }
+    case 'missing':
+      return {
+        text: `${label}: ${item}`,
+        apply: (settings) => withOption(settings, name, [settings.options.missing, value].filter(Boolean).join(',')),
+      }
+    case 'precision':
+      return proposeOption(name, label, value === 'us' ? 'u' : value)
+    default:
+      return proposeOption(name, label, value)
+  }
+}
+
+function optionPart(option: string, word: string | undefined): AdvicePart | undefined {
+  const name = option.replaceAll('-', '_')
+  const label = COLUMN_CONTROLS.get(name) ?? OPTIONS.find((known) => known.name === name)?.label
+  if (!label) return undefined
+  if (word) return proposal(name, label, unquote(word))
+  if (['accounting', 'period_start', 'csv'].includes(name)) return proposeOption(name, label, 'true')
+  return { text: label, isControl: true }
+}
+
+export function parseAdvice(message: string): AdvicePart[] {
+  const parts: AdvicePart[] = []
+  let end = 0
+  for (const { 0: token, 1: option, 2: word, index } of message.matchAll(TOKEN)) {
+    const part = option ? optionPart(option, word) : undefined
+    if (!part) continue
+    parts.push({ text: message.slice(end, index) }, part)
+    end = index + token.length
+  }
+  return [...parts, { text: message.slice(end) }]
+}

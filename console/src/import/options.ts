@@ -1,0 +1,43 @@
+/** The options of an import that do not refer to columns. Their names are parameters of the import route. */
+
+export interface ImportOption {
+  name: string
+  label: string
+  placeholder?: string
+  /** Values and their labels. The empty value is the default. */
+  choices?: Record<string, string>
+}
+
+const UNITS = { u: 'Microseconds', ms: 'Milliseconds', s: 'Seconds', m: 'Minutes', h: 'Hours' }
+
+const FORMAT: ImportOption = { name: 'csv', label: 'Format', choices: { '': 'Detect', true: 'CSV' } }
+const ENCODING: ImportOption = { name: 'encoding', label: 'Encoding', placeholder: 'utf-8' }
+
+export const MEASUREMENT: ImportOption = { name: 'measurement', label: 'Measurement' }
+export const TIME_ZONE: ImportOption = { name: 'timezone', label: 'Time zone' }
+export const PRECISION: ImportOption = {
+  name: 'precision',
+  label: 'Timestamp unit',
+  choices: { '': 'Nanoseconds', ...UNITS },
+}
+
+export const ADVANCED_LINE_OPTIONS: ImportOption[] = [FORMAT, ENCODING]
+
+export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
+  { name: 'delimiter', label: 'Delimiter', placeholder: 'Detect' },
+  { name: 'decimal', label: 'Decimal separator', choices: { '': 'Detect', '.': 'Point (1.5)', ',': 'Comma (1,5)' } },
+  { name: 'missing', label: 'Null values', placeholder: 'For example n/a,-' },
+  { name: 'accounting', label: 'Accounting format', choices: { '': 'No', true: '(3.5) and 3.5- are negative' } },
+  { name: 'time_format', label: 'Time format', placeholder: 'Detect, or dmy, ms, %Y-%m' },
+  { ...PRECISION, choices: { '': 'Detect', ns: 'Nanoseconds', ...UNITS } },
+  {
+    name: 'ambiguous_time',
+    label: 'Repeated hour (daylight saving)',
+    choices: { '': 'Detect', earlier: 'Earlier', later: 'Later' },
+  },
+  { name: 'period_start', label: 'Times are periods', choices: { '': 'No', true: 'Yes, store their start' } },
+  { name: 'skip_rows', label: 'Lines to skip', placeholder: '0' },
+  { name: 'columns', label: 'Column names', placeholder: 'If there is no header' },
+  ENCODING,
+  FORMAT,
+]

@@ -1,0 +1,115 @@
+// The Write page: typed points, and the preview of files.
+import { deepEqual, equal } from 'node:assert/strict'
+import { gzipSync } from 'node:zlib'
+import { assertAccessible } from '../accessibility.mjs'
+import { go } from '../browser.mjs'
+import { choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
+import { HOSTILE } from '../node.mjs'
+import { withConsole } from '../session.mjs'
+
+const DB = 'write-tests'
+/** 2026-01-31T12:00:00Z. */
+const NOON = '1769860800000000000'
+
+async function firstPoint(page) {
+  await previewIsCurrent(page)
+  return (await page.locator('.import pre').textContent()).split('\n')[0]
+}
+
+export const typed_points_are_kept_and_a_partial_write_says_so = (browser, node) =>
+  withWritePage(browser, node, DB, async (page, write) => {
+    const text = 'typed,city=Oslo temperature=3.5 1769860800\nno fields\n'
+    await page.getByLabel('Line protocol').fill(text)
+    await page.getByLabel('Timestamp unit').selectOption('s')
+    await go(page, 'schema')
+    await page.locator('.drop').waitFor({ state: 'detached' })
+    await go(page, 'write', { db: DB })
+    equal(await page.getByLabel('Line protocol').inputValue(), text)
+    await page.getByText('The first point goes to typed at 2026-01-31 12:00:00 UTC').waitFor()
+    await write()
+    await page.getByRole('alert').getByText('Incomplete: 1 point written, 1 line rejected').waitFor()
+    await page.getByRole('region', { name: 'Rejected lines' }).getByRole('rowheader', { name: '2' }).waitFor()
+    const { results } = await node.query(`SELECT * FROM "${DB}"..typed`)
+    deepEqual(results[0].series[0].values, [['2026-01-31T12:00:00Z', 'Oslo', 3.5]])
+
+    // Only the write can find that the field has another type.
+    await page.getByLabel('Line protocol').fill('typed temperature="warm" 1769860801')
+    await write()
+    await page.getByRole('alert').getByText('Nothing was written, 1 line rejected').waitFor()
+    equal(await page.getByRole('link', { name: 'Show chart' }).count(), 0)
+  })
+
+export const roles_and_types_are_detected_and_changed_by_a_click = (browser, node) =>
+  withWritePage(browser, node, DB, async (page, write) => {
+    const csv = `Messwerte;;;;;\nDatum;Zeit;${HOSTILE};"a,""b""";v;v\n31.01.2026;13:00;Köln;7,5;1;true\n31.01.2026;14:00;Köln;n/a;2;false\n`
+    await dropFile(page, 'wetter.csv.gz', gzipSync(csv))
+    await page.getByRole('button', { name: 'Null values: n/a' }).click()
+    deepEqual(await previewColumns(page), [
+      'Datum: time',
+      'Zeit: time',
+      `${HOSTILE}: tag`,
+      'a,"b": field float',
+      'v: field float',
+      'v_2: field boolean',
+    ])
+    equal(await page.getByLabel('Delimiter').isVisible(), false)
+    await page.getByText('Times without a zone are read as UTC').waitFor()
+    await page.getByLabel('Time zone').fill('Europe/Berlin')
+    await page.getByText('at 2026-01-31 12:00:00 UTC. Times without a zone are read as Europe/Berlin').waitFor()
+    await choose(page, 'Type of v', 'integer')
+    await choose(page, 'Role of v_2', 'ignored')
+    await write()
+    await page.getByRole('status').getByText('2 points written.').waitFor()
+    await page.getByText('Advanced options').click()
+    await assertAccessible(page, 'write-preview')
+    const { results } = await node.query(`SELECT * FROM "${DB}"..wetter LIMIT 1`)
+    deepEqual(results[0].series[0].columns, ['time', HOSTILE, 'a,"b"', 'v'])
+    deepEqual(results[0].series[0].values, [['2026-01-31T12:00:00Z', 'Köln', 7.5, 1]])
+  })
+
+export const files_of_every_kind_get_a_preview = (browser, node) =>
+  withWritePage(browser, node, DB, async (page) => {
+    await dropFile(page, 'headerless.tsv', '1769860800\tOslo\t1.5\n')
+    deepEqual(await previewColumns(page), ['column_1: time', 'column_2: tag', 'column_3: field float'])
+    equal(await firstPoint(page), `headerless,column_2=Oslo column_3=1.5 ${NOON}`)
+
+    await dropFile(page, 'no-time.csv', 'v,at\n1.5,1769860800\n')
+    await page.getByRole('alert').getByText('Every point needs a time').waitFor()
+    equal(await page.getByRole('button', { name: `Write to ${DB}` }).isDisabled(), true)
+    await choose(page, 'Role of at', 'time')
+    equal(await firstPoint(page), `no-time v=1.5 ${NOON}`)
+
+    await dropFile(page, 'annotated.csv', 'm|measurement,site|tag,n|long,t|dateTime\nheat,a,1,2026-01-31T12:00:00Z\n')
+    deepEqual(await previewColumns(page), ['m: measurement', 'site: tag', 'n: field integer', 't: time'])
+    await choose(page, 'Role of site', 'field')
+    equal(await firstPoint(page), `heat site="a",n=1i ${NOON}`)
+
+    const names = Array.from({ length: 51 }, (_, index) => `c${index}`)
+    await dropFile(page, 'wide.csv', `time,${names}\n1769860800,${names.map(() => 1)}\n`)
+    await page.getByRole('button', { name: 'Next columns' }).click()
+    await page.getByLabel('Role of c50').waitFor()
+    deepEqual(await previewColumns(page), ['c49: field float', 'c50: field float'])
+
+    await dropFile(page, 'points.txt', `cpu v=1 ${NOON}\n`)
+    equal(await firstPoint(page), `cpu v=1 ${NOON}`)
+  })
+
+export async function only_writable_databases_are_offered(browser, node) {
+  if (!node.user) return 'needs authentication'
+  const account = { user: 'importer', password: 'secret' }
+  await node.query(`CREATE DATABASE "a-readable"; CREATE DATABASE "${DB}"; CREATE USER importer WITH PASSWORD 'secret'`)
+  await node.query(`GRANT READ ON "a-readable" TO importer; GRANT WRITE ON "${DB}" TO importer`)
+  const test = async (page) => {
+    await go(page, 'write')
+    await page.getByLabel('Line protocol').fill('m v=1 1')
+    await page.getByRole('button', { name: `Write to ${DB}` }).click()
+    await page.getByText('1 point written.').waitFor()
+    deepEqual(await page.getByLabel('Database').locator('option').allTextContents(), [DB])
+    equal(await page.getByText(/New database|Show chart/).count(), 0)
+  }
+  try {
+    return await withConsole(browser, node, test, { account })
+  } finally {
+    await node.query(`DROP USER importer; DROP DATABASE "a-readable"; DROP DATABASE "${DB}"`)
+  }
+}
