@@ -1,5 +1,7 @@
 /** Numbers, sizes and times as people read them. */
 
+import { wallClock, zone } from './time/zone'
+
 const numbers = new Intl.NumberFormat('en')
 
 export const count = (value: number) => numbers.format(value)
@@ -34,7 +36,10 @@ export function distance(time: number, now = Date.now()): string {
   return away < 0 ? `${duration(-away)} ago` : `in ${duration(away)}`
 }
 
-/** A date and a time of day, in the zone of the reader. */
-export const moment = (time: number) => new Date(time).toLocaleString('sv-SE')
+/** A date and a time of day, in the chosen time zone. */
+export function moment(time: number): string {
+  if (Number.isNaN(new Date(time).getTime())) return 'unknown'
+  return wallClock(time, zone.value).slice(0, -4) + (zone.value === 'utc' ? ' UTC' : '')
+}
 
 export const px = (value: number) => `${value}px`

@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib'
 import { page } from '../build.mjs'
 
 /** More would make the first visit slow on a phone. */
-const SIZE_MAX = 220_000
+const SIZE_MAX = 150_000
 
 test('the page is small', async (context) => {
   const size = gzipSync(await page(), { level: 9 }).length

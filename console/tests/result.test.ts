@@ -37,9 +37,10 @@ test('lines with other times share an axis', () => {
   deepEqual(chartOf(table), {
     times: Float64Array.of(0, 60_000, 120_000),
     lines: [
-      { label: 'host=a', values: [null, undefined, 2] },
-      { label: 'host=b', values: [undefined, 5, undefined] },
+      { label: 'host=a', quantity: '["cpu","usage"]', values: [null, undefined, 2] },
+      { label: 'host=b', quantity: '["cpu","usage"]', values: [undefined, 5, undefined] },
     ],
+    mergedCount: 0,
     isCut: false,
   })
 })
@@ -55,7 +56,8 @@ test('the latest points may come first', () => {
   })
   deepEqual(chartOf(table), {
     times: Float64Array.of(60_000, 120_000),
-    lines: [{ label: 'v', values: [1, 2] }],
+    lines: [{ label: 'v', quantity: '["","v"]', values: [1, 2] }],
+    mergedCount: 0,
     isCut: false,
   })
 })
@@ -68,8 +70,8 @@ test('tags that are columns have lines of their own', () => {
     values: [row(1, 'Oslo', 1), row(1, 'Rome', 2), row(0, 'Oslo', 3), row(0, 'Rome', 4)],
   })
   deepEqual(chartOf(table)?.lines, [
-    { label: 'city=Oslo', values: [3, 1] },
-    { label: 'city=Rome', values: [4, 2] },
+    { label: 'city=Oslo', quantity: '["","v"]', values: [3, 1] },
+    { label: 'city=Rome', quantity: '["","v"]', values: [4, 2] },
   ])
 })
 

@@ -44,8 +44,8 @@ test('a time column of any name gives a chart with one line per string', () => {
   const chart = chartOf(tableOf(`"host","hour","v"\n${rows.join('\n')}\n"b",,4\n`))
   deepEqual([...(chart?.times ?? [])], [1000, 86_400_000])
   deepEqual(chart?.lines, [
-    { label: 'host=a', values: [1, null] },
-    { label: 'host=b', values: [2, undefined] },
+    { label: 'host=a', quantity: '["","v"]', values: [1, null] },
+    { label: 'host=b', quantity: '["","v"]', values: [2, undefined] },
   ])
 })
 

@@ -4,7 +4,11 @@ import { tokens } from './tokens'
 /** The times that `$time` stands for: a duration until now, or two times in milliseconds since 1970. */
 export type Range = { last: string } | { from: number; to: number }
 
-const SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 }
+export const UNIT_SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 }
+/** No point lies further from 1970 than this. */
+export const TIME_LIMIT_MS = 9_223_372_036_854
+/** Lengths of `$interval` below one second, in milliseconds. */
+const SHORT_STEPS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500]
 /** Lengths that buckets of `$interval` have, in seconds. */
 const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10_800, 21_600, 43_200, 86_400, 604_800]
 /** About as many as a chart can show. */
@@ -16,7 +20,7 @@ const BEGINNING = '-9223372036854775806'
 function secondsOf(range: Range): number | undefined {
   if ('from' in range) return (range.to - range.from) / 1000
   const [, count, unit] = /^(\d+)([smhdw])$/.exec(range.last) ?? []
-  return count && unit ? Number(count) * SECONDS[unit]! : undefined
+  return count && unit ? Number(count) * UNIT_SECONDS[unit]! : undefined
 }
 
 function conditionOf(range: Range): string {
@@ -27,9 +31,23 @@ function conditionOf(range: Range): string {
 export function intervalOf(range: Range): string {
   const seconds = secondsOf(range)
   if (seconds === undefined) return '1d'
+  const shortStep = SHORT_STEPS_MS.find((step) => step >= (1000 * seconds) / BUCKETS)
+  if (shortStep) return `${shortStep}ms`
   const step = STEPS.find((step) => step >= seconds / BUCKETS) ?? STEPS.at(-1)!
-  const [unit, size] = Object.entries(SECONDS).findLast(([, size]) => step % size === 0)!
+  const [unit, size] = Object.entries(UNIT_SECONDS).findLast(([, size]) => step % size === 0)!
   return `${step / size}${unit}`
+}
+
+/** The start and the end of a range; `undefined` for all time. */
+export function rangeBounds(range: Range, now: number): { from: number; to: number } | undefined {
+  if ('from' in range) return range
+  const seconds = secondsOf(range)
+  return seconds === undefined ? undefined : { from: now - 1000 * seconds, to: now }
+}
+
+function sqlInterval(interval: string): string {
+  if (interval.endsWith('ms')) return `INTERVAL ${Number.parseInt(interval, 10)} MILLISECOND`
+  return `INTERVAL ${secondsOf({ last: interval })} SECOND`
 }
 
 function sqlConditionOf(range: Range): string {
@@ -49,7 +67,7 @@ export function withRange(text: string, range: Range, language?: Language): stri
   const interval = intervalOf(range)
   const values: Record<string, string> =
     language === 'sql'
-      ? { $time: sqlConditionOf(range), $interval: `INTERVAL ${secondsOf({ last: interval })} SECOND` }
+      ? { $time: sqlConditionOf(range), $interval: sqlInterval(interval) }
       : { $time: conditionOf(range), $interval: interval }
   return tokens(text, language)
     .map((token) => (token.kind === 'variable' && values[token.text]) || token.text)
@@ -60,7 +78,8 @@ export function withRange(text: string, range: Range, language?: Language): stri
 export const rangeText = (range: Range) => ('from' in range ? `${range.from}-${range.to}` : range.last)
 
 export function rangeOf(text: string): Range | undefined {
-  const [, from, to] = /^(\d+)-(\d+)$/.exec(text) ?? []
-  if (from && to) return { from: Number(from), to: Number(to) }
+  const [, from, to] = /^(-?\d+)-(-?\d+)$/.exec(text) ?? []
+  const isValid = -TIME_LIMIT_MS <= Number(from) && Number(from) < Number(to) && Number(to) <= TIME_LIMIT_MS
+  if (isValid) return { from: Number(from), to: Number(to) }
   return /^(all|\d+[smhdw])$/.test(text) ? { last: text } : undefined
 }

@@ -1,153 +1,179 @@
-import { useEffect, useRef, useState } from 'preact/hooks'
-import { rangeOf, rangeText, usesRange, withRange } from '../influxql/range'
-import { explained, hasPassword } from '../influxql/statements'
+import type { JSX } from 'preact'
+import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { useDraft } from '../drafts'
+import { errorToken } from '../explorer/error-marker'
+import { LibraryButtons } from '../explorer/library-dialogs'
+import { failureMessage, Outcome } from '../explorer/outcome'
+import { type Question, timeRange } from '../explorer/question'
+import { activeSelection } from '../explorer/selection'
+import { QuerySession, type SessionState } from '../explorer/session'
+import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
+import { SchemaTree } from '../explorer/tree'
+import { rangeText, usesRange } from '../influxql/range'
+import { explained } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
-import { askFirst } from '../parts/change'
-import { Editor } from '../parts/editor'
-import { History, type Question, remember } from '../parts/history'
+import { type Choices, Editor } from '../parts/editor'
 import { LanguageSelect } from '../parts/language'
-import { Overview } from '../parts/overview'
-import { RangeSelect } from '../parts/range'
-import { Results } from '../parts/results'
+import { Problem } from '../parts/problem'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
-import { Run } from '../result/run'
-import { go, link } from '../route'
+import type { Progress } from '../result/run'
+import { link } from '../route'
 import { choicesAt } from '../server/choices'
-import { needsConfirmation } from '../server/query'
+import { Shared, useShared } from '../shared'
+import { setZone, type Zone, zoneName } from '../time/zone'
 
-const RANGE = '1h'
 const EXAMPLES: Record<Language, string> = {
   influxql: 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"',
   sql: 'SELECT toStartOfInterval(time, $interval) AS t, host, avg(usage) FROM cpu WHERE $time GROUP BY t, host ORDER BY t',
 }
 
-/** Only a click on Run or Explain opens the confirmation. A link or the history just fills the editor. */
-type OnChange = 'ask' | 'skip'
+const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
 
-const rangeIn = (question: Question) => rangeOf(question.range ?? RANGE) ?? { last: RANGE }
-
-/** Fixes the language of a draft, so that typing into an empty editor does not change it. */
-const draftOf = (question: Question): Question => ({ ...question, lang: languageOf(question) })
+interface PartProps {
+  session: QuerySession
+  state: SessionState
+  database: string
+}
 
 /** The statement that Explain runs, if there is one. */
-function explanationOf(text: string, language: Language): string | undefined {
+function explanation(text: string, language: Language): string | undefined {
   if (language === 'influxql') return explained(text)
   return /^\s*(explain\b|$)/i.test(text) ? undefined : `EXPLAIN ${text}`
 }
 
-export function Query({ parameters }: { parameters: Question }) {
-  const [draft, setDraft] = useState(() => draftOf(parameters))
-  const [run, setRun] = useState<Run>()
-  const { database, databases } = useDatabase(draft.db)
-  const address = useRef('')
-  const { q: text = '', rp: policy = '' } = draft
-  const range = rangeIn(draft)
-  const language = languageOf(draft)
+/** The page's session, which follows the address. It is a draft, so a new one begins when the user signs out. */
+function useSession(parameters: Record<string, string>): QuerySession {
+  const [kept, keep] = useDraft<QuerySession | undefined>('query session', undefined)
+  const session = useMemo(() => kept ?? new QuerySession(), [kept])
+  useLayoutEffect(() => keep(session))
+  // Loading rewrites the address, so it must not wait until the user may have gone to another one.
+  useLayoutEffect(() => void session.load(parameters), [session, parameters])
+  useEffect(() => (): void => session.leave(), [session])
+  return session
+}
 
-  /** Runs a text read-only. If the node says that it would change something, `onChange` decides what follows. */
-  const start = async (text: string, question: Question, onChange: OnChange) => {
-    const language = languageOf(question)
-    const statements = withRange(text, rangeIn(question), language)
-    const target = { database: question.db ?? database, policy: question.rp, language }
-    const attempt = new Run(statements, target, false)
-    setRun(attempt)
-    await attempt.go()
-    if (!needsConfirmation(attempt.progress.value.error)) return
-    setRun(undefined)
-    if (onChange === 'skip' || !(await askFirst('Run it', statements, async () => {}))) return
-    const confirmed = new Run(statements, target, true)
-    setRun(confirmed)
-    await confirmed.go()
-    // There may be a new database.
-    databases.again()
-  }
-  const submit = (question: Question, onChange: OnChange) => {
-    const text = question.q ?? ''
-    void start(text, question, onChange)
-    // Neither the address nor the history may have a password.
-    if (hasPassword(text)) return
-    const lang = languageOf(question) === 'sql' ? 'sql' : undefined
-    const whole = { ...question, lang, db: question.db ?? database }
-    remember(whole)
-    address.current = link('query', { ...whole })
-    go('query', { ...whole })
-  }
-  // An address that somebody follows, or goes back to, is run as long as it only reads.
+export function Query({ parameters }: { parameters: Record<string, string> }): JSX.Element {
+  const session = useSession(parameters)
+  const state = useShared(session.state)
+  const { draft, execution, opening, changeCount } = state
+  const { database, databases } = useDatabase(opening?.database ?? draft.db)
+  const knownChanges = useRef(changeCount)
   useEffect(() => {
-    const given = link('query', { ...parameters })
-    if (given === address.current) return
-    address.current = given
-    setDraft(draftOf(parameters))
-    if (!parameters.q) {
-      setRun(undefined)
-      return
-    }
-    if (!hasPassword(parameters.q)) remember(parameters)
-    void start(parameters.q, parameters, 'skip')
-  }, [parameters])
-  useEffect(() => () => run?.stop(), [run])
-
-  /** Changes what is asked, and asks again if the text is the one whose answer is shown. */
-  const choose = (part: Question) => {
-    const next = { ...draft, ...part }
-    setDraft(next)
-    if (run && text === parameters.q && !run.isConfirmed) submit(next, 'skip')
-  }
-  /** Asks once more, unless that would change something. */
-  const recall = (question: Question) => {
-    setDraft(draftOf(question))
-    submit(question, 'skip')
-  }
-  const switchTo = (lang: Language) => {
-    rememberLanguage(lang)
-    // SQL names the policy in the statement.
-    setDraft({ ...draft, lang, rp: '' })
-    setRun(undefined)
-  }
-  const explain = explanationOf(text, language)
+    if (knownChanges.current !== changeCount) databases.again()
+    knownChanges.current = changeCount
+  }, [changeCount, databases.again])
+  const props = { session, state, database }
   return (
     <>
       <h1 class="hidden">Query</h1>
-      <form class="ask" onSubmit={(event) => (event.preventDefault(), submit(draft, 'ask'))}>
-        <div class="tools">
-          <LanguageSelect language={language} onChange={switchTo} />
-          <DatabaseSelect database={database} all={databases.value ?? []} onChange={(db) => choose({ db, rp: '' })} />
-          {language === 'influxql' && (
-            <PolicySelect database={database} policy={policy} onChange={(rp) => choose({ rp })} />
-          )}
-          <RangeSelect
-            range={range}
-            isUsed={!text || usesRange(text, language)}
-            onChange={(range) => choose({ range: rangeText(range) })}
-          />
-          <div class="tools actions">
-            <History onChoose={recall} />
-            <button type="button" disabled={!explain} onClick={() => void start(explain!, draft, 'ask')}>
-              Explain
-            </button>
-            <button class="primary" disabled={!text.trim()} title="Ctrl+Enter or ⌘+Enter">
-              Run
-            </button>
-          </div>
+      <Settings {...props} databases={databases.value ?? []} />
+      <div class={database ? 'explorer' : 'explorer without-tree'}>
+        {database && <SchemaTree {...props} />}
+        <div>
+          <Statements {...props} />
+          <Problem error={state.error ?? (execution ? undefined : databases.error)} />
+          {state.notice && <p class="note hint">{state.notice}</p>}
+          {execution && <Outcome session={session} execution={execution} refresh={draft.refresh} />}
+          {!execution && !draft.q && databases.value && <Introduction hasDatabase={Boolean(database)} />}
         </div>
-        <Editor
-          text={text}
-          label="Statements"
-          language={language}
-          placeholder={EXAMPLES[language]}
-          onChange={(q) => setDraft({ ...draft, q })}
-          onRun={() => submit(draft, 'ask')}
-          choicesAt={async (text, at) => (language === 'sql' ? undefined : choicesAt(text, at, database))}
-        />
-      </form>
-      {run ? (
-        <Results
-          run={run}
-          onRange={usesRange(text, language) ? (from, to) => choose({ range: rangeText({ from, to }) }) : undefined}
-        />
-      ) : (
-        <Overview database={database} databases={databases} />
-      )}
+      </div>
     </>
+  )
+}
+
+function Introduction({ hasDatabase }: { hasDatabase: boolean }): JSX.Element {
+  return (
+    <p class="faint hint">
+      {hasDatabase ? (
+        'Click a measurement to chart it, or type a statement.'
+      ) : (
+        <>
+          There is no database to query. The <a href={link('overview')}>overview</a> shows what to do next.
+        </>
+      )}
+    </p>
+  )
+}
+
+function Settings({
+  session,
+  state: { draft },
+  database,
+  databases,
+}: PartProps & { databases: string[] }): JSX.Element {
+  const language = languageOf(draft)
+  const selection = activeSelection(draft)
+  const choose = (change: Question): void => void session.choose({ db: database || undefined, ...change })
+  const chooseLanguage = (chosen: Language): void => {
+    rememberLanguage(chosen)
+    void session.chooseLanguage(chosen)
+  }
+  const chooseZone = (zone: Zone): void => {
+    setZone(zone)
+    if (selection?.interval === '1d') void session.select({ ...selection, timeZone: zoneName(zone) })
+  }
+  return (
+    <div class="tools settings">
+      <DatabaseSelect database={database} all={databases} onChange={(db): void => void session.chooseDatabase(db)} />
+      {/* A typed SQL statement names its policy itself. */}
+      {(language === 'influxql' || selection) && (
+        <PolicySelect database={database} policy={draft.rp ?? ''} onChange={(rp): void => choose({ rp })} />
+      )}
+      <RangeSelect
+        range={timeRange(draft)}
+        isUsed={!draft.q || usesRange(draft.q, language)}
+        onChange={(range): void => choose({ range: rangeText(range) })}
+      />
+      <ZoneSelect onChange={chooseZone} />
+      <RefreshSelect seconds={draft.refresh} onChange={(refresh): void => choose({ refresh })} />
+      <LanguageSelect language={language} onChange={chooseLanguage} />
+    </div>
+  )
+}
+
+/** The error of the latest run with its place in the editor, as long as the text is the one that ran. */
+function useErrorMarker({ draft, execution }: SessionState): { message: string; from: number } | undefined {
+  const progress = useShared<Progress | undefined>((execution?.run.progress as typeof NO_PROGRESS) ?? NO_PROGRESS)
+  const message = progress && failureMessage(progress)
+  if (!message || !draft.q || execution?.question.q !== draft.q) return undefined
+  const token = errorToken(message, draft.q, timeRange(execution.question), languageOf(draft))
+  return token && { message, from: token.from }
+}
+
+function Statements({ session, state, database }: PartProps): JSX.Element {
+  const { draft } = state
+  const text = draft.q ?? ''
+  const language = languageOf(draft)
+  const explain = explanation(text, language)
+  const run = (): void => void session.run(database)
+  const complete = async (text: string, index: number): Promise<Choices | undefined> =>
+    language === 'sql' ? undefined : choicesAt(text, index, database, draft.rp)
+  return (
+    <div class="ask">
+      <Editor
+        text={text}
+        label="Statements"
+        language={language}
+        placeholder={EXAMPLES[language]}
+        error={useErrorMarker(state)}
+        onChange={(typed): void => session.type(typed, database)}
+        onRun={run}
+        choicesAt={complete}
+      />
+      <div class="tools">
+        <button type="button" class="primary" disabled={!text.trim()} title="Ctrl+Enter or ⌘+Enter" onClick={run}>
+          Run
+        </button>
+        <button type="button" disabled={!explain} onClick={(): void => void session.explain(explain ?? '', database)}>
+          Explain
+        </button>
+        <div class="tools actions">
+          <LibraryButtons
+            current={{ ...draft, db: database }}
+            onChoose={(question): void => void session.recall(question)}
+          />
+        </div>
+      </div>
+    </div>
   )
 }

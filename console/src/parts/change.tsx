@@ -8,6 +8,8 @@ interface Change {
   statement: string
   /** What happens, in the words of the button. */
   action: string
+  /** The sentence above the statement. */
+  lead: string
   run(): Promise<unknown>
   end(isDone: boolean): void
 }
@@ -16,17 +18,36 @@ const change = new Shared<Change | undefined>(undefined)
 
 /** Shows a statement, and runs it if its user says so. Returns whether it was run. */
 export function askToChange(action: string, statement: string, target: Target = {}): Promise<boolean> {
-  return askFirst(action, statement, () => execute({ text: statement, target, isConfirmed: true }))
+  return askFirst(action, statement, () => execute({ text: statement, target, isConfirmed: true }), target)
 }
 
 /** The same for what is run by other means. */
-export function askFirst(action: string, statement: string, run: () => Promise<unknown>): Promise<boolean> {
+export function askFirst(
+  action: string,
+  statement: string,
+  run: () => Promise<unknown>,
+  target: Target = {},
+): Promise<boolean> {
+  const lead = target.database ? `This changes ${targetName(target)}:` : 'This makes the following change:'
+  return ask({ action, statement, run, lead })
+}
+
+/** Asks whether statements from the editor may run. They can name any database, so the target is only their default. */
+export function askToRun(statement: string, target: Target): Promise<boolean> {
+  const scope = target.database ? ` Unless it names another database, it applies to ${targetName(target)}:` : ''
+  return ask({ action: 'Run', statement, run: async () => {}, lead: `This text makes changes.${scope}` })
+}
+
+const targetName = ({ database, policy }: Target): string =>
+  `the database “${database}”${policy ? `, retention policy “${policy}”` : ''}`
+
+function ask(request: Omit<Change, 'end'>): Promise<boolean> {
   return new Promise((resolve) => {
     const end = (isDone: boolean) => {
       change.value = undefined
       resolve(isDone)
     }
-    change.value = { statement, action, run, end }
+    change.value = { ...request, end }
   })
 }
 
@@ -35,7 +56,7 @@ export function ChangeDialog() {
   return asked ? <Confirmation key={asked.statement} {...asked} /> : null
 }
 
-function Confirmation({ statement, action, run, end }: Change) {
+function Confirmation({ statement, action, lead, run, end }: Change) {
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
   const confirm = async () => {
@@ -50,7 +71,7 @@ function Confirmation({ statement, action, run, end }: Change) {
   }
   return (
     <Modal title={`${action}?`} onClose={() => end(false)}>
-      <p>This changes the database:</p>
+      <p class="change-lead">{lead}</p>
       <pre class="statement">{statement}</pre>
       <Problem error={error} />
       <footer>

@@ -15,6 +15,8 @@ interface Props {
   language: Language
   label: string
   placeholder: string
+  /** The error of the last run, and the index in the text of the token that it refers to. */
+  error?: { message: string; from: number }
   onChange(text: string): void
   onRun(): void
   choicesAt(text: string, at: number): Promise<Choices | undefined>
@@ -40,7 +42,7 @@ function placeOf(element: HTMLElement, at: number): { left: number; top: number 
 }
 
 /** A text field over its own coloured copy. */
-export function Editor({ text, language, label, placeholder, onChange, onRun, choicesAt }: Props) {
+export function Editor({ text, language, label, placeholder, error, onChange, onRun, choicesAt }: Props) {
   const field = useRef<HTMLTextAreaElement>(null)
   const copy = useRef<HTMLPreElement>(null)
   const asking = useRef<AbortController | undefined>(undefined)
@@ -97,7 +99,7 @@ export function Editor({ text, language, label, placeholder, onChange, onRun, ch
     <div class="editor">
       <pre ref={copy} aria-hidden="true">
         {tokens(text, language).map((token) => (
-          <span key={token.from} class={token.kind}>
+          <span key={token.from} class={token.from === error?.from ? `${token.kind} error-marker` : token.kind}>
             {token.text}
           </span>
         ))}
@@ -107,6 +109,8 @@ export function Editor({ text, language, label, placeholder, onChange, onRun, ch
         ref={field}
         value={text}
         aria-label={label}
+        aria-invalid={error ? true : undefined}
+        title={error?.message}
         placeholder={placeholder}
         spellcheck={false}
         autocapitalize="off"

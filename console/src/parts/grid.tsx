@@ -1,6 +1,8 @@
 import { useId, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { px } from '../format'
-import { cellText, type Column, type Table } from '../result/table'
+import type { Column, Table } from '../result/table'
+import { useShared } from '../shared'
+import { type Zone, zone as chosenZone } from '../time/zone'
 import { Record } from './record'
 
 const ROW_PX = 25
@@ -26,14 +28,17 @@ interface Placed {
 /** Characters of other scripts and symbols are about twice as wide. */
 const widthOf = (text: string) => text.length + (text.match(/[^\u0000-\u02ff]/g)?.length ?? 0)
 
-function arrange(table: Table, charPx: number): Placed[] {
+/** A row has room for one line only, so line breaks become visible marks. */
+const oneLine = (text: string): string => text.replace(/\r\n?|\n/g, '↵')
+
+function arrange(table: Table, charPx: number, zone: Zone): Placed[] {
   let left = 0
   return table.columns.map((column, at) => {
     let chars = widthOf(column.name)
     let isNumber = false
     for (let row = 0; row < Math.min(table.size, SAMPLE); row++) {
       const cell = table.cell(row, column)
-      chars = Math.max(chars, widthOf(cellText(cell)))
+      chars = Math.max(chars, widthOf(oneLine(table.text(row, column, zone))))
       isNumber ||= typeof cell === 'number' || typeof cell === 'bigint'
     }
     const most = at === table.columns.length - 1 ? LAST_WIDTH_CHARS : WIDTH_CHARS.most
@@ -44,9 +49,10 @@ function arrange(table: Table, charPx: number): Placed[] {
   })
 }
 
-function Value({ table, row, placed }: { table: Table; row: number; placed: Placed }) {
+function Value({ table, row, placed, zone }: { table: Table; row: number; placed: Placed; zone: Zone }) {
   const cell = table.cell(row, placed.column)
-  const text = cellText(cell)
+  const text = table.text(row, placed.column, zone)
+  const line = oneLine(text)
   const style = { left: px(placed.left), width: px(placed.width) }
   return (
     <div
@@ -54,9 +60,9 @@ function Value({ table, row, placed }: { table: Table; row: number; placed: Plac
       aria-colindex={placed.at + 1}
       class={placed.isNumber ? 'number' : ''}
       style={style}
-      title={text.length > 30 ? text : undefined}
+      title={text.length > 30 || line !== text ? text : undefined}
     >
-      {cell === null ? <i>null</i> : text}
+      {cell === null ? <i>null</i> : line}
     </div>
   )
 }
@@ -66,6 +72,7 @@ export function Grid({ table, size, label }: { table: Table; size: number; label
   const grid = useRef<HTMLDivElement>(null)
   const ruler = useRef<HTMLSpanElement>(null)
   const id = useId()
+  const zone = useShared(chosenZone)
   const [charPx, setCharPx] = useState(7.5)
   const [view, setView] = useState({ top: 0, left: 0, height: 600, width: 1200 })
   const [current, setCurrent] = useState(0)
@@ -80,7 +87,10 @@ export function Grid({ table, size, label }: { table: Table; size: number; label
     observer.observe(grid.current!)
     return () => observer.disconnect()
   }, [])
-  const placed = useMemo(() => arrange(table, charPx), [table, table.columns, Math.min(size, SAMPLE), charPx])
+  const placed = useMemo(
+    () => arrange(table, charPx, zone),
+    [table, table.columns, Math.min(size, SAMPLE), charPx, zone],
+  )
   const numberPx = Math.max(3, String(size).length) * charPx + PADDING_PX
   const last = placed.at(-1)
   const width = numberPx + (last ? last.left + last.width : 0)
@@ -166,14 +176,14 @@ export function Grid({ table, size, label }: { table: Table; size: number; label
                 aria-colindex={1}
                 class="row-number"
                 style={{ width: px(numberPx) }}
-                title="All values of this row"
+                title="Show the whole row"
                 onClick={() => setOpened(row)}
               >
                 {row + 1}
               </div>
               <div role="presentation" class="cells">
                 {columns.map((placed) => (
-                  <Value key={placed.at} table={table} row={row} placed={placed} />
+                  <Value key={placed.at} table={table} row={row} placed={placed} zone={zone} />
                 ))}
               </div>
             </div>

@@ -1,4 +1,5 @@
-import { cellText, type Table } from '../result/table'
+import type { Table } from '../result/table'
+import { zone } from '../time/zone'
 import { Modal } from './modal'
 
 /** All values of one row, one below the other. */
@@ -11,7 +12,7 @@ export function Record({ table, row, onClose }: { table: Table; row: number; onC
           return (
             <div key={`${column.kind} ${column.name}`}>
               <dt>{column.name}</dt>
-              <dd>{cell === null ? <i>null</i> : cellText(cell)}</dd>
+              <dd>{cell === null ? <i>null</i> : table.text(row, column, zone.value)}</dd>
             </div>
           )
         })}

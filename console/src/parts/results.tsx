@@ -1,27 +1,33 @@
 import { useMemo, useState } from 'preact/hooks'
+import { Charts } from '../chart/charts'
+import type { TimeAxis } from '../chart/plot'
 import { count, counted, duration } from '../format'
 import { statementTexts } from '../influxql/statements'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
 import { download, FORMATS } from '../server/download'
 import { useShared } from '../shared'
-import { Chart } from './chart'
 import { Grid } from './grid'
 import { Problem } from './problem'
 
-type OnRange = (from: number, to: number) => void
+interface ResultsProps {
+  run: Run
+  axis: TimeAxis
+  /** Shown after the outcome, such as the time of the latest refresh. */
+  remark?: string
+}
 
 /** What has become of a run, in words. */
 function outcome({ state, results, rows, isCut }: Progress, isChange: boolean): string {
   if (state === 'failed' || results.some((result) => result.error)) return 'Failed'
-  if (isCut) return `The first ${count(ROWS_MAX)} rows; a download has all`
+  if (isCut) return `The first ${count(ROWS_MAX)} rows (download to get all)`
   const found = counted(rows, 'row')
   if (state === 'running') return rows ? `${found} so far` : 'Running'
   if (state === 'stopped') return rows ? `Stopped after ${found}` : 'Stopped'
   return rows ? found : isChange ? 'Done' : 'No rows'
 }
 
-export function Results({ run, onRange }: { run: Run; onRange?: OnRange }) {
+export function Results({ run, axis, remark }: ResultsProps) {
   const progress = useShared(run.progress)
   const { state, results, error } = progress
   const changes = run.isConfirmed
@@ -32,6 +38,7 @@ export function Results({ run, onRange }: { run: Run; onRange?: OnRange }) {
         <span role="status">
           {outcome(progress, changes)}, {duration(progress.tookMs)}
         </span>
+        {remark && <span class="faint">{remark}</span>}
         {state === 'running' && (
           <button type="button" onClick={() => run.stop()}>
             Stop
@@ -46,7 +53,7 @@ export function Results({ run, onRange }: { run: Run; onRange?: OnRange }) {
           result={result}
           statement={results.length > 1 ? asked[at] : undefined}
           isWhole={state !== 'running'}
-          onRange={onRange}
+          axis={axis}
         />
       ))}
     </section>
@@ -84,11 +91,11 @@ interface AnswerProps {
   /** The statement that it answers, if there are several. */
   statement?: string
   isWhole: boolean
-  onRange?: OnRange
+  axis: TimeAxis
 }
 
-function Answer({ result: { table, messages, error }, statement, isWhole, onRange }: AnswerProps) {
-  const lines = useMemo(() => (isWhole && table.size > 1 ? chartOf(table) : undefined), [table, isWhole])
+function Answer({ result: { table, messages, error }, statement, isWhole, axis }: AnswerProps) {
+  const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
   return (
     <>
       {statement && (
@@ -102,10 +109,9 @@ function Answer({ result: { table, messages, error }, statement, isWhole, onRang
           {message}
         </p>
       ))}
-      {lines && <Chart lines={lines} onRange={onRange} />}
-      {lines?.isCut && <p class="note">The chart has the first {lines.lines.length} lines. The table has all.</p>}
+      {lines && <Charts lines={lines} axis={axis} />}
       {table.size > 0 ? (
-        <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the answer'}`} />
+        <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />
       ) : (
         statement && isWhole && !error && <p class="faint">No rows</p>
       )}

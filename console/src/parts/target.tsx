@@ -37,7 +37,9 @@ export function DatabaseSelect({ database, all, onChange }: DatabaseProps) {
       <span>Database</span>
       <select value={database} onChange={(event) => onChange(event.currentTarget.value)}>
         {shown.map((name) => (
-          <option key={name}>{name}</option>
+          <option key={name} value={name}>
+            {name}
+          </option>
         ))}
       </select>
     </label>
@@ -57,11 +59,13 @@ export function PolicySelect({ database, policy, onChange }: PolicyProps) {
   if (!database) return null
   return (
     <label class="choose">
-      <span>Policy</span>
+      <span>Retention policy</span>
       <select value={policy} onChange={(event) => onChange(event.currentTarget.value)}>
         <option value="">default</option>
-        {value.map(({ name }) => (
-          <option key={name}>{name}</option>
+        {[...new Set([...value.map(({ name }) => name), policy])].filter(Boolean).map((name) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
         ))}
       </select>
     </label>

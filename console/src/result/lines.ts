@@ -1,12 +1,15 @@
 import type { Cell } from '../server/query'
 import type { SeriesRows, Table } from './table'
 
-type Value = number | null | undefined
+export type Value = number | null | undefined
 
 /** Lines over one axis of times, in milliseconds since 1970. */
 export interface Lines {
   times: Float64Array
-  lines: { label: string; values: Value[] }[]
+  /** Lines with the same `quantity` come from the same column of the same measurement. */
+  lines: { label: string; quantity: string; values: Value[] }[]
+  /** How many values are not drawn, because their line has another one in the same millisecond. */
+  mergedCount: number
   /** Whether there are more lines than shown. */
   isCut: boolean
 }
@@ -16,6 +19,7 @@ const LINES_MAX = 50
 const VALUES_MAX = 2_000_000
 
 interface Line {
+  measurement: string
   series: string
   column: string
   times: Float64Array
@@ -24,7 +28,8 @@ interface Line {
 
 const isNumber = (cell: Cell | undefined) => typeof cell === 'number' || typeof cell === 'bigint'
 
-const isTime = (cell: Cell | undefined) => typeof cell === 'string' && /^\d{4}-\d\d-\d\d(T[\d:.]+Z)?$/.test(cell)
+const isTime = (cell: Cell | undefined) =>
+  typeof cell === 'string' && /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/.test(cell)
 
 /** The columns of a series whose values are of one kind, each with its place in a row. */
 function columnsOf({ places, rows }: SeriesRows, isWanted: (cell: Cell | undefined) => boolean): [string, number][] {
@@ -40,7 +45,7 @@ function timePlaceOf(series: SeriesRows, { language }: Table): number | undefine
 
 /** Without `GROUP BY`, tags are columns like others. Texts that repeat are taken for them, so that each gets its line. */
 function byTags(series: SeriesRows, time: number, isSql: boolean): SeriesRows[] {
-  const { label, places, rows } = series
+  const { label, rows } = series
   const texts = columnsOf(series, (cell) => typeof cell === 'string')
   const tags = texts.filter(([, place]) => {
     if (place === time || (isSql && isTime(rows[0]?.[place]))) return false
@@ -61,7 +66,7 @@ function byTags(series: SeriesRows, time: number, isSql: boolean): SeriesRows[] 
   }
   return [...parts.values()].map((rows) => {
     const own = tags.map(([name, place]) => `${name}=${rows[0]![place] ?? ''}`)
-    return { label: [label, ...own].filter(Boolean).join(', '), places, rows }
+    return { ...series, label: [label, ...own].filter(Boolean).join(', '), rows }
   })
 }
 
@@ -73,6 +78,7 @@ function linesOf(series: SeriesRows, time: number): Line[] {
   const valueOf = (cell: Cell | undefined) => (isNumber(cell) && Number.isFinite(Number(cell)) ? Number(cell) : null)
   const columns = columnsOf(series, isNumber).slice(0, LINES_MAX + 1)
   return columns.map(([column, place]) => ({
+    measurement: series.measurement,
     series: label,
     column,
     times,
@@ -105,22 +111,25 @@ function placeOf(time: number, axis: Float64Array): number {
 }
 
 /** Puts lines with times of their own over one axis. */
-function align(lines: Line[]): { times: Float64Array; values: Value[][] } {
+function align(lines: Line[]): { times: Float64Array; values: Value[][]; mergedCount: number } {
   const times = axisOf(lines)
+  let mergedCount = 0
   const room = Math.max(1, Math.floor(VALUES_MAX / times.length))
   const values = lines.slice(0, room).map((line) => {
     // A hole is no gap in the line: it only means that another line has a value at this time.
     const all = new Array<Value>(times.length).fill(undefined)
     line.times.forEach((time, at) => {
-      all[placeOf(time, times)] = line.values[at]
+      const index = placeOf(time, times)
+      if (typeof all[index] !== 'number') all[index] = line.values[at]
+      else if (line.values[at] !== null) mergedCount++
     })
     return all
   })
-  return { times, values }
+  return { times, values, mergedCount }
 }
 
 /** What a chart can show of a table; `undefined` if it has no times or no numbers. */
-export function chartOf(table: Table): Lines | undefined {
+export function chartOf(table: Table, allowsOneTime = false): Lines | undefined {
   const found: Line[] = []
   for (const series of table.series()) {
     const time = timePlaceOf(series, table)
@@ -133,11 +142,13 @@ export function chartOf(table: Table): Lines | undefined {
   if (!lines.length) return undefined
   const hasOneColumn = lines.every((line) => line.column === lines[0]!.column)
   const label = ({ series, column }: Line) => (!series ? column : hasOneColumn ? series : `${series} ${column}`)
-  const { times, values } = align(lines)
-  if (times[0] === times.at(-1)) return undefined
+  const { times, values, mergedCount } = align(lines)
+  const quantity = ({ measurement, column }: Line): string => JSON.stringify([measurement, column])
+  if (times.length < (allowsOneTime ? 1 : 2)) return undefined
   return {
     times,
-    lines: values.map((values, at) => ({ label: label(lines[at]!), values })),
+    lines: values.map((values, at) => ({ label: label(lines[at]!), quantity: quantity(lines[at]!), values })),
+    mergedCount,
     isCut: values.length < found.length,
   }
 }

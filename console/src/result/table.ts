@@ -1,6 +1,7 @@
 import { withoutCredentials } from '../credentials'
 import type { Language } from '../language'
 import type { Cell, Series } from '../server/query'
+import { timeInZone, type Zone } from '../time/zone'
 
 export interface Column {
   kind: 'name' | 'tag' | 'value'
@@ -17,6 +18,7 @@ interface Owner {
 }
 
 export interface SeriesRows {
+  measurement: string
   /** What tells the series apart from others; empty if there is only one. */
   label: string
   places: Map<string, number>
@@ -56,12 +58,24 @@ export class Table {
     return place === undefined ? undefined : this.cells[row]![place]
   }
 
+  /** A cell as text, with times in the given zone. SQL results do not say which columns are times. */
+  text(row: number, column: Column, zone: Zone): string {
+    const text = cellText(this.cell(row, column))
+    const mayBeTime = column.kind === 'value' && (this.language === 'sql' || column.name === 'time')
+    return mayBeTime ? timeInZone(text, zone) : text
+  }
+
   /** The rows of each series together, as they stand one after the other. */
   *series(): Generator<SeriesRows> {
     for (let begin = 0, end = 0; begin < this.size; begin = end) {
       const owner = this.owners[begin]!
       while (this.owners[end] === owner) end++
-      yield { label: this.label(owner), places: owner.places, rows: this.cells.slice(begin, end) }
+      yield {
+        measurement: owner.name,
+        label: this.label(owner),
+        places: owner.places,
+        rows: this.cells.slice(begin, end),
+      }
     }
   }
 

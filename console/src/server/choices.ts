@@ -1,5 +1,6 @@
 import { type Completion, completionAt, type Names } from '../influxql/completion'
 import { identifier, literal } from '../influxql/quote'
+import { tokens } from '../influxql/tokens'
 import { databases, fields, measurements, tags, tagValues } from './schema'
 
 const KEPT_MS = 60_000
@@ -37,9 +38,10 @@ function namesOf(names: Names, database: string, completion: Completion): Promis
 }
 
 /** What may be written at a place of a text: names first, then words. */
-export async function choicesAt(text: string, at: number, database: string) {
+export async function choicesAt(text: string, at: number, database: string, policy?: string) {
   const completion = completionAt(text, at)
   if (!completion) return undefined
+  if (policy && tokens(completion.source).length === 1) completion.source = `${identifier(policy)}.${completion.source}`
   const quote = completion.names.includes('values') ? literal : identifier
   const typed = completion.typed.toLowerCase()
   const fits = (choice: string) => choice.toLowerCase().includes(typed)

@@ -13,7 +13,7 @@ const open = (page, q) => go(page, 'query', { db: DATABASE, lang: 'sql', q })
 export const sql_is_charted_and_kept_in_links_and_history = (browser, node) =>
   withPage(browser, node.url, async (page) => {
     await go(page, 'query', { db: DATABASE })
-    await page.getByRole('heading', { name: `Measurements of ${DATABASE}` }).waitFor()
+    await page.getByRole('button', { name: 'cpu', exact: true }).waitFor()
     await language(page).selectOption('sql')
     await page.getByLabel('Statements').fill(MEANS)
     await page.getByRole('button', { name: 'Run' }).click()

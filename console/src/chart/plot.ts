@@ -1,0 +1,118 @@
+/** Draws one chart with uPlot. */
+import uPlot from 'uplot'
+import type { Lines } from '../result/lines'
+import { wallClock, type Zone, zoneName } from '../time/zone'
+import { legendValue, timeLabels, valueLabels } from './labels'
+import { type Segment, segments } from './layout'
+
+export interface TimeAxis {
+  /** The range that the axis must cover, even where it has no points. */
+  span?: { from: number; to: number }
+  /** Receives the range that the user has dragged over. Without it, dragging zooms the chart. */
+  onRange?(from: number, to: number): void
+}
+
+export interface PlotSettings extends TimeAxis {
+  times: Float64Array
+  lines: Lines['lines']
+  height: number
+  zone: Zone
+  isDark: boolean
+  /** The labels of the lines that the user has switched off. The chart keeps this set up to date. */
+  hiddenLines: Set<string>
+}
+
+const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
+/** Room for a date and a margin. */
+const TIME_LABEL_PX = 90
+const CHARACTER_PX = 6.5
+/** A shorter drag is a click. */
+const MIN_DRAG_PX = 4
+/** A shorter part of a line would be hard to see, so it gets a dot. */
+const MIN_SEGMENT_PX = 4
+
+function lineSeries(
+  { times, isDark, hiddenLines }: PlotSettings,
+  { label, values }: PlotSettings['lines'][number],
+  index: number,
+): uPlot.Series {
+  const parts = segments(times, values)
+  const x = (plot: uPlot, point: number): number => plot.valToPos(times[point] ?? 0, 'x', true)
+  const isShort = (plot: uPlot, [first, last]: Segment): boolean =>
+    x(plot, last) - x(plot, first) < MIN_SEGMENT_PX * devicePixelRatio
+  const stroke = `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[index % HUES.length]})`
+  return {
+    label,
+    stroke,
+    show: !hiddenLines.has(label),
+    dash: index < HUES.length ? undefined : [2 + 2 * Math.floor(index / HUES.length), 3],
+    width: 1.5,
+    value: (_, value): string => (typeof value === 'number' ? legendValue(value) : ''),
+    gaps: (plot): uPlot.Series.Gaps =>
+      parts.slice(1).map(([first], previous) => [x(plot, parts[previous]?.[1] ?? first), x(plot, first)]),
+    points: {
+      fill: stroke,
+      filter: (plot, _, showsAll): number[] | null =>
+        showsAll ? null : parts.filter((part) => isShort(plot, part)).flat(),
+    },
+  }
+}
+
+function axes({ isDark, zone }: PlotSettings): uPlot.Axis[] {
+  const [text, grid] = isDark ? ['#9aa3b0', '#2a2f37'] : ['#5a6270', '#e4e7ec']
+  const shared: uPlot.Axis = {
+    stroke: text,
+    grid: { stroke: grid, width: 1 },
+    ticks: { stroke: grid, width: 1 },
+    font: `11px ${getComputedStyle(document.documentElement).getPropertyValue('--text-font')}`,
+  }
+  const width = (labels: string[] | null): number =>
+    24 + CHARACTER_PX * Math.max(5, ...(labels ?? []).map((label) => label.length))
+  return [
+    { ...shared, space: TIME_LABEL_PX, values: (_, ticks, __, ___, step): string[] => timeLabels(ticks, step, zone) },
+    {
+      ...shared,
+      size: (_, labels): number => width(labels),
+      values: (_, ticks, __, ___, step): string[] => valueLabels(ticks, step),
+    },
+  ]
+}
+
+export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
+  const { times, lines, span, zone, onRange, hiddenLines } = settings
+  const bounds = span && {
+    min: Math.min(span.from, times[0] ?? span.from),
+    max: Math.max(span.to, times.at(-1) ?? span.to),
+  }
+  const selectRange = (plot: uPlot): void => {
+    const { left, width } = plot.select
+    if (width < MIN_DRAG_PX) return
+    const from = Math.floor(plot.posToVal(left, 'x'))
+    onRange?.(from, Math.max(from + 1, Math.ceil(plot.posToVal(left + width, 'x'))))
+  }
+  const recordHidden = (plot: uPlot): void => {
+    for (const [index, { label }] of lines.entries()) {
+      if (plot.series[index + 1]?.show) hiddenLines.delete(label)
+      else hiddenLines.add(label)
+    }
+  }
+  const options: uPlot.Options = {
+    width: element.clientWidth,
+    height: settings.height,
+    ms: 1,
+    tzDate: (time): Date => (zone === 'utc' ? uPlot.tzDate(new Date(time), 'Etc/UTC') : new Date(time)),
+    cursor: { drag: { setScale: !onRange }, focus: { prox: 24 } },
+    focus: { alpha: 0.3 },
+    scales: { x: bounds ? { range: [bounds.min, bounds.max] } : {} },
+    axes: axes(settings),
+    series: [
+      { label: zoneName(zone), value: (_, time): string => (typeof time === 'number' ? wallClock(time, zone) : '') },
+      ...lines.map((line, index) => lineSeries(settings, line, index)),
+    ],
+    hooks: { setSelect: [selectRange], setSeries: [recordHidden] },
+  }
+  const plot = new uPlot(options, [times, ...lines.map(({ values }) => values)] as uPlot.AlignedData, element)
+  // A long legend scrolls, which needs the keyboard focus.
+  element.querySelector('.u-legend')?.setAttribute('tabindex', '0')
+  return plot
+}

@@ -1,0 +1,151 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { count } from '../format'
+import { typingRests, useLast, useLoaded } from '../loaded'
+import { Problem } from '../parts/problem'
+import { NAMES_MAX, tagValues } from '../server/schema'
+import { zone, zoneName } from '../time/zone'
+import { loadColumns, type Source, sourceText } from './lookup'
+import { FUNCTIONS, filterValues, INTERVALS, type Selection, toggled, toggleField, toggleFilter } from './selection'
+
+interface Props {
+  source: Source
+  selection: Selection
+  onChange(selection: Selection): void
+}
+
+/** A shorter list of tag values needs no search field. */
+const SEARCH_FROM = 12
+
+/** The fields, tags, function and interval of the selected measurement. */
+export function Builder({
+  isEdited,
+  changeCount,
+  ...props
+}: Props & { isEdited: boolean; changeCount: number }): JSX.Element {
+  const { source, selection, onChange } = props
+  const { value, error } = useLoaded(JSON.stringify([source, changeCount]), (signal) => loadColumns(source, signal))
+  // What the statement uses stays listed after it is dropped, so that it can be deselected.
+  const fields = new Map([...(value?.fields ?? []), ...selection.fields].map((field) => [field.name, field]))
+  const tags = new Set([...(value?.tags ?? []), ...selection.groupBy, ...selection.filters.map(({ tag }) => tag)])
+  return (
+    <div class="builder">
+      {isEdited && <p class="note">A change here replaces the edited statement. The history keeps it.</p>}
+      <Problem error={error} />
+      <Aggregation {...props} />
+      <fieldset>
+        <legend>Fields</legend>
+        {[...fields.values()].map((field) => (
+          <label key={field.name}>
+            <input
+              type="checkbox"
+              checked={selection.fields.some(({ name }) => name === field.name)}
+              onChange={(): void => onChange(toggleField(selection, field))}
+            />
+            <span>{field.name}</span> <small>{field.type}</small>
+          </label>
+        ))}
+      </fieldset>
+      {tags.size > 0 && (
+        <fieldset>
+          <legend>Tags</legend>
+          {[...tags].map((tag) => (
+            <Tag key={tag} tag={tag} {...props} />
+          ))}
+        </fieldset>
+      )}
+    </div>
+  )
+}
+
+function Aggregation({ selection, onChange }: Props): JSX.Element {
+  const chooseFunction = (name: string): void => onChange({ ...selection, function: name as Selection['function'] })
+  const chooseInterval = (interval: string): void =>
+    onChange({ ...selection, interval: interval as Selection['interval'], timeZone: zoneName(zone.value) })
+  return (
+    <div class="aggregation">
+      <label>
+        <small>Function</small>
+        <select value={selection.function} onChange={(event): void => chooseFunction(event.currentTarget.value)}>
+          {FUNCTIONS.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+      </label>
+      <label>
+        <small>Interval</small>
+        <select
+          value={selection.interval}
+          disabled={selection.function === 'none'}
+          onChange={(event): void => chooseInterval(event.currentTarget.value)}
+        >
+          {INTERVALS.map((interval) => (
+            <option key={interval}>{interval}</option>
+          ))}
+        </select>
+      </label>
+    </div>
+  )
+}
+
+function Tag(props: Props & { tag: string }): JSX.Element {
+  const { tag, selection, onChange } = props
+  const filterCount = filterValues(selection, tag).length
+  const [isOpen, setOpen] = useState(filterCount > 0)
+  return (
+    <>
+      <div class="tag">
+        <button type="button" class="branch" aria-expanded={isOpen} onClick={(): void => setOpen(!isOpen)}>
+          <span>{tag}</span> {filterCount > 0 && <small>{filterCount} selected</small>}
+        </button>
+        <button
+          type="button"
+          class="group-by"
+          aria-label={`Group by ${tag}`}
+          aria-pressed={selection.groupBy.includes(tag)}
+          onClick={(): void => onChange({ ...selection, groupBy: toggled(selection.groupBy, tag) })}
+        >
+          Group by
+        </button>
+      </div>
+      {isOpen && <TagValues {...props} />}
+    </>
+  )
+}
+
+function TagValues({ source, tag, selection, onChange }: Props & { tag: string }): JSX.Element {
+  const [prefix, setPrefix] = useState('')
+  const { value: found = [], error } = useLast(
+    useLoaded(prefix, async (signal) => {
+      if (prefix) await typingRests()
+      return tagValues(source.database, sourceText(source), tag, prefix, signal)
+    }),
+  )
+  const selected = filterValues(selection, tag)
+  const values = [...selected.filter((value) => !found.includes(value)), ...found]
+  return (
+    <fieldset class="values" aria-label={`Values of ${tag}`}>
+      {(prefix || found.length >= SEARCH_FROM) && (
+        <input
+          type="search"
+          aria-label={`Find a value of ${tag}`}
+          placeholder="Begins with"
+          value={prefix}
+          onInput={(event): void => setPrefix(event.currentTarget.value)}
+        />
+      )}
+      <Problem error={error} />
+      {values.map((value) => (
+        <label key={value}>
+          <input
+            type="checkbox"
+            checked={selected.includes(value)}
+            onChange={(): void => onChange(toggleFilter(selection, tag, value))}
+          />
+          <span>{value}</span>
+        </label>
+      ))}
+      {found.length >= NAMES_MAX && <p class="note">The first {count(NAMES_MAX)} are shown. Search to find others.</p>}
+    </fieldset>
+  )
+}

@@ -1,0 +1,64 @@
+/**
+ * Finds the token of the editor's text that an error message refers to. The node reports positions in the text that it
+ * received, in which `$time` and `$interval` were replaced.
+ */
+import { type Range, withRange } from '../influxql/range'
+import { type Token, tokens } from '../influxql/tokens'
+import type { Language } from '../language'
+import { unquote } from './statement-source'
+
+const POSITIONS: Record<Language, RegExp> = {
+  influxql: /.*at line (\d+), char (\d+)/s,
+  sql: /failed at line (\d+), column (\d+)/,
+}
+
+/** Messages without a position that name the culprit. */
+const NAMES: Record<Language, RegExp[]> = {
+  influxql: [
+    /(?:function|arguments for|argument in|argument to) (\w+)/,
+    /(?:database|retention policy) not found: "?(.*?)"?$/,
+    /unsupported (\w+) iterator/,
+  ],
+  sql: [/`([^`]+)`/, /'([^']+)'/],
+}
+
+/** The index in `text` of a 1-based line and column. InfluxQL counts columns in code points, and SQL in bytes. */
+function textIndex(text: string, line: number, column: number, language: Language): number {
+  const lines = text.split('\n')
+  let index = lines.slice(0, line - 1).reduce((sum, earlier) => sum + earlier.length + 1, 0)
+  let remaining = column - 1
+  for (const character of lines[line - 1] ?? '') {
+    if (remaining <= 0) break
+    remaining -= language === 'sql' ? new TextEncoder().encode(character).length : 1
+    index += character.length
+  }
+  return index
+}
+
+function tokenAtPosition(all: Token[], message: string, range: Range, language: Language): Token | undefined {
+  const [, line, column] = POSITIONS[language].exec(message) ?? []
+  if (!line) return undefined
+  const sent = all.map(({ kind, text }) => (kind === 'variable' ? withRange(text, range, language) : text))
+  let index = textIndex(sent.join(''), Number(line), Number(column), language)
+  // InfluxQL reports a string at the character before its quote.
+  const isEarly = (token: Token | undefined): boolean =>
+    language === 'influxql' &&
+    token?.kind === 'string' &&
+    (message.includes(`found ${unquote(token)}`) || !/^'.*'$/s.test(token.text))
+  const isVisible = ({ kind }: Token): boolean => kind !== 'space' && kind !== 'comment'
+  for (const [number, text] of sent.entries()) {
+    if (index < text.length) {
+      const first = index === text.length - 1 && isEarly(all[number + 1]) ? number + 1 : number
+      return all.slice(first).find(isVisible) ?? all.findLast(isVisible)
+    }
+    index -= text.length
+  }
+  return all.findLast(isVisible)
+}
+
+export function errorToken(message: string, text: string, range: Range, language: Language): Token | undefined {
+  const all = tokens(text, language)
+  const names = NAMES[language].flatMap((pattern) => pattern.exec(message)?.[1] ?? [])
+  const isNamed = (token: Token): boolean => token.kind !== 'string' && names.includes(unquote(token))
+  return tokenAtPosition(all, message, range, language) ?? all.find(isNamed)
+}

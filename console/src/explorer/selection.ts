@@ -1,0 +1,172 @@
+/** What is selected in the schema tree, and the statement that it stands for. */
+import { identifier, literal, source } from '../influxql/quote'
+import type { Field } from '../server/schema'
+import type { Question } from './question'
+
+export const FUNCTIONS = ['mean', 'median', 'min', 'max', 'sum', 'count', 'first', 'last', 'none'] as const
+export const INTERVALS = ['auto', '10s', '1m', '5m', '1h', '1d'] as const
+
+type Aggregate = Exclude<(typeof FUNCTIONS)[number], 'none'>
+
+export interface TagFilter {
+  tag: string
+  values: string[]
+}
+
+export interface Selection {
+  measurement: string
+  fields: Field[]
+  filters: TagFilter[]
+  groupBy: string[]
+  function: (typeof FUNCTIONS)[number]
+  interval: (typeof INTERVALS)[number]
+  /** Where days begin at midnight. */
+  timeZone: string
+  /** The SQL columns of the tags that have the same name as a field. */
+  shadowedTags: [tag: string, column: string][]
+}
+
+const SQL_INTERVALS: Record<Selection['interval'], string> = {
+  auto: '$interval',
+  '10s': 'INTERVAL 10 SECOND',
+  '1m': 'INTERVAL 1 MINUTE',
+  '5m': 'INTERVAL 5 MINUTE',
+  '1h': 'INTERVAL 1 HOUR',
+  '1d': 'INTERVAL 1 DAY',
+}
+
+const SQL_AGGREGATES: Record<Aggregate, (column: string) => string> = {
+  mean: (column) => `avg(${column})`,
+  median: (column) => `quantileExactInclusive(0.5)(${column})`,
+  min: (column) => `min(${column})`,
+  max: (column) => `max(${column})`,
+  sum: (column) => `sum(${column})`,
+  count: (column) => `count(${column})`,
+  first: (column) => `argMin(${column}, time)`,
+  last: (column) => `argMax(${column}, time)`,
+}
+
+export const isNumeric = ({ type }: Field): boolean => ['float', 'integer', 'unsigned'].includes(type)
+
+/** Strings and booleans have no mean, so they get `last`. */
+const aggregateFor = (field: Field, wanted: Aggregate): Aggregate =>
+  isNumeric(field) || wanted === 'count' || wanted === 'first' ? wanted : 'last'
+
+const hasLocalDays = ({ interval, timeZone }: Selection): boolean => interval === '1d' && timeZone !== 'UTC'
+
+/** Appends underscores until the name is free. */
+export function freeName(name: string, taken: string[]): string {
+  return taken.includes(name) ? freeName(`${name}_`, taken) : name
+}
+
+function influxqlStatement(selection: Selection, policy: string | undefined): string {
+  const { fields, filters, groupBy, function: wanted, interval } = selection
+  const shadowed = new Map(selection.shadowedTags)
+  const conditions = filters.map(({ tag, values }) => {
+    const comparisons = values.map(
+      (value) => `${identifier(tag)}${shadowed.has(tag) ? '::tag' : ''} = ${literal(value)}`,
+    )
+    return comparisons.length > 1 ? `(${comparisons.join(' OR ')})` : comparisons.join('')
+  })
+  const from = `FROM ${source(selection.measurement, policy)}\nWHERE ${['$time', ...conditions].join(' AND ')}`
+  const tags = groupBy.map(identifier)
+  if (wanted === 'none') {
+    const columns = fields.map(({ name }) => identifier(name) + (shadowed.has(name) ? '::field' : ''))
+    const grouping = tags.length ? `\nGROUP BY ${tags.join(', ')}` : ''
+    return `SELECT ${columns.join(', ')}${tags.length ? '' : ', *::tag'}\n${from}${grouping}\nORDER BY time DESC`
+  }
+  const columns = fields.map((field) => {
+    const aggregate = aggregateFor(field, wanted)
+    return `${aggregate}(${identifier(field.name)}) AS ${identifier(`${aggregate}_${field.name}`)}`
+  })
+  const groups = [`time(${interval === 'auto' ? '$interval' : interval})`, ...tags]
+  const zone = hasLocalDays(selection) ? ` tz(${literal(selection.timeZone)})` : ''
+  return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${groups.join(', ')} fill(none)${zone}`
+}
+
+function sqlStatement(selection: Selection, database: string, policy: string | undefined): string {
+  const { fields, filters, groupBy, function: wanted, interval } = selection
+  const shadowed = new Map(selection.shadowedTags)
+  const column = (tag: string): string => shadowed.get(tag) ?? tag
+  const conditions = filters.map(
+    ({ tag, values }) => `${identifier(column(tag))} IN (${values.map(literal).join(', ')})`,
+  )
+  const table = source(selection.measurement, policy && `${database}/${policy}`)
+  const from = `FROM ${table}\nWHERE ${['$time', ...conditions].join(' AND ')}`
+  const tags = groupBy.map(column).map(identifier)
+  const names = fields.map(({ name }) => name)
+  if (wanted === 'none') {
+    return `SELECT ${['time', ...tags, ...names.map(identifier)].join(', ')}\n${from}\nORDER BY time DESC`
+  }
+  // An alias would replace a column of the same name in the whole statement.
+  const taken = [...names, ...groupBy.map(column), ...filters.map(({ tag }) => column(tag))]
+  const alias = (name: string): string => {
+    const free = freeName(name, taken)
+    taken.push(free)
+    return identifier(free)
+  }
+  const zone = hasLocalDays(selection) ? `, ${literal(selection.timeZone)}` : ''
+  const bucket = alias('bucket')
+  const aggregates = fields.map((field) => {
+    const aggregate = aggregateFor(field, wanted)
+    return `${SQL_AGGREGATES[aggregate](identifier(field.name))} AS ${alias(`${aggregate}_${field.name}`)}`
+  })
+  const columns = [`toStartOfInterval(time, ${SQL_INTERVALS[interval]}${zone}) AS ${bucket}`, ...tags, ...aggregates]
+  return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
+}
+
+/** The statement for a selection in the question's language and retention policy. Empty if no field is selected. */
+export function buildStatement(selection: Selection, { lang, db = '', rp }: Question): string {
+  if (!selection.fields.length) return ''
+  return lang === 'sql' ? sqlStatement(selection, db, rp) : influxqlStatement(selection, rp)
+}
+
+export const withSelection = (question: Question, selection: Selection): Question => ({
+  ...question,
+  q: buildStatement(selection, question),
+  selection: JSON.stringify(selection),
+})
+
+const isText = (value: unknown): boolean => typeof value === 'string'
+
+/** The question's selection, unless it has none or a link has supplied a malformed one. */
+export function readSelection(question: Question): Selection | undefined {
+  try {
+    const selection: Selection = JSON.parse(question.selection ?? '')
+    const texts = [
+      selection.measurement,
+      selection.timeZone,
+      ...selection.groupBy.map((tag) => tag),
+      ...selection.fields.flatMap(({ name, type }) => [name, type]),
+      ...selection.filters.flatMap(({ tag, values }) => [tag, ...values.map((value) => value)]),
+      ...new Map(selection.shadowedTags).values(),
+    ]
+    const hasKnownChoices = FUNCTIONS.includes(selection.function) && INTERVALS.includes(selection.interval)
+    return hasKnownChoices && texts.every(isText) ? selection : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** The question's selection, if the editor holds exactly its statement. */
+export function activeSelection(question: Question): Selection | undefined {
+  const selection = readSelection(question)
+  return selection && buildStatement(selection, question) === (question.q ?? '') ? selection : undefined
+}
+
+export const toggled = <T>(items: T[], item: T): T[] =>
+  items.includes(item) ? items.filter((other) => other !== item) : [...items, item]
+
+export const filterValues = (selection: Selection, tag: string): string[] =>
+  selection.filters.find((filter) => filter.tag === tag)?.values ?? []
+
+export function toggleFilter(selection: Selection, tag: string, value: string): Selection {
+  const values = toggled(filterValues(selection, tag), value)
+  const others = selection.filters.filter((filter) => filter.tag !== tag)
+  return { ...selection, filters: values.length ? [...others, { tag, values }] : others }
+}
+
+export function toggleField(selection: Selection, field: Field): Selection {
+  const others = selection.fields.filter(({ name }) => name !== field.name)
+  return { ...selection, fields: others.length < selection.fields.length ? others : [...others, field] }
+}

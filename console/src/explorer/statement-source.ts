@@ -1,0 +1,40 @@
+import { type Token, tokens } from '../influxql/tokens'
+import { languageOf } from '../language'
+import type { Source } from './lookup'
+import type { Question } from './question'
+
+/** A name or string without its quotes and escapes. */
+export function unquote({ kind, text }: Token): string {
+  if (kind !== 'name' && kind !== 'string') return text
+  return text.slice(1, -1).replace(/\\(.)/gs, (_, escaped) => (escaped === 'n' ? '\n' : escaped))
+}
+
+/** The parts of the dotted name at the start of the tokens. `db..m` has an empty part. */
+function dottedName(following: Token[]): string[] {
+  const parts = ['']
+  for (const token of following) {
+    if (token.text === '.') parts.push('')
+    else if (parts.at(-1) === '' && (token.kind === 'name' || token.kind === 'word'))
+      parts[parts.length - 1] = unquote(token)
+    else break
+  }
+  return parts
+}
+
+/** The measurement after the last `FROM`, and whether the statement itself names its retention policy. */
+export function statementSource(question: Question): (Source & { namesPolicy: boolean }) | undefined {
+  const language = languageOf(question)
+  const all = tokens(question.q ?? '', language).filter(({ kind }) => kind !== 'space' && kind !== 'comment')
+  const index = all.findLastIndex(({ kind, text }) => kind === 'keyword' && text.toUpperCase() === 'FROM')
+  const [measurement, ...qualifiers] = index < 0 ? [] : dottedName(all.slice(index + 1)).reverse()
+  if (!measurement) return undefined
+  const [policy, database] =
+    language === 'sql' ? (qualifiers[0]?.split('/') ?? []).concat('', '').slice(0, 2).reverse() : qualifiers
+  const defaultPolicy = language === 'sql' ? '' : (question.rp ?? '')
+  return {
+    database: database || (question.db ?? ''),
+    policy: policy || defaultPolicy,
+    measurement,
+    namesPolicy: language === 'sql' || Boolean(policy),
+  }
+}

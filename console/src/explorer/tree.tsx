@@ -1,0 +1,89 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { useDraft } from '../drafts'
+import { count } from '../format'
+import { regex } from '../influxql/quote'
+import { typingRests, useLast, useLoaded } from '../loaded'
+import { Problem } from '../parts/problem'
+import { NAMES_MAX } from '../server/schema'
+import { Builder } from './builder'
+import { findSources, type Source } from './lookup'
+import { activeSelection, readSelection } from './selection'
+import type { QuerySession, SessionState } from './session'
+
+interface Props {
+  database: string
+  session: QuerySession
+  state: SessionState
+}
+
+const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
+
+/** The measurements of a database. The selected one unfolds into its fields and tags. */
+export function SchemaTree({ database, session, state: { draft, opening, changeCount } }: Props): JSX.Element {
+  const [search, setSearch] = useDraft('measurement search', '')
+  const [foldedKey, setFoldedKey] = useState<string>()
+  const loaded = useLast(
+    useLoaded(JSON.stringify([database, search, changeCount]), async (signal) => {
+      if (search) await typingRests()
+      return findSources(database, search && `(?i)${regex(search)}`, signal)
+    }),
+  )
+  const found = loaded.value?.filter((source) => source.database === database) ?? []
+  const selection = readSelection(draft)
+  const selected = selection && { database, policy: draft.rp ?? '', measurement: selection.measurement }
+  const selectedKey = selected && sourceKey(selected)
+  const sources = selected && !found.some((source) => sourceKey(source) === selectedKey) ? [selected, ...found] : found
+  const click = (source: Source): void => {
+    const isCurrent = sourceKey(source) === selectedKey && activeSelection(draft) && draft.q && !opening
+    setFoldedKey(isCurrent && foldedKey !== selectedKey ? selectedKey : undefined)
+    if (!isCurrent) void session.explore(source)
+  }
+  return (
+    <section class="tree" aria-label="Measurements">
+      <input
+        type="search"
+        aria-label="Find a measurement"
+        placeholder="Find a measurement"
+        value={search}
+        onInput={(event): void => setSearch(event.currentTarget.value)}
+      />
+      <Problem error={loaded.error} />
+      <ul>
+        {sources.map((source) => {
+          const key = sourceKey(source)
+          const isOpen = key === selectedKey && key !== foldedKey
+          return (
+            <li key={key}>
+              <button
+                type="button"
+                class="branch"
+                aria-expanded={isOpen}
+                aria-current={key === selectedKey ? 'true' : undefined}
+                aria-busy={opening && sourceKey(opening) === key}
+                onClick={(): void => click(source)}
+              >
+                <span>{source.measurement}</span> {source.policy && <small>{source.policy}</small>}
+              </button>
+              {isOpen && selection && (
+                <Builder
+                  source={source}
+                  selection={selection}
+                  isEdited={!activeSelection(draft)}
+                  changeCount={changeCount}
+                  onChange={(next): void => void session.select(next)}
+                />
+              )}
+            </li>
+          )
+        })}
+      </ul>
+      {!loaded.isLoading && loaded.value?.length === 0 && (
+        <p class="note">{search ? 'No measurement matches.' : 'This database has no measurements yet.'}</p>
+      )}
+      {found.length >= NAMES_MAX && (
+        <p class="note">The first {count(found.length)} are shown. Search to find others.</p>
+      )}
+    </section>
+  )
+}

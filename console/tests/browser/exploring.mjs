@@ -1,0 +1,60 @@
+// Helpers for tests of the query page.
+import { deepEqual } from 'node:assert/strict'
+import { setTimeout } from 'node:timers/promises'
+import { go } from './browser.mjs'
+import { withConsole } from './session.mjs'
+
+export const DB = 'explorer "tests"'
+export const QUOTED_DB = JSON.stringify(DB)
+
+const POLL_MS = 25
+const LIMIT_MS = 15_000
+
+export const editor = (page) => page.getByLabel('Statements')
+export const setting = (page, name) => page.getByRole('combobox', { name })
+export const tree = (page) => page.getByRole('region', { name: 'Measurements' })
+export const button = (scope, name) => scope.getByRole('button', { name, exact: true })
+
+/** Waits until `read` returns the expected value, and fails with the difference if it never does. */
+export async function eventually(read, expected, message) {
+  const deadline = performance.now() + LIMIT_MS
+  for (;;) {
+    try {
+      return deepEqual(await read(), expected)
+    } catch (error) {
+      if (performance.now() > deadline) throw new Error(`${message ?? ''}\n${error.message}`, { cause: error })
+    }
+    await setTimeout(POLL_MS)
+  }
+}
+
+/** The texts of the table's visible rows. */
+export const tableRows = (page) =>
+  page
+    .locator('.grid .body [role=row]')
+    .evaluateAll((rows) =>
+      rows.map((row) => [...row.querySelectorAll('[role=gridcell]')].map((cell) => cell.textContent)),
+    )
+
+export const write = (node, lines, rp = '') =>
+  node.send(`/write?${new URLSearchParams({ db: DB, rp })}`, lines.join('\n'))
+
+export const nanoseconds = (ms) => `${ms}000000`
+
+/** Opens the query page on a new database with a second policy, `rollup`. `fill` writes the points. */
+export async function withExplorer(browser, node, fill, test, options) {
+  await node.query(
+    `CREATE DATABASE ${QUOTED_DB}; CREATE RETENTION POLICY rollup ON ${QUOTED_DB} DURATION INF REPLICATION 1`,
+  )
+  try {
+    await fill()
+    const open = async (page) => {
+      await go(page, 'query', { db: DB })
+      await tree(page).waitFor()
+      await test(page)
+    }
+    await withConsole(browser, node, open, options)
+  } finally {
+    await node.query(`DROP DATABASE ${QUOTED_DB}`)
+  }
+}

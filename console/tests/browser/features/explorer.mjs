@@ -1,0 +1,180 @@
+// The query page: finding data, time ranges, drafts, error markers, the history and saved queries.
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
+import { assertAccessible } from '../accessibility.mjs'
+import { go, isAnswered } from '../browser.mjs'
+import {
+  button,
+  DB,
+  editor,
+  eventually,
+  nanoseconds,
+  setting,
+  tableRows,
+  tree,
+  withExplorer,
+  write,
+} from '../exploring.mjs'
+import { signIn } from '../session.mjs'
+
+const OSLO = { timezoneId: 'Europe/Oslo' }
+const hourly = (name) => [10, 11, 12].map((hour) => `${name} v=${hour} ${nanoseconds(Date.UTC(2020, 0, 31, hour))}`)
+const values = async (page) => (await tableRows(page)).map((row) => row.at(-1))
+const dialog = (page) => page.getByRole('dialog')
+
+async function run(page, text) {
+  await editor(page).fill(text)
+  await button(page, 'Run').click()
+}
+
+export const old_points_and_other_policies_are_found = (browser, node) => {
+  const recent = [1, 2].map((minutes) => `recent v=${minutes} ${nanoseconds(Date.now() - minutes * 60_000)}`)
+  const fill = () => Promise.all([write(node, hourly('hourly'), 'rollup'), write(node, recent)])
+  return withExplorer(browser, node, fill, async (page) => {
+    await button(tree(page), 'hourly rollup').click()
+    await eventually(() => values(page), ['10', '11', '12'])
+    await page.getByText('The time range was changed').waitFor()
+    await tree(page).getByRole('checkbox', { name: 'v float' }).waitFor()
+    await assertAccessible(page, 'query-tree')
+    await button(tree(page), 'recent').click()
+    await eventually(() => values(page), ['2', '1'])
+    equal(await setting(page, 'Time range').inputValue(), '1h')
+    await page.goBack()
+    await eventually(() => values(page), ['10', '11', '12'])
+
+    await go(page, 'query', { db: DB, q: 'SELECT v FROM hourly WHERE $time' })
+    await button(page, 'Use this policy').click()
+    await button(page, 'Show this range').click()
+    await eventually(() => values(page), ['10', '11', '12'])
+    await go(page, 'query', { db: DB, measurement: 'missing' })
+    await page.getByRole('alert').getByText('has no measurement “missing”').waitFor()
+  })
+}
+
+export const typed_ranges_and_the_table_follow_the_time_zone = (browser, node) => {
+  const test = async (page) => {
+    await run(page, 'SELECT v FROM m WHERE $time')
+    const enter = async (from, to) => {
+      await dialog(page).getByLabel('From').fill(from)
+      await dialog(page).getByLabel('To').fill(to)
+      await button(dialog(page), 'Apply').click()
+    }
+    await setting(page, 'Time range').selectOption('custom')
+    await enter('2020-02-30', 'now')
+    await dialog(page).getByRole('alert').getByText('does not exist').waitFor()
+    await enter('2020-01-31 12:00', '2020-01-31 13:00')
+    await eventually(() => tableRows(page), [['2020-01-31T12:00:00+01:00', '11']])
+    await setting(page, 'Time zone').selectOption('utc')
+    await eventually(() => tableRows(page), [['2020-01-31T11:00:00Z', '11']])
+    await page.reload()
+    await setting(page, 'Time range').selectOption('custom')
+    equal(await dialog(page).getByLabel('From').inputValue(), '2020-01-31 11:00')
+    await enter('2020-01-31 12:00', 'now')
+    await eventually(() => tableRows(page), [['2020-01-31T12:00:00Z', '12']])
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test, OSLO)
+}
+
+export const refresh_repeats_the_shown_statement_and_reports_a_failure = (browser, node) => {
+  const test = async (page) => {
+    await go(page, 'query', { db: DB, refresh: '1', q: 'SELECT count(v) FROM m' })
+    await eventually(() => values(page), ['3'])
+    await editor(page).fill('DROP MEASUREMENT m')
+    await write(node, ['m v=1'])
+    await eventually(() => values(page), ['4'])
+    equal(await editor(page).inputValue(), 'DROP MEASUREMENT m')
+    await page.route(/\/query\?.*chunked/, (route) => route.abort(), { times: 1 })
+    await page.getByRole('status').getByText('Failed').waitFor()
+    await eventually(() => values(page), ['4'])
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
+export const errors_are_marked_in_the_editor = (browser, node) => {
+  const test = async (page) => {
+    for (const [lang, q, marked] of [
+      ['influxql', 'SELECT v FROM "ü😀" WHERE $time GRUOP BY host', 'GRUOP'],
+      ['influxql', "SHOW DATABASES;\nSELECT v FROM m WHERE $time\nLIMIT'ten'", "'ten'"],
+      ['influxql', 'SELECT v FROM m WHERE ', 'WHERE'],
+      ['influxql', 'SELECT avg(v) FROM m WHERE $time', 'avg'],
+      ['sql', "SELECT 'üüü😀', v FROM m WHERE $time ORDER v", 'v'],
+      ['sql', 'SELECT v, nope FROM m WHERE $time', 'nope'],
+    ]) {
+      await go(page, 'query', { db: DB, lang, q })
+      await eventually(() => page.locator('.error-marker').allTextContents(), [marked], q)
+    }
+    await assertAccessible(page, 'query-error')
+    await editor(page).fill('SELECT v FROM m')
+    await page.locator('.error-marker').waitFor({ state: 'detached' })
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
+export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, node) => {
+  const test = async (page) => {
+    await run(page, 'SELECT v FROM m')
+    await isAnswered(page)
+    const draft = 'DROP MEASUREMENT m -- unfinished'
+    await editor(page).fill(draft)
+    const open = (name) => page.getByRole('navigation').getByRole('link', { name, exact: true }).click()
+    for (const goBack of [() => page.goBack(), () => open('Query')]) {
+      await open('Schema')
+      await editor(page).waitFor({ state: 'detached' })
+      await goBack()
+      await eventually(() => values(page), ['10', '11', '12'])
+      equal(await editor(page).inputValue(), draft)
+    }
+    await button(tree(page), 'm').click()
+    await page.locator('.uplot').waitFor()
+    await eventually(async () => /mean/.test(await editor(page).inputValue()), true)
+    await button(page, 'History').click()
+    await dialog(page).getByText(draft).click()
+    await page.getByText('Click Run to review and confirm it').waitFor()
+    await button(page, 'Run').click()
+    await dialog(page).getByText(`the database “${DB}”`).waitFor()
+    await button(dialog(page), 'Run').click()
+    await button(tree(page), 'm').waitFor({ state: 'detached' })
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
+export const history_and_saved_queries_outlive_the_tab_without_passwords = (browser, node) => {
+  const test = async (first) => {
+    await run(first, "CREATE USER x WITH PASWORD 'hunter2'")
+    await first.getByRole('alert').waitFor()
+    await button(first, 'Saved').click()
+    await dialog(first).getByLabel('Name').fill('<b>all</b>')
+    await button(dialog(first), 'Save').click()
+    await dialog(first).getByRole('alert').getByText('password').waitFor()
+    await first.keyboard.press('Escape')
+    await run(first, 'SELECT max(v) FROM m')
+    await isAnswered(first)
+    await button(first, 'Saved').click()
+    await dialog(first).getByLabel('Name').fill('<b>all</b>')
+    await button(dialog(first), 'Save').click()
+    await assertAccessible(first, 'query-saved')
+    const stored = await first.evaluate(() => JSON.stringify(localStorage))
+    ok(stored.includes('max(v)') && !stored.includes('hunter2'), stored)
+
+    const page = await first.context().newPage()
+    await first.close()
+    await page.goto(`${node.url}/console/#/query`)
+    if (node.user) await signIn(page, node)
+    await button(page, 'History').click()
+    deepEqual(await dialog(page).locator('code').allTextContents(), ['SELECT max(v) FROM m'])
+    await button(dialog(page), 'Clear history').click()
+    await page.keyboard.press('Escape')
+    await button(page, 'Saved').click()
+    await dialog(page).getByText('<b>all</b>').click()
+    await eventually(() => values(page), ['12'])
+
+    await page.evaluate(() => {
+      Storage.prototype.setItem = () => {
+        throw new DOMException('full', 'QuotaExceededError')
+      }
+    })
+    await button(page, 'Saved').click()
+    await button(dialog(page), 'Delete <b>all</b>').click()
+    match(await dialog(page).getByRole('alert').textContent(), /storage is full/)
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
