@@ -4,13 +4,14 @@ import { pageOf } from './pages'
 import { Health, OpenToAll } from './parts/banners'
 import { ChangeDialog } from './parts/change'
 import { Navigation } from './parts/navigation'
+import { PageGuard } from './parts/page-guard'
 import { SignInDialog } from './parts/sign-in'
 import { route } from './route'
 import { useShared } from './shared'
 
 export function App() {
   const { page, parameters } = useShared(route)
-  const [id, title, component] = pageOf(page)
+  const [id, title, component, requirement] = pageOf(page)
   useEffect(() => {
     document.title = `${title} · HyperbyteDB ${location.host}`
   }, [title])
@@ -27,7 +28,9 @@ export function App() {
       <main id="main" tabIndex={-1}>
         <OpenToAll />
         <Health />
-        {h(component, { key: id, parameters })}
+        <PageGuard title={title} requirement={requirement}>
+          {h(component, { key: id, parameters })}
+        </PageGuard>
       </main>
       <ChangeDialog />
       <SignInDialog />

@@ -1,50 +1,55 @@
 import type { FunctionComponent } from 'preact'
+import type { Requirement } from './admin/requirements'
 import { Cardinality } from './pages/cardinality'
 import { Cluster } from './pages/cluster'
 import { ContinuousQueries } from './pages/continuous'
 import { Iceberg } from './pages/iceberg'
 import { Licences } from './pages/licences'
+import { Overview } from './pages/overview'
 import { Query } from './pages/query'
 import { Running } from './pages/running'
 import { Schema } from './pages/schema'
 import { Statements } from './pages/statements'
 import { Storage } from './pages/storage'
 import { Subscriptions } from './pages/subscriptions'
+import { Users } from './pages/users'
 import { Write } from './pages/write'
 
 type Component = FunctionComponent<{ parameters: Record<string, string> }>
 
-/** The pages of the menu, each with its name in the address. */
-export const PAGES: { group: string; pages: [string, string, Component][] }[] = [
+/** The pages of the menu, each with its name in the address and the privileges it requires. */
+export const PAGES: { group: string; pages: [string, string, Component, Requirement][] }[] = [
+  { group: '', pages: [['overview', 'Overview', Overview, 'user']] },
   {
     group: 'Data',
     pages: [
-      ['query', 'Query', Query],
-      ['schema', 'Schema', Schema],
-      ['cardinality', 'Cardinality', Cardinality],
-      ['write', 'Write', Write],
+      ['query', 'Query', Query, 'read'],
+      ['schema', 'Schema', Schema, 'read'],
+      ['cardinality', 'Cardinality', Cardinality, 'admin'],
+      ['write', 'Write', Write, 'write'],
     ],
   },
   {
     group: 'Activity',
     pages: [
-      ['statements', 'Statements', Statements],
-      ['running', 'Running', Running],
-      ['continuous', 'Continuous queries', ContinuousQueries],
-      ['subscriptions', 'Subscriptions', Subscriptions],
+      ['statements', 'Statements', Statements, 'admin'],
+      ['running', 'Running', Running, 'read'],
+      ['continuous', 'Continuous queries', ContinuousQueries, 'read'],
+      ['subscriptions', 'Subscriptions', Subscriptions, 'admin'],
     ],
   },
   {
     group: 'Node',
     pages: [
-      ['cluster', 'Cluster', Cluster],
-      ['storage', 'Storage', Storage],
-      ['iceberg', 'Iceberg', Iceberg],
+      ['users', 'Users', Users, 'admin'],
+      ['cluster', 'Cluster', Cluster, 'admin'],
+      ['storage', 'Storage', Storage, 'admin'],
+      ['iceberg', 'Iceberg', Iceberg, 'admin'],
     ],
   },
 ]
 
-const ALL = [...PAGES.flatMap(({ pages }) => pages), ['licences', 'Licences', Licences] as const]
+const ALL = [...PAGES.flatMap(({ pages }) => pages), ['licences', 'Licences', Licences, 'none'] as const]
 
 /** The page with this name in the address; the first one if there is none. */
 export const pageOf = (name: string) => ALL.find(([id]) => id === name) ?? ALL[0]!

@@ -1,13 +1,12 @@
 import { useLoaded } from '../loaded'
+import { useSession } from '../server/access'
 import { json, nodeUrl, RequestError } from '../server/request'
-import { isOpen } from '../server/session'
-import { useShared } from '../shared'
 
 const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
 
 /** Warns when everybody who reaches the page may do everything. */
 export function OpenToAll() {
-  if (!useShared(isOpen) || LOOPBACK.test(location.hostname)) return null
+  if (useSession().session?.authentication !== false || LOOPBACK.test(location.hostname)) return null
   return (
     <p class="banner" role="note">
       Authentication is off: everybody who reaches {nodeUrl()} can read, change and drop all data. Set{' '}
@@ -23,7 +22,7 @@ export function Health() {
   const isIll = error instanceof RequestError && error.status === 503
   return (
     <p class="banner bad" role="alert">
-      {isIll ? `This node is not well: ${error.message}` : error.message}
+      {isIll ? `This node is unhealthy: ${error.message}` : error.message}
     </p>
   )
 }

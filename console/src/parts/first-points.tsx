@@ -1,30 +1,39 @@
+import type { JSX } from 'preact'
 import { link } from '../route'
+import { useSession } from '../server/access'
 import { nodeUrl } from '../server/request'
-import { credentials } from '../server/session'
-import { useShared } from '../shared'
 import { Command } from './command'
 
 /** A text as one word of a shell. */
-const word = (text: string) => `'${text.replaceAll("'", `'\\''`)}'`
+const word = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 
-/** What a node without databases shows. It goes as soon as there is one. */
-export function FirstPoints() {
-  const user = useShared(credentials)?.user
+/** How to send the first point: to this database, or to a new one if the node has none. */
+export function FirstPoints({ database }: { database?: string }): JSX.Element {
+  const { admin, user } = useSession().session ?? {}
+  if (!admin && !database) return <p class="empty">You have no privileges on any database. An admin can grant them.</p>
   const url = nodeUrl().replace(/\/$/, '')
   const as = user ? ` --user ${word(user)}` : ''
+  const create = `curl${as} ${word(`${url}/query`)} --data-urlencode 'q=CREATE DATABASE demo'`
+  const target = `${url}/write?db=${encodeURIComponent(database ?? 'demo')}`
+  const write = `curl${as} ${word(target)} --data-binary 'weather,city=Oslo temperature=3.5'`
   return (
     <section class="first">
-      <h2>No databases yet</h2>
-      <p>Create one and send it a point:</p>
-      <Command
-        text={`curl${as} '${url}/query' --data-urlencode 'q=CREATE DATABASE demo'
-curl${as} '${url}/write?db=demo' --data-binary 'weather,city=Oslo temperature=3.5'`}
-      />
-      <p>Or let the node's own program write sample data, one point a second:</p>
-      <Command text={`hyperbytedb demo --url ${url}${as}`} />
+      <h2>{database ? 'No points yet' : 'No databases yet'}</h2>
       <p>
-        Telegraf and other clients of InfluxDB 1.x need only the address <code>{url}</code>. To bring in a file,{' '}
-        <a href={link('query', { q: 'CREATE DATABASE "name"' })}>create a database</a> and drop it under Write.
+        <a class="button primary" href={link('write', { db: database })}>
+          Import a CSV file
+        </a>
+      </p>
+      <p>{database ? 'Or send a point:' : 'Or create a database and send it a point:'}</p>
+      <Command text={database ? write : `${create}\n${write}`} />
+      {admin && (
+        <>
+          <p>Or write sample data, one point a second:</p>
+          <Command text={`hyperbytedb demo --url ${url}${as}`} />
+        </>
+      )}
+      <p>
+        Telegraf and other InfluxDB 1.x clients connect to <code>{url}</code>.
       </p>
     </section>
   )

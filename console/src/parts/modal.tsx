@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact'
-import { useEffect, useRef } from 'preact/hooks'
+import { useId, useLayoutEffect, useRef } from 'preact/hooks'
 
 interface Props {
   title: string
@@ -10,11 +10,17 @@ interface Props {
 /** A dialog in front of the page. The browser keeps the focus inside of it, and Escape closes it. */
 export function Modal({ title, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null)
-  useEffect(() => dialog.current?.showModal(), [])
+  const titleId = useId()
+  useLayoutEffect(() => {
+    const opener = document.activeElement as HTMLElement | null
+    dialog.current?.showModal()
+    // The browser returns the focus when a dialog is closed, but not when it is removed.
+    return () => queueMicrotask(() => document.activeElement === document.body && opener?.focus())
+  }, [])
   return (
-    <dialog ref={dialog} onClose={onClose} aria-labelledby="modal-title">
+    <dialog ref={dialog} onClose={onClose} aria-labelledby={titleId}>
       <header>
-        <h2 id="modal-title">{title}</h2>
+        <h2 id={titleId}>{title}</h2>
         <button type="button" class="quiet" aria-label="Close" onClick={() => dialog.current?.close()}>
           ✕
         </button>

@@ -1,23 +1,29 @@
 import { useState } from 'preact/hooks'
+import { meets } from '../admin/requirements'
 import { PAGES } from '../pages'
 import { link } from '../route'
-import { askForCredentials, credentials, isOpen, leave } from '../server/session'
-import { useShared } from '../shared'
+import { useSession } from '../server/access'
+import { leave } from '../server/session'
 
 export function Navigation({ current }: { current: string }) {
   const [isOpen, setOpen] = useState(false)
+  const { session } = useSession()
+  const groups = PAGES.map(({ group, pages }) => ({
+    group,
+    pages: pages.filter(([, , , requirement]) => meets(session, requirement)),
+  })).filter(({ pages }) => pages.length > 0)
   return (
     <header class={`side ${isOpen ? 'open' : ''}`}>
-      <a class="mark" href={link('query')}>
+      <a class="mark" href={link('overview')}>
         HyperbyteDB<small>{location.host}</small>
       </a>
       <button type="button" class="menu" aria-expanded={isOpen} aria-controls="pages" onClick={() => setOpen(!isOpen)}>
         Menu
       </button>
       <nav id="pages" aria-label="Pages" onClick={() => setOpen(false)}>
-        {PAGES.map(({ group, pages }) => (
+        {groups.map(({ group, pages }) => (
           <section key={group}>
-            <h2>{group}</h2>
+            {group && <h2>{group}</h2>}
             {pages.map(([id, title]) => (
               <a key={id} href={link(id)} aria-current={id === current ? 'page' : undefined}>
                 {title}
@@ -35,21 +41,13 @@ export function Navigation({ current }: { current: string }) {
 }
 
 function Account() {
-  const user = useShared(credentials)?.user
-  const isForAll = useShared(isOpen) !== false
-  if (user)
-    return (
-      <p>
-        {user}{' '}
-        <button type="button" onClick={leave}>
-          Sign out
-        </button>
-      </p>
-    )
-  return isForAll ? null : (
+  const user = useSession().session?.user
+  if (!user) return null
+  return (
     <p>
-      <button type="button" onClick={() => void askForCredentials('')}>
-        Sign in
+      {user}{' '}
+      <button type="button" onClick={leave}>
+        Sign out
       </button>
     </p>
   )

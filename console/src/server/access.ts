@@ -1,10 +1,92 @@
 /** What the current user may do. The node enforces it; the page only hides what would fail. */
+import { route } from '../route'
+import { Shared, useShared } from '../shared'
+import { json, RequestError } from './request'
+import { accessRevision, credentials } from './session'
+
+const POLL_INTERVAL_MS = 10_000
+/** Somebody who has no database is probably waiting for one. */
+const EMPTY_POLL_INTERVAL_MS = 2000
+
+export interface DatabaseAccess {
+  name: string
+  read: boolean
+  write: boolean
+}
+
+/** The response of `/api/v1/session`. */
+export interface Session {
+  authentication: boolean
+  user: string | null
+  admin: boolean
+  databases: DatabaseAccess[]
+}
+
+/** Empty while the first response for this user is pending. */
+interface SessionState {
+  session?: Session
+  error?: Error
+}
+
 export interface Access {
   isAdmin: boolean
+  /** The databases that the user may read or write. */
+  databases: DatabaseAccess[]
   canRead(database: string): boolean
   canWrite(database: string): boolean
 }
 
+const state = new Shared<SessionState>({})
+
+export const isSignedOut = ({ error }: SessionState): boolean => error instanceof RequestError && error.status === 401
+
+export const useSession = (): SessionState => useShared(state)
+
 export function useAccess(): Access {
-  return { isAdmin: true, canRead: () => true, canWrite: () => true }
+  const { admin = false, databases = [] } = useSession().session ?? {}
+  return {
+    isAdmin: admin,
+    databases,
+    canRead: (database) => admin || databases.some(({ name, read }) => read && name === database),
+    canWrite: (database) => admin || databases.some(({ name, write }) => write && name === database),
+  }
+}
+
+async function loadSession(): Promise<SessionState> {
+  try {
+    const session = await json<Session>('api/v1/session')
+    return JSON.stringify(session) === JSON.stringify(state.value.session) ? state.value : { session }
+  } catch (error) {
+    const failure = { error: error as Error }
+    // An outage must not close the open page.
+    return state.value.session && !isSignedOut(failure) ? state.value : failure
+  }
+}
+
+/** Keeps the session current: other admins can change the user's privileges at any time. */
+export function watchSession(): void {
+  let latestRequest = 0
+  let timer: ReturnType<typeof setTimeout> | undefined
+  let user = credentials.value?.user
+  const refresh = async (): Promise<void> => {
+    clearTimeout(timer)
+    const request = ++latestRequest
+    const next = await loadSession()
+    if (request !== latestRequest) return
+    state.value = next
+    timer = setTimeout(poll, next.session?.databases.length ? POLL_INTERVAL_MS : EMPTY_POLL_INTERVAL_MS)
+  }
+  const poll = (): void => {
+    // A request without valid credentials would reopen the dialog that the user has closed.
+    if (!document.hidden && !isSignedOut(state.value)) void refresh()
+  }
+  credentials.listen(() => {
+    if (credentials.value?.user !== user || !state.value.session) state.value = {}
+    user = credentials.value?.user
+    void refresh()
+  })
+  accessRevision.listen(poll)
+  route.listen(poll)
+  document.addEventListener('visibilitychange', poll)
+  void refresh()
 }

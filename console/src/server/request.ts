@@ -1,10 +1,12 @@
-import { askForCredentials, type Credentials, credentials, isOpen } from './session'
+import { accessRevision, askForCredentials, type Credentials, credentials } from './session'
 
 /** An answer that is an error, or none at all (status 0). */
 export class RequestError extends Error {
   constructor(
     readonly status: number,
     message: string,
+    /** The response, if it is JSON. */
+    readonly body?: unknown,
   ) {
     super(message)
   }
@@ -62,10 +64,13 @@ export async function request(path: string, call: Call = {}): Promise<Response> 
   for (;;) {
     const as = credentials.value
     const response = await send(path, call, as)
-    if (path === 'query' && !as) isOpen.value = response.status !== 401
+    const isRefused = [401, 403].includes(response.status) && path !== 'api/v1/session'
+    if (isRefused || call.parameters?.read_only === 'false') accessRevision.value++
     if (response.ok) return response
+    const copy = response.clone()
     const reason = await reasonOf(response, path)
-    if (response.status !== 401) throw new RequestError(response.status, reason)
+    const body: unknown = await copy.json().catch(() => undefined)
+    if (response.status !== 401) throw new RequestError(response.status, reason, body)
     // Somebody may have signed in meanwhile.
     if (credentials.value === as) await askForCredentials(as ? reason : '')
     if (credentials.value === as) throw new RequestError(401, 'Sign in to see this.')

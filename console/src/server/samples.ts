@@ -1,8 +1,10 @@
 import { request } from './request'
 
-/** Reads `/metrics` once. The result gives the values of all samples of a metric, whatever their labels. */
-export async function metricSamples(signal?: AbortSignal): Promise<(name: string) => number[]> {
+/** Reads `/metrics` once. The result gives the values of a metric's samples, or of those with a label. */
+export async function metricSamples(signal?: AbortSignal): Promise<(name: string, label?: string) => number[]> {
   const text = await (await request('metrics', { signal })).text()
-  return (name: string): number[] =>
-    [...text.matchAll(new RegExp(`^${name}(?:{.*})? (.+)$`, 'gm'))].map(([, value]) => Number(value))
+  return (name: string, label = ''): number[] =>
+    [...text.matchAll(new RegExp(`^${name}(?:{.*})? (.+)$`, 'gm'))]
+      .filter(([line]) => line.includes(label))
+      .map(([, value]) => Number(value))
 }

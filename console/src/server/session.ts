@@ -21,14 +21,20 @@ function kept(): Credentials | undefined {
 /** Who asks. They are in the memory of this tab, and in no cookie. */
 export const credentials = new Shared<Credentials | undefined>(kept())
 export const signIn = new Shared<SignIn | undefined>(undefined)
-/** Whether the node answers anybody; `undefined` until it has answered. */
-export const isOpen = new Shared<boolean | undefined>(undefined)
+/** Counts the responses after which the user's privileges or databases may be different. */
+export const accessRevision = new Shared(0)
 
 /** Lets requests go on as this user. `keep` outlives a reload of the page, not the tab. */
 export function enter(given: Credentials, keep: boolean) {
   if (keep) sessionStorage.setItem(KEPT, JSON.stringify(given))
+  else sessionStorage.removeItem(KEPT)
   credentials.value = given
   signIn.value?.end()
+}
+
+/** Keeps users signed in who have changed their own password. */
+export function replacePassword(password: string): void {
+  if (credentials.value) enter({ ...credentials.value, password }, kept() !== undefined)
 }
 
 export function leave() {

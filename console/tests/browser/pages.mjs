@@ -1,4 +1,5 @@
 // Every page with data: what it shows, whether it can be read, and whether a phone has room for it.
+import { deepEqual } from 'node:assert/strict'
 import { assertAccessible } from './accessibility.mjs'
 import { go, withPage } from './browser.mjs'
 import { pretendCluster } from './cluster.mjs'
@@ -6,6 +7,7 @@ import { DATABASE, HOSTILE } from './node.mjs'
 
 /** Pages, their parameters, and a text that is there once they have their data. */
 const PAGES = [
+  ['overview', {}, 'points/s'],
   ['query', {}, HOSTILE],
   ['query', { db: DATABASE, q: `SELECT * FROM "${HOSTILE}"` }, HOSTILE],
   ['query', { db: DATABASE, q: 'SELECT mean(usage) FROM cpu WHERE $time GROUP BY time($interval), host' }, 'web-1'],
@@ -22,6 +24,7 @@ const PAGES = [
   ['running', {}, 'Running'],
   ['continuous', {}, HOSTILE],
   ['subscriptions', {}, HOSTILE],
+  ['users', {}, 'No users yet'],
   ['cluster', {}, 'db3.example.com:8086 differs'],
   ['storage', {}, DATABASE],
   ['iceberg', {}, HOSTILE],
@@ -53,6 +56,9 @@ const FAILED_EXPORT = {
 
 export const every_page_shows_its_data_to_everybody = (browser, node) =>
   withPage(browser, node.url, async (page) => {
+    await page.getByRole('heading', { name: 'Overview' }).waitFor()
+    const links = await page.locator('#pages a').evaluateAll((links) => links.map(({ hash }) => hash.slice(2)))
+    deepEqual(new Set(PAGES.map(([name]) => name)), new Set(links), 'every page of the menu must be covered')
     await go(page, 'iceberg')
     await page.getByText('iceberg.location').waitFor()
     await page.route('**/api/v1/iceberg', (route) => route.fulfill({ json: FAILED_EXPORT }))

@@ -1,0 +1,13 @@
+/** The statements that a form would run. */
+export interface Change {
+  statement: string
+  /** Shown instead of a statement that contains a password. */
+  redacted?: string
+  /** Consequences that the statement does not make obvious. */
+  warnings?: string[]
+  /** Whether it deletes something. */
+  isDestructive?: boolean
+}
+
+/** A change, or the reason why the form's input does not make one. */
+export type Plan = Change | { problem: string }

@@ -1,0 +1,78 @@
+/** Turns the input of the database and retention policy forms into statements. */
+import { identifier } from '../influxql/quote'
+import { defaultShardDuration, describeDuration, durationLiteral, parseDuration } from './durations'
+import type { Plan } from './plan'
+
+export interface RetentionPolicy {
+  name: string
+  /** 0 means forever. */
+  durationMs: number
+  shardDurationMs: number
+  isDefault: boolean
+}
+
+export interface PolicyInput {
+  name: string
+  duration: string
+  isDefault: boolean
+}
+
+const NEW_DEFAULT =
+  'Writes and queries that name no policy will use this one. Existing points stay in the policy that they are in.'
+
+/** The node refuses the same names, but says only "invalid name". */
+function nameProblem(name: string): string | undefined {
+  if (!name.trim()) return 'Enter a name.'
+  if (name === '.' || name === '..') return 'A name cannot be "." or "..".'
+  return /[/\\\p{Cc}]/u.test(name) ? 'A name cannot contain slashes, backslashes or control characters.' : undefined
+}
+
+export function planDatabase(name: string, duration: string): Plan {
+  const problem = nameProblem(name)
+  if (problem) return { problem }
+  const parsed = parseDuration(duration)
+  if ('problem' in parsed) return parsed
+  const options = parsed.ms ? ` WITH DURATION ${durationLiteral(parsed.ms)}` : ''
+  return { statement: `CREATE DATABASE ${identifier(name)}${options}` }
+}
+
+const policyClause = (database: string, name: string): string =>
+  `RETENTION POLICY ${identifier(name)} ON ${identifier(database)}`
+
+export function planNewPolicy(database: string, { name, duration, isDefault }: PolicyInput): Plan {
+  const problem = nameProblem(name)
+  if (problem) return { problem }
+  const parsed = parseDuration(duration)
+  if ('problem' in parsed) return parsed
+  const options = `DURATION ${durationLiteral(parsed.ms)} REPLICATION 1${isDefault ? ' DEFAULT' : ''}`
+  return { statement: `CREATE ${policyClause(database, name)} ${options}`, warnings: isDefault ? [NEW_DEFAULT] : [] }
+}
+
+export function planPolicyChange(database: string, policy: RetentionPolicy, input: PolicyInput): Plan {
+  const parsed = parseDuration(input.duration)
+  if ('problem' in parsed) return parsed
+  const { ms } = parsed
+  const options: string[] = []
+  const warnings: string[] = []
+  const isNewDuration = durationLiteral(ms) !== durationLiteral(policy.durationMs)
+  const isShorter = isNewDuration && (ms || Infinity) < (policy.durationMs || Infinity)
+  if (isNewDuration) options.push(`DURATION ${durationLiteral(ms)}`)
+  if (isShorter) {
+    warnings.push(`This permanently deletes the points of this policy that are older than ${describeDuration(ms)}.`)
+    // The node refuses a duration that is shorter than the shard duration.
+    if (ms < policy.shardDurationMs) options.push(`SHARD DURATION ${durationLiteral(defaultShardDuration(ms))}`)
+  }
+  if (input.isDefault && !policy.isDefault) {
+    options.push('DEFAULT')
+    warnings.push(NEW_DEFAULT)
+  }
+  if (!options.length) return { problem: 'Nothing has changed.' }
+  const statement = `ALTER ${policyClause(database, policy.name)} ${options.join(' ')}`
+  return { statement, warnings, isDestructive: isShorter }
+}
+
+export function planPolicyDrop(database: string, policy: RetentionPolicy): Plan {
+  const warnings = ['This permanently deletes all points of this policy.']
+  if (policy.isDefault) warnings.push('Writes that name no policy will fail until another policy is the default.')
+  return { statement: `DROP ${policyClause(database, policy.name)}`, warnings, isDestructive: true }
+}

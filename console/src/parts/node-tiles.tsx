@@ -1,0 +1,76 @@
+import type { JSX } from 'preact'
+import { useRef } from 'preact/hooks'
+import { addSample, averageRates, type CounterSample, formatRate, type Rates } from '../admin/rates'
+import { useCurrent } from '../current'
+import { duration } from '../format'
+import type { Loaded } from '../loaded'
+import { useAccess } from '../server/access'
+import { loadCounters, loadHealth, loadLeader, loadUptimeMs, loadVersion } from '../server/overview'
+import { type Status, UNKNOWN } from '../status'
+import { StatusCell } from './status'
+
+const RATE_INTERVAL_MS = 2000
+const STATUS_INTERVAL_MS = 5000
+
+interface TileProps<T> {
+  name: string
+  loaded: Loaded<T>
+  describe(value: T): Status
+}
+
+function Tile<T>({ name, loaded: { value, error }, describe }: TileProps<T>): JSX.Element {
+  const missing: Status = error ? { ...UNKNOWN, details: [error.message] } : { text: '…', tone: 'faint' }
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>
+        <StatusCell status={value === undefined ? missing : describe(value)} />
+      </dd>
+    </div>
+  )
+}
+
+function describeRate(samples: CounterSample[], key: keyof Rates, unit: string): Status {
+  const rates = averageRates(samples)
+  if (!rates) return { text: 'measuring…', tone: 'faint' }
+  const details = [`on this node, over the last ${Math.round(rates.windowSeconds)} s`]
+  return { text: `${formatRate(rates[key])} ${unit}`, details }
+}
+
+function RateTiles(): JSX.Element {
+  const history = useRef<CounterSample[]>([])
+  const scrape = async (signal: AbortSignal): Promise<CounterSample[]> => {
+    const sample = await loadCounters(signal)
+    history.current = addSample(history.current, sample)
+    return history.current
+  }
+  const loaded = useCurrent('rates', scrape, RATE_INTERVAL_MS)
+  return (
+    <>
+      <Tile name="Write rate" loaded={loaded} describe={(all) => describeRate(all, 'pointsPerSecond', 'points/s')} />
+      <Tile name="Query rate" loaded={loaded} describe={(all) => describeRate(all, 'queriesPerSecond', 'queries/s')} />
+    </>
+  )
+}
+
+function LeaderTile(): JSX.Element {
+  const loaded = useCurrent('leader', loadLeader, STATUS_INTERVAL_MS)
+  return <Tile name="Leader" loaded={loaded} describe={(status) => status} />
+}
+
+/** The state of the node. Each value is loaded separately, so that one failure does not hide the others. */
+export function NodeTiles(): JSX.Element {
+  const { isAdmin } = useAccess()
+  const health = useCurrent('health', loadHealth, STATUS_INTERVAL_MS)
+  const version = useCurrent('version', loadVersion, STATUS_INTERVAL_MS)
+  const uptime = useCurrent('uptime', loadUptimeMs, STATUS_INTERVAL_MS)
+  return (
+    <dl class="tiles">
+      <Tile name="Health" loaded={health} describe={(status) => status} />
+      <RateTiles />
+      <Tile name="Version" loaded={version} describe={(status) => status} />
+      <Tile name="Uptime" loaded={uptime} describe={(ms) => ({ text: duration(Math.max(ms, 1000)) })} />
+      {isAdmin && <LeaderTile />}
+    </dl>
+  )
+}

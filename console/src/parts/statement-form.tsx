@@ -1,0 +1,97 @@
+import type { ComponentChildren, JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { Plan } from '../admin/plan'
+import { execute } from '../server/query'
+import { Modal } from './modal'
+import { Problem } from './problem'
+
+interface FormProps {
+  /** The text of the submit button. */
+  action: string
+  plan: Plan
+  /** The database that the statement changes. */
+  database?: string
+  /** Runs just before the statement, and throws if the node's current state rules it out. */
+  check?(): Promise<void>
+  onDone(): void
+  onCancel?(): void
+  children?: ComponentChildren
+}
+
+function Preview({ plan }: { plan: Plan }): JSX.Element {
+  if ('problem' in plan) return <p class="statement faint">{plan.problem}</p>
+  return (
+    <>
+      <pre class="statement">{plan.redacted ?? plan.statement}</pre>
+      {plan.warnings?.map((warning) => (
+        <p key={warning} class={`verdict ${plan.isDestructive ? 'bad' : 'doubtful'}`}>
+          {warning}
+        </p>
+      ))}
+    </>
+  )
+}
+
+/** A form that shows the statement for its input while the user types, and runs it on submission. */
+export function StatementForm({ action, plan, database, check, onDone, onCancel, children }: FormProps): JSX.Element {
+  const [error, setError] = useState<Error>()
+  const [isRunning, setRunning] = useState(false)
+  const change = 'problem' in plan ? undefined : plan
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault()
+    if (!change || isRunning) return
+    setError(undefined)
+    setRunning(true)
+    try {
+      await check?.()
+      await execute({ text: change.statement, target: { database }, isConfirmed: true })
+      onDone()
+    } catch (error) {
+      setError(error as Error)
+    }
+    setRunning(false)
+  }
+  return (
+    <form class="stack statement-form" onSubmit={submit} onInput={() => setError(undefined)}>
+      {database && (
+        <p>
+          Database: <strong>{database}</strong>
+        </p>
+      )}
+      {children}
+      <div aria-live="polite">
+        <Preview plan={plan} />
+      </div>
+      <Problem error={error} />
+      <footer>
+        {onCancel && (
+          <button type="button" disabled={isRunning} onClick={onCancel}>
+            Cancel
+          </button>
+        )}
+        <button type="submit" class={change?.isDestructive ? 'danger' : 'primary'} disabled={!change || isRunning}>
+          {action}
+        </button>
+      </footer>
+    </form>
+  )
+}
+
+interface DialogProps extends Omit<FormProps, 'onDone' | 'onCancel'> {
+  title: string
+  onDone?(): void
+  /** Also follows `onDone`. */
+  onClose(): void
+}
+
+export function StatementDialog({ title, onDone, onClose, ...form }: DialogProps): JSX.Element {
+  const finish = (): void => {
+    onDone?.()
+    onClose()
+  }
+  return (
+    <Modal title={title} onClose={onClose}>
+      <StatementForm {...form} onDone={finish} onCancel={onClose} />
+    </Modal>
+  )
+}

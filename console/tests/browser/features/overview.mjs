@@ -1,0 +1,57 @@
+// The Overview page of a node with data.
+import { doesNotMatch, equal } from 'node:assert/strict'
+import { assertAccessible } from '../accessibility.mjs'
+import { tile } from '../admin.mjs'
+import { DATABASE } from '../node.mjs'
+import { withConsole } from '../session.mjs'
+
+export const overview_shows_state_rates_and_sizes = (browser, node) =>
+  withConsole(browser, node, async (page) => {
+    const { version } = await (await fetch(`${node.url}/ping?verbose=true`)).json()
+    await tile(page, 'Version', version.split('hyperbytedb.')[1]).waitFor()
+    await tile(page, 'Health', /^healthy/).waitFor()
+    await tile(page, 'Uptime', /^\d/).waitFor()
+    await tile(page, 'Leader', 'single node').waitFor()
+    await tile(page, 'Write rate', /measuring|points/).waitFor()
+    // Traffic is repeated, because a slow response restarts the measurement.
+    const isActive = async (name) => (await tile(page, name, /^[\d.,]*[1-9][\d.,]* \w+\/s/).count()) > 0
+    for (let scrapes = 0; !((await isActive('Write rate')) && (await isActive('Query rate'))); scrapes++) {
+      if (scrapes === 10) throw new Error('the rates stay at zero')
+      const scraped = page.waitForResponse('**/metrics')
+      await node.write(['overview_test value=1'])
+      await node.query('SHOW DATABASES')
+      await (await scraped).finished()
+      await page.evaluate(() => new Promise(requestAnimationFrame))
+    }
+    const row = page.getByRole('row', { name: DATABASE })
+    await row.locator('[data-label=Rows]', { hasText: /^[1-9]\d*,\d{3}/ }).waitFor()
+    await row.locator('[data-label=Size]', { hasText: /^[1-9]/ }).waitFor()
+    await row.locator('[data-label=Series]', { hasText: /^[1-9]/ }).waitFor()
+    await assertAccessible(page, 'overview')
+  }).finally(() => node.send(`/query?db=${DATABASE}`, new URLSearchParams({ q: 'DROP MEASUREMENT overview_test' })))
+
+export const overview_does_not_show_failures_as_zero_or_healthy = (browser, node) =>
+  withConsole(browser, node, async (page) => {
+    const nodes = ['active', 'disconnected', 'disconnected'].map((state) => ({ state }))
+    const diskFull = { status: 503, json: { message: 'read-only: the disk is full' } }
+    const responses = {
+      metrics: { status: 404, body: '404 page not found' },
+      health: diskFull,
+      ready: diskFull,
+      'api/v1/storage': { status: 500, json: { error: 'cannot list the files' } },
+      'cluster/nodes': { json: { nodes } },
+      'cluster/leader': { json: { leader_addr: null } },
+    }
+    for (const [path, response] of Object.entries(responses)) {
+      await page.route(`${node.url}/${path}`, (route) => route.fulfill(response))
+    }
+    await page.reload()
+    await tile(page, 'Health', /^unhealthy.*the disk is full/).waitFor()
+    await tile(page, 'Leader', /^none.*1 of 3 nodes active/).waitFor()
+    for (const name of ['Write rate', 'Query rate', 'Uptime']) await tile(page, name, /^unknown/).waitFor()
+    await page.getByText('cannot list the files').waitFor()
+    const cells = await page.getByRole('row', { name: DATABASE }).locator('.number').allTextContents()
+    doesNotMatch(cells.join(), /\d/)
+    equal(await page.getByText('No points yet').count(), 0)
+    await assertAccessible(page, 'overview-failing')
+  })
