@@ -100,6 +100,7 @@ pub fn check_head(
     }
     match route.action {
         RouteAction::Write if route_table::has_wal_entries(&request.headers) => Ok(()),
+        RouteAction::Import if import::is_preview_without_database(parameters, identity) => Ok(()),
         RouteAction::Write | RouteAction::Import => {
             write::check(parameters, identity, engine).map(|_| ())
         }

@@ -481,6 +481,44 @@ fn csv_import_prints_a_summary_and_exits_with_3_if_data_is_lost() {
 }
 
 #[test]
+fn dry_run_describes_the_table_even_if_the_file_is_rejected() {
+    let fixture = ImportFixture::new();
+    let send = |parameters: &str| {
+        let url = format!("/api/v1/import?file_name=m.csv&{parameters}");
+        let body = &b"when;city;v\n2026-01-31;Oslo;1,5\n"[..];
+        let reply = fixture
+            .client()
+            .send("POST", &url, &[], body)
+            .expect("a response");
+        let response: Value = serde_json::from_str(&reply.text()).expect("JSON");
+        (reply.status, response)
+    };
+
+    let (status, response) = send("dry_run=true");
+    assert_eq!(status, 400, "{response}");
+    assert!(response["error"].is_string(), "{response}");
+    let table = &response["table"];
+    assert_eq!(table["delimiter"], ";");
+    assert_eq!(table["rows"], json!([["2026-01-31", "Oslo", "1,5"]]));
+    assert_eq!(
+        table["suggested"],
+        json!({"time": ["when"], "tags": ["city"]})
+    );
+
+    let (status, response) = send("dry_run=true&time=when&ignore=city");
+    assert_eq!(status, 200, "{response}");
+    let columns = json!([
+        {"name": "when", "role": "time", "type": null},
+        {"name": "city", "role": "ignored", "type": null},
+        {"name": "v", "role": "field", "type": "float"},
+    ]);
+    assert_eq!(response["table"]["columns"], columns);
+
+    // Only a dry run may omit the database.
+    assert_eq!(send("time=when&ignore=city").0, 400);
+}
+
+#[test]
 fn csv_summary_excludes_rejected_points() {
     let fixture = ImportFixture::new();
     fixture.client().write("d", "m b=true 1769860800000000000");

@@ -21,10 +21,12 @@ mod number;
 mod overwrites;
 mod plan;
 mod points;
+mod preview;
 mod record;
 mod row_buffer;
 mod row_reader;
 mod series;
+mod suggest;
 mod survey;
 mod table;
 mod time;
@@ -43,7 +45,10 @@ pub use number::DecimalMark;
 pub use overwrites::{OverwriteStats, RowConflicts};
 pub use plan::CsvPlan;
 pub use points::{ConvertedRow, CsvCounts, PointReader, RowCounts};
+pub use preview::{ColumnPreview, TablePreview};
 pub use series::format_series;
+pub use suggest::SuggestedOptions;
+pub use table::ColumnRole;
 pub use time::TimeOccurrence;
 
 /// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells
@@ -59,6 +64,12 @@ pub struct CsvOptions {
     pub default_measurement: Option<String>,
     /// The columns that are tags; `None` if not specified.
     pub tags: Option<Vec<String>>,
+    /// The columns that are fields, even if the file gives them another role.
+    pub fields: Vec<String>,
+    /// The columns that are not stored.
+    pub ignore: Vec<String>,
+    /// The column that holds the measurement of each row.
+    pub measurement_column: Option<String>,
     /// The columns that together hold the timestamp, such as a date and a time of day.
     pub time: Vec<String>,
     /// `s`, `ms`, `us`, `ns`, `days`, `dmy`, `mdy`, `ymd`, or a pattern such as `%d.%m.%Y %H:%M` or
@@ -84,4 +95,22 @@ pub struct CsvOptions {
     pub missing: Vec<String>,
     /// The types of fields.
     pub types: Vec<(String, FieldType)>,
+}
+
+impl CsvOptions {
+    /// The roles other than the time that the options assign, as `(option, column name, role)`.
+    fn assigned_roles(&self) -> impl Iterator<Item = (&'static str, &str, ColumnRole)> {
+        let tags = self.tags.as_deref().unwrap_or_default();
+        let measurement = self.measurement_column.as_slice();
+        [
+            ("measurement-column", measurement, ColumnRole::Measurement),
+            ("tags", tags, ColumnRole::Tag),
+            ("fields", self.fields.as_slice(), ColumnRole::Field),
+            ("ignore", self.ignore.as_slice(), ColumnRole::Skipped),
+        ]
+        .into_iter()
+        .flat_map(|(option, names, role)| {
+            names.iter().map(move |name| (option, name.as_str(), role))
+        })
+    }
 }

@@ -23,6 +23,15 @@ pub struct CsvArguments {
     /// Columns to store as tags, such as `city,sensor` (`''` for none)
     #[arg(long)]
     tags: Option<Vec<String>>,
+    /// Columns to store as fields, even if the file declares them as tags
+    #[arg(long)]
+    fields: Vec<String>,
+    /// Columns to leave out
+    #[arg(long)]
+    ignore: Vec<String>,
+    /// Column that contains the measurement of each row
+    #[arg(long, value_name = "COLUMN", conflicts_with = "measurement")]
+    measurement_column: Option<String>,
     /// Column that contains the time, or several that form it: `date,time`
     #[arg(long)]
     time: Vec<String>,
@@ -144,6 +153,9 @@ impl CsvArguments {
         CsvOptions {
             measurement: self.measurement.clone(),
             tags: self.tags.as_deref().map(names),
+            fields: names(&self.fields),
+            ignore: names(&self.ignore),
+            measurement_column: self.measurement_column.clone(),
             time: names(&self.time),
             time_format: self.time_format.clone(),
             zone: self.timezone.clone(),

@@ -11,6 +11,7 @@ mod rejected;
 mod send;
 mod statements;
 mod summary;
+mod table;
 mod upload;
 
 use std::fs::OpenOptions;
@@ -39,7 +40,7 @@ use summary::CsvSummary;
 
 pub use client::retry::WriteResponse;
 pub use statements::execute;
-pub use upload::{FileUpload, UPLOAD_OPTIONS, UploadResult};
+pub use upload::{FileUpload, PreviewError, UPLOAD_OPTIONS, UploadResult};
 
 pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of points that a dry run prints.
@@ -190,6 +191,8 @@ struct DetectedInput<'a> {
     precision: &'a str,
     /// Notes on the columns for the user.
     notes: Vec<String>,
+    /// How a CSV file is read.
+    plan: Option<&'a CsvPlan>,
 }
 
 #[must_use]
@@ -265,13 +268,10 @@ impl ImportCommand {
                 length: text.length,
                 precision: self.precision(),
                 notes: Vec::new(),
+                plan: None,
             });
         }
-        let options = CsvOptions {
-            default_measurement: input.stem(),
-            precision: self.precision.clone(),
-            ..self.csv.options()
-        };
+        let options = self.csv_options(input);
         input.make_rereadable(text)?;
         let open = || {
             input
@@ -285,7 +285,16 @@ impl ImportCommand {
             length: None,
             precision: "ns",
             notes: plan.notes(),
+            plan: Some(&plan),
         })
+    }
+
+    fn csv_options(&self, input: &InputFile) -> CsvOptions {
+        CsvOptions {
+            default_measurement: input.stem(),
+            precision: self.precision.clone(),
+            ..self.csv.options()
+        }
     }
 
     /// Decides between CSV and line protocol. Fails for other formats, or if the command or options do not match.

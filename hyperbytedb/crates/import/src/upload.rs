@@ -4,6 +4,7 @@ use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
 use client::output::CommandError;
 use client::retry::WriteResponse;
+use file_formats::csv::TablePreview;
 use points::DecodeOptions;
 use serde::Serialize;
 
@@ -13,15 +14,19 @@ use super::ordering::CompletionTracker;
 use super::rejected::RejectedLines;
 use super::send::{BatchLine, BatchSender, ImportState};
 use super::summary::{CsvSummary, dry_run_warnings};
+use super::table::TableResponse;
 use super::{DetectedInput, ImportCommand};
 
 /// The options of `hyperbytedb import` that control how a file is read.
-pub const UPLOAD_OPTIONS: [&str; 17] = [
+pub const UPLOAD_OPTIONS: [&str; 20] = [
     "precision",
     "encoding",
     "csv",
     "measurement",
+    "measurement-column",
     "tags",
+    "fields",
+    "ignore",
     "time",
     "time-format",
     "timezone",
@@ -64,6 +69,17 @@ pub struct UploadResult {
     /// The row counts of a CSV file; absent in a dry run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub csv: Option<CsvSummary>,
+    /// The columns and first rows of a CSV file, in a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub table: Option<TableResponse>,
+}
+
+/// Why a file cannot be imported with the given options.
+#[derive(Debug, Serialize)]
+pub struct PreviewError {
+    pub error: String,
+    /// The columns and first rows, if the file is CSV and has any.
+    pub table: Option<Box<TableResponse>>,
 }
 
 /// Why lines were rejected.
@@ -103,47 +119,25 @@ impl FileUpload {
     ///
     /// # Errors
     /// When the file's format is not supported, or an option is invalid.
-    pub fn preview(&self) -> Result<UploadResult, CommandError> {
-        self.read(&mut |detected, preview| {
-            let mut text = Vec::new();
-            while preview.points.len() < PREVIEW_POINTS && preview.reasons.len() < PREVIEW_POINTS {
-                text.clear();
-                match detected.records.next(&mut text)? {
-                    None => break,
-                    Some((line, Record::Point)) => {
-                        let decoded = points::decode(&text, &DecodeOptions::default());
-                        match decoded.errors.first() {
-                            Some(error) => preview.reasons.push(RejectionReason {
-                                line,
-                                lines: 1,
-                                reason: error.reason.to_string(),
-                            }),
-                            None => {
-                                let point = String::from_utf8_lossy(&text);
-                                preview.points.push(point.trim_end().to_string());
-                            }
-                        }
-                    }
-                    Some((line, Record::Invalid(reason))) => {
-                        preview.reasons.push(RejectionReason {
-                            line,
-                            lines: 1,
-                            reason,
-                        });
-                    }
-                    Some((_, record)) => warn_ignored_directives(&record, &mut preview.warnings),
+    pub fn preview(&self) -> Result<UploadResult, PreviewError> {
+        let mut table: Option<TablePreview> = None;
+        let result = self.open().and_then(|(import, mut input)| {
+            table = preview_table(&import, &input)?;
+            read(&import, &mut input, &mut |detected, preview| {
+                if let (Some(table), Some(plan)) = (table.as_mut(), detected.plan) {
+                    table.apply_plan(plan);
                 }
-            }
-            preview.warnings.extend(
-                detected
-                    .records
-                    .finish_csv()?
-                    .iter()
-                    .flat_map(dry_run_warnings),
-            );
-            preview.rejected = preview.reasons.len() as u64;
-            Ok(())
-        })
+                preview_points(detected, preview)
+            })
+        });
+        let table = table.map(TableResponse::from);
+        match result {
+            Ok(preview) => Ok(UploadResult { table, ..preview }),
+            Err(error) => Err(PreviewError {
+                error: error.to_string(),
+                table: table.map(Box::new),
+            }),
+        }
     }
 
     /// Writes all points. `write` is called with the timestamp precision and a batch of lines.
@@ -151,7 +145,8 @@ impl FileUpload {
     /// # Errors
     /// Like [`FileUpload::preview`], and when nothing can be written.
     pub fn write(&self, write: &mut WriteFn<'_>) -> Result<UploadResult, CommandError> {
-        self.read(&mut |detected, result| {
+        let (import, mut input) = self.open()?;
+        read(&import, &mut input, &mut |detected, result| {
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
             write_all(detected, &shared, write, &mut result.warnings)?;
             let rejections = shared.rejections.into_inner();
@@ -185,22 +180,80 @@ impl FileUpload {
         })
     }
 
-    fn read(
-        &self,
-        consume: &mut dyn FnMut(
-            &mut DetectedInput<'_>,
-            &mut UploadResult,
-        ) -> Result<(), CommandError>,
-    ) -> Result<UploadResult, CommandError> {
+    fn open(&self) -> Result<(ImportCommand, InputFile), CommandError> {
         let import = self.to_command()?;
-        let mut input = InputFile::from_upload(&self.name, &self.content, import.encoding)?;
-        let mut result = UploadResult::default();
-        import.read(&mut input, &mut |mut detected| {
-            result.warnings = std::mem::take(&mut detected.notes);
-            consume(&mut detected, &mut result)
-        })?;
-        Ok(result)
+        let input = InputFile::from_upload(&self.name, &self.content, import.encoding)?;
+        Ok((import, input))
     }
+}
+
+fn read(
+    import: &ImportCommand,
+    input: &mut InputFile,
+    consume: &mut dyn FnMut(&mut DetectedInput<'_>, &mut UploadResult) -> Result<(), CommandError>,
+) -> Result<UploadResult, CommandError> {
+    let mut result = UploadResult::default();
+    import.read(input, &mut |mut detected| {
+        result.warnings = std::mem::take(&mut detected.notes);
+        consume(&mut detected, &mut result)
+    })?;
+    Ok(result)
+}
+
+/// The first table of a CSV file; `None` for line protocol.
+fn preview_table(
+    import: &ImportCommand,
+    input: &InputFile,
+) -> Result<Option<TablePreview>, CommandError> {
+    let text = input.open()?;
+    if !import.is_csv(input, &text)? {
+        return Ok(None);
+    }
+    TablePreview::new(text.reader, &import.csv_options(input)).map_err(|error| input.error(error))
+}
+
+fn preview_points(
+    detected: &mut DetectedInput<'_>,
+    preview: &mut UploadResult,
+) -> Result<(), CommandError> {
+    let mut text = Vec::new();
+    while preview.points.len() < PREVIEW_POINTS && preview.reasons.len() < PREVIEW_POINTS {
+        text.clear();
+        match detected.records.next(&mut text)? {
+            None => break,
+            Some((line, Record::Point)) => {
+                let decoded = points::decode(&text, &DecodeOptions::default());
+                match decoded.errors.first() {
+                    Some(error) => preview.reasons.push(RejectionReason {
+                        line,
+                        lines: 1,
+                        reason: error.reason.to_string(),
+                    }),
+                    None => {
+                        let point = String::from_utf8_lossy(&text);
+                        preview.points.push(point.trim_end().to_string());
+                    }
+                }
+            }
+            Some((line, Record::Invalid(reason))) => {
+                preview.reasons.push(RejectionReason {
+                    line,
+                    lines: 1,
+                    reason,
+                });
+            }
+            Some((_, record)) => warn_ignored_directives(&record, &mut preview.warnings),
+        }
+    }
+    preview.warnings.extend(
+        detected
+            .records
+            .finish_csv()?
+            .iter()
+            .flat_map(dry_run_warnings),
+    );
+    preview.rejected = preview.reasons.len() as u64;
+    Ok(())
 }
 
 /// Warns that an export's statements and context comments are ignored, because the request sets the target.

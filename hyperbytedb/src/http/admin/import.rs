@@ -1,5 +1,6 @@
 //! `/api/v1/import`: imports a file uploaded by a browser, using the same code as `hyperbytedb import`.
 
+use auth::Identity;
 use bytes::Bytes;
 use http_server::layers::Authorize;
 use hyper::StatusCode;
@@ -25,27 +26,19 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
+    if is_preview_without_database(&request.parameters, &request.identity) {
+        return preview(read_upload(request).await?).await;
+    }
     let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
     check_current_name(
         request.parameters.get("db").unwrap_or_default(),
         &target.database,
     )?;
-    check_parameter_names(&request.parameters)?;
     let is_dry_run = request.parameters.flag("dry_run")?;
-    let file = request.decompressed_file().await?;
-    let options = UPLOAD_OPTIONS.iter().filter_map(|name| {
-        let value = request.parameters.get(&name.replace('-', "_"));
-        Some(((*name).to_string(), value?.to_string()))
-    });
-    let upload = FileUpload {
-        name: request
-            .parameters
-            .get("file_name")
-            .unwrap_or_default()
-            .to_string(),
-        content: file,
-        options: options.collect(),
-    };
+    let upload = read_upload(request).await?;
+    if is_dry_run {
+        return preview(upload).await;
+    }
     let template = WriteRequest {
         migrated: None,
         identity: request.identity.clone(),
@@ -61,9 +54,6 @@ pub async fn handle(
     };
     let runtime = Handle::current();
     let task = tokio::task::spawn_blocking(move || {
-        if is_dry_run {
-            return upload.preview();
-        }
         upload.write(&mut |precision, lines| {
             let request = WriteRequest {
                 precision: Precision::parse(precision).unwrap_or(template.precision),
@@ -76,6 +66,42 @@ pub async fn handle(
     let report = task.await.map_err(|_| HttpError::Internal)?;
     let report = report.map_err(|error| HttpError::Body(error.to_string()))?;
     Ok(json(StatusCode::OK, &json!(report)))
+}
+
+/// Returns true for a dry run that names no database. An admin may preview a file before creating a database for it.
+pub fn is_preview_without_database(parameters: &RequestParameters, identity: &Identity) -> bool {
+    parameters.get("db").is_none()
+        && matches!(parameters.flag("dry_run"), Ok(true))
+        && identity.is_admin()
+}
+
+async fn read_upload(request: &mut HttpRequest) -> Result<FileUpload, HttpError> {
+    check_parameter_names(&request.parameters)?;
+    let file = request.decompressed_file().await?;
+    let options = UPLOAD_OPTIONS.iter().filter_map(|name| {
+        let value = request.parameters.get(&name.replace('-', "_"));
+        Some(((*name).to_string(), value?.to_string()))
+    });
+    Ok(FileUpload {
+        name: request
+            .parameters
+            .get("file_name")
+            .unwrap_or_default()
+            .to_string(),
+        content: file,
+        options: options.collect(),
+    })
+}
+
+async fn preview(upload: FileUpload) -> Result<HttpResponse, HttpError> {
+    let task = tokio::task::spawn_blocking(move || upload.preview());
+    match task.await.map_err(|_| HttpError::Internal)? {
+        Ok(preview) => Ok(json(StatusCode::OK, &json!(preview))),
+        Err(failure) if failure.table.is_some() => {
+            Ok(json(StatusCode::BAD_REQUEST, &json!(failure)))
+        }
+        Err(failure) => Err(HttpError::Body(failure.error)),
+    }
 }
 
 /// Rejects unknown parameters: a misspelt `dry_run` or `timezone` would store points that are hard to remove.

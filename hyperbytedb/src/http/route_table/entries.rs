@@ -329,10 +329,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         class: RequestClass::Write,
         description: "Imports a line protocol or CSV file into `db` and `rp`. The options of `hyperbytedb import` are passed as \
-        parameters: `measurement`, `tags`, `time`, `time_format`, `timezone`, `ambiguous_time`, `period_start=true`, \
+        parameters: `measurement`, `measurement_column`, `tags`, `fields`, `ignore`, `time`, `time_format`, `timezone`, \
+        `ambiguous_time`, `period_start=true`, \
         `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `missing`, `types`, `encoding`, `precision` \
         and `csv=true`. If `measurement` is not set, the measurement name is derived from the `file_name` parameter. \
-        `dry_run=true` returns the first points and writes nothing. Unknown parameters are rejected.\n\n\
+        `dry_run=true` returns the first points and writes nothing; an admin may then omit `db`. Unknown parameters \
+        are rejected.\n\n\
         The response has these members:\n\n\
         | Member | Meaning |\n\
         |---|---|\n\
@@ -345,7 +347,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `csv.points`, `csv.values` | The number of points and field values stored. |\n\
         | `csv.replaced` | The number of rows that overwrote a value from an earlier row of the file. |\n\
         | `csv.conflicts` | The number of rows that overwrote an earlier value with a different one, so that the \
-        earlier value was lost. |",
+        earlier value was lost. |\n\
+        | `table` | In a dry run of a CSV file, [its columns and first rows](csv.md#preview). A response with status \
+        400 has this member too, if the columns can be read. |",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", RouteAction::Import)

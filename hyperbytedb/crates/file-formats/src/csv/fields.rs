@@ -65,6 +65,17 @@ pub(super) struct FieldProfile {
 }
 
 impl FieldProfile {
+    /// The profile of one column of the rows in a preview.
+    pub(super) fn from_sample(rows: &[Vec<String>], index: usize, options: &CsvOptions) -> Self {
+        let mut profile = Self::default();
+        for cell in rows.iter().map(|row| row[index].trim()) {
+            if !cell.is_empty() && !options.missing.iter().any(|marker| marker == cell) {
+                profile.observe(0, cell, options);
+            }
+        }
+        profile
+    }
+
     /// Records a value.
     pub(super) fn observe(&mut self, line: u64, text: &str, options: &CsvOptions) {
         let text = text.trim();
@@ -104,7 +115,7 @@ impl FieldProfile {
     }
 
     /// The type that fits all values; `None` if there were none to infer it from.
-    fn infer_type(&self) -> Result<Option<FieldType>, CsvError> {
+    pub(super) fn infer_type(&self) -> Result<Option<FieldType>, CsvError> {
         if !self.has_numbers {
             let text = self.untyped_text().map(|_| FieldType::String);
             return Ok(text.or(self.boolean.as_ref().map(|_| FieldType::Boolean)));

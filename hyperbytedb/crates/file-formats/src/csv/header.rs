@@ -1,12 +1,16 @@
 //! Finds the delimiter and the header at the start of a file.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
+use super::suggest::is_time;
 use super::table::{find_column, is_time_name, unique_names};
 use super::{CsvDialect, CsvError, CsvOptions};
 
+/// The header must start within this many bytes.
+pub(super) const HEAD_BYTES: u64 = 256 << 10;
 /// The header must be among this many rows.
 const MAX_SAMPLE_ROWS: usize = 1000;
 /// The maximum number of rows between the header and the data. Such rows hold units, for example.
@@ -33,33 +37,8 @@ struct RowSample {
 impl CsvLayout {
     /// Determines the layout from the first bytes of a file.
     pub(super) fn detect(head: &[u8], options: &CsvOptions) -> Result<Self, CsvError> {
-        let head = String::from_utf8_lossy(head);
-        // Spreadsheets write a `sep=` line to declare the delimiter.
-        let declared_delimiter = head
-            .strip_prefix("sep=")
-            .and_then(|rest| rest.bytes().next());
-        let declared_delimiter = declared_delimiter.filter(u8::is_ascii);
-        let skipped_lines = options
-            .skip_rows
-            .max(u64::from(declared_delimiter.is_some()));
-        let lines = head.split_inclusive('\n');
-        let text: String = lines
-            .skip(skipped_lines.try_into().unwrap_or(usize::MAX))
-            .collect();
-        let delimiters = match options.delimiter.or(declared_delimiter) {
-            Some(delimiter) => vec![delimiter],
-            None => DELIMITERS.to_vec(),
-        };
-        let layout = Self {
-            dialect: CsvDialect::Plain,
-            delimiter: b',',
-            skipped_lines,
-            title_lines: 0,
-        };
-        let samples = delimiters
-            .iter()
-            .map(|delimiter| RowSample::new(&text, *delimiter));
-        let samples: Vec<RowSample> = samples.collect();
+        let (layout, text, samples) = Self::sample(&String::from_utf8_lossy(head), options);
+        let skipped_lines = layout.skipped_lines;
         if !options.columns.is_empty() {
             let delimiter = delimiter_for_columns(&samples, &options.columns)?;
             return Ok(Self {
@@ -110,6 +89,66 @@ impl CsvLayout {
             ..layout
         })
     }
+
+    /// Guesses the layout from the shape of the rows, for a preview of a file in which [`CsvLayout::detect`] finds no
+    /// header. Also returns the number of columns if the first row is data, and 0 if it is a header.
+    pub(super) fn guess(head: &str, options: &CsvOptions) -> Option<(Self, usize)> {
+        let (layout, _, samples) = Self::sample(head, options);
+        let shapes = samples
+            .iter()
+            .filter_map(|sample| Some((sample, sample.most_common_length()?)));
+        // Commas may be decimal separators, so they lose against any other delimiter that fits as many rows.
+        let (sample, (length, _)) = shapes.max_by_key(|(sample, (length, rows))| {
+            (*length > 1, *rows, sample.delimiter != b',', *length)
+        })?;
+        // Spreadsheets pad a title with empty cells.
+        let mut rows = sample
+            .rows
+            .iter()
+            .filter(|row| !row.cell(0).starts_with("# "));
+        let first = rows
+            .find(|row| row.len() + 1 >= length && row.width() * 2 > length)
+            .or(sample.rows.first())?;
+        let is_number = |cell: &str| cell.is_empty() || NumberShape::detect(cell).is_some();
+        let is_data = first.cells().any(is_time) || first.cells().all(is_number);
+        let layout = Self {
+            delimiter: sample.delimiter,
+            skipped_lines: layout.skipped_lines + first.line - 1,
+            ..layout
+        };
+        Some((layout, if is_data { length } else { 0 }))
+    }
+
+    /// Returns the default layout, the text below the skipped lines, and its rows for each possible delimiter.
+    fn sample(head: &str, options: &CsvOptions) -> (Self, String, Vec<RowSample>) {
+        // Spreadsheets write a `sep=` line to declare the delimiter.
+        let declared_delimiter = head
+            .strip_prefix("sep=")
+            .and_then(|rest| rest.bytes().next());
+        let declared_delimiter = declared_delimiter.filter(u8::is_ascii);
+        let skipped_lines = options
+            .skip_rows
+            .max(u64::from(declared_delimiter.is_some()));
+        let lines = head.split_inclusive('\n');
+        let text: String = lines
+            .skip(skipped_lines.try_into().unwrap_or(usize::MAX))
+            .collect();
+        let delimiters = match options.delimiter.or(declared_delimiter) {
+            Some(delimiter) => vec![delimiter],
+            None => DELIMITERS.to_vec(),
+        };
+        let layout = Self {
+            dialect: CsvDialect::Plain,
+            delimiter: b',',
+            skipped_lines,
+            title_lines: 0,
+        };
+        let samples = delimiters
+            .iter()
+            .map(|delimiter| RowSample::new(&text, *delimiter));
+        let samples: Vec<RowSample> = samples.collect();
+        (layout, text, samples)
+    }
 }
 
 impl RowSample {
@@ -133,6 +172,15 @@ impl RowSample {
         rows.next()
             .filter(|row| !row.has_stray_quote)
             .map_or(0, Record::len)
+    }
+
+    /// The most common number of cells in a row, and the number of rows that have it.
+    fn most_common_length(&self) -> Option<(usize, usize)> {
+        let mut counts: BTreeMap<usize, usize> = BTreeMap::new();
+        for row in self.rows.iter().filter(|row| !row.has_stray_quote) {
+            *counts.entry(row.len()).or_default() += 1;
+        }
+        counts.into_iter().max_by_key(|(_, rows)| *rows)
     }
 
     /// Returns true if rows above the header look like data, that is, they contain a time and a number. A single such

@@ -2,17 +2,15 @@
 
 use std::io::{self, BufReader, Cursor, Read};
 
-use super::header::CsvLayout;
+use super::header::{CsvLayout, HEAD_BYTES};
 use super::overwrites::ConflictCause;
 use super::points::PointReader;
 use super::row_reader::RowReader;
 use super::survey::FileSurvey;
+use super::table::CsvTable;
 use super::time::TimeZoneSpec;
 use super::value::NumberNotation;
 use super::{CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark};
-
-/// The header must start within this many bytes.
-const HEAD_BYTES: u64 = 256 << 10;
 
 /// Describes how to read a file.
 pub struct CsvPlan {
@@ -49,7 +47,13 @@ impl CsvPlan {
         let layout = CsvLayout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
         let survey = FileSurvey::run(
-            RowReader::new(Box::new(source), layout, options, explicit_zone)?,
+            RowReader::new(
+                Box::new(source),
+                layout,
+                options,
+                explicit_zone,
+                CsvTable::new,
+            )?,
             options,
         )?;
         // The other dialects are machine-generated and use a decimal point regardless of the user's locale.
@@ -96,7 +100,13 @@ impl CsvPlan {
     }
 
     pub(super) fn reader<'a>(&'a self, source: CsvSource<'a>) -> Result<RowReader<'a>, CsvError> {
-        RowReader::new(source, self.layout, &self.options, self.explicit_zone)
+        RowReader::new(
+            source,
+            self.layout,
+            &self.options,
+            self.explicit_zone,
+            CsvTable::new,
+        )
     }
 
     /// Notes for the user on how the file is read, such as skipped or renamed lines and columns.

@@ -7,12 +7,15 @@ use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::row_buffer::RowBuffer;
 use super::series::parse_series;
-use super::table::{ColumnRole, CsvTable, find_column, is_time_name, plain_columns};
+use super::table::{ColumnRole, CsvColumn, CsvTable, find_column, is_time_name, plain_columns};
 use super::time::TimeZoneSpec;
 use super::{CsvDialect, CsvError, CsvOptions, CsvSource};
 
 /// The maximum number of notes.
 const MAX_NOTES: usize = 20;
+
+/// Builds the table below a header: [`CsvTable::new`] or [`CsvTable::lenient`].
+type TableBuilder = fn(Vec<CsvColumn>, usize, &CsvOptions) -> Result<CsvTable, CsvError>;
 
 /// A row that is neither a header nor an annotation.
 #[derive(Debug)]
@@ -55,6 +58,7 @@ pub(super) struct RowReader<'a> {
     dialect: CsvDialect,
     options: &'a CsvOptions,
     explicit_zone: Option<TimeZoneSpec>,
+    build_table: TableBuilder,
     annotations: Annotations,
     expects_header: bool,
     state: TableState,
@@ -73,14 +77,13 @@ impl<'a> RowReader<'a> {
         layout: CsvLayout,
         options: &'a CsvOptions,
         explicit_zone: Option<TimeZoneSpec>,
+        build_table: TableBuilder,
     ) -> Result<Self, CsvError> {
         let mut records = RecordReader::new(source, layout.delimiter, layout.dialect);
         records.skip_lines(layout.skipped_lines)?;
-        let tags = options
-            .tags
-            .iter()
-            .flatten()
-            .map(|name| ("tags", name.as_str()));
+        let roles = options
+            .assigned_roles()
+            .map(|(option, name, _)| (option, name));
         let types = options
             .types
             .iter()
@@ -90,13 +93,14 @@ impl<'a> RowReader<'a> {
             dialect: layout.dialect,
             options,
             explicit_zone,
+            build_table,
             annotations: Annotations::default(),
             expects_header: true,
             state: TableState::default(),
             row: RowBuffer::new(layout.dialect, options),
             notes: ImportNotes::default(),
             has_declared_tags: true,
-            unmatched_names: tags.chain(types).collect(),
+            unmatched_names: roles.chain(types).collect(),
         };
         if !options.columns.is_empty() {
             reader.start_table(
@@ -240,7 +244,7 @@ impl<'a> RowReader<'a> {
                 .map_err(|reason| CsvError::Annotation { line, reason })?,
             dialect => plain_columns(&header, dialect, self.options),
         };
-        let table = CsvTable::new(columns, header.len(), self.options)?;
+        let table = (self.build_table)(columns, header.len(), self.options)?;
         if !self.unmatched_names.is_empty() {
             let names = table.names();
             self.unmatched_names

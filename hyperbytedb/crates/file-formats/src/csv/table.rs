@@ -22,7 +22,7 @@ const DUPLICATE_NAME_NOTE: &str = "several columns have the same name; the later
 
 /// The part of a point that a column holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ColumnRole {
+pub enum ColumnRole {
     Skipped,
     Measurement,
     Tag,
@@ -141,7 +141,8 @@ impl CsvTable {
                 column.role = ColumnRole::Field;
             }
         }
-        apply_tags_and_types(&mut columns, &names, options)?;
+        apply_roles(&mut columns, &names, options)?;
+        apply_types(&mut columns, &names, options)?;
         if columns.iter().any(|column| {
             column.name == "time" && matches!(column.role, ColumnRole::Tag | ColumnRole::Field)
         }) {
@@ -169,6 +170,33 @@ impl CsvTable {
             field_name,
             templates: templates.collect::<Result<_, _>>()?,
             columns,
+        })
+    }
+
+    /// Like [`CsvTable::new`], but if the options do not fit, the table has columns that cannot be converted to points.
+    /// A preview shows them so that the user can correct the options.
+    pub(super) fn lenient(
+        mut columns: Vec<CsvColumn>,
+        width: usize,
+        options: &CsvOptions,
+    ) -> Result<Self, CsvError> {
+        Self::new(columns.clone(), width, options).or_else(|_| {
+            let names = assign_unique_names(&mut columns);
+            let times = options
+                .time
+                .iter()
+                .map(|name| (name.as_str(), ColumnRole::Time));
+            let others = options.assigned_roles().map(|(_, name, role)| (name, role));
+            for (name, role) in times.chain(others) {
+                if let Some(index) = find_column(&names, name) {
+                    columns[index].role = role;
+                }
+            }
+            Ok(Self {
+                columns,
+                width,
+                ..Self::default()
+            })
         })
     }
 
@@ -224,7 +252,7 @@ fn assign_unique_names(columns: &mut [CsvColumn]) -> Vec<String> {
     columns.iter().map(|column| column.name.clone()).collect()
 }
 
-fn positional_name(index: usize) -> String {
+pub(super) fn positional_name(index: usize) -> String {
     format!("column_{}", index + 1)
 }
 
@@ -305,30 +333,60 @@ fn find_time_columns(
     }
 }
 
-/// Applies the `tags` and `types` options. A name that this table lacks is ignored, since it may belong to another
+/// Applies the options that assign roles. A name that this table lacks is ignored, since it may belong to another
 /// table. The first pass reports the names that no table has.
-fn apply_tags_and_types(
+fn apply_roles(
     columns: &mut [CsvColumn],
     names: &[String],
     options: &CsvOptions,
 ) -> Result<(), CsvError> {
-    for name in options.tags.iter().flatten() {
-        let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
+    let mut assigned: HashMap<usize, ColumnRole> = HashMap::new();
+    for (option, name, role) in options.assigned_roles() {
+        let Some(index) = find_column(names, name) else {
             continue;
         };
-        if column.role == ColumnRole::Time {
+        if columns[index].role == ColumnRole::Time {
             return Err(CsvError::invalid_option(
-                "tags",
+                option,
                 name,
                 "that column is the time",
             ));
         }
-        if column.role == ColumnRole::Skipped {
+        if assigned
+            .insert(index, role)
+            .is_some_and(|other| other != role)
+        {
+            return Err(CsvError::invalid_option(
+                option,
+                name,
+                "the column is given two roles",
+            ));
+        }
+        if role == ColumnRole::Measurement {
+            // A point has only one measurement, so the one that the file declares becomes a field.
+            for column in columns.iter_mut().filter(|column| column.role == role) {
+                column.role = ColumnRole::Field;
+            }
+        }
+        let column = &mut columns[index];
+        if column.role == ColumnRole::Skipped || role == ColumnRole::Skipped {
             column.note = None;
         }
-        // Name the tag as the option spells it, so that its key is the same for all files.
-        (column.name, column.role) = (name.trim().to_string(), ColumnRole::Tag);
+        if role == ColumnRole::Tag {
+            // Name the tag as the option spells it, so that its key is the same for all files.
+            column.name = name.trim().to_string();
+        }
+        column.role = role;
     }
+    Ok(())
+}
+
+/// Applies the `types` option. Like [`apply_roles`], it ignores names that this table lacks.
+fn apply_types(
+    columns: &mut [CsvColumn],
+    names: &[String],
+    options: &CsvOptions,
+) -> Result<(), CsvError> {
     for (name, field_type) in &options.types {
         let Some(column) = find_column(names, name).map(|index| &mut columns[index]) else {
             continue;

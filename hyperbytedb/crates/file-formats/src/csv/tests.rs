@@ -2,6 +2,7 @@
 
 mod dialects;
 mod overwrites;
+mod preview;
 mod round_trip;
 mod tables;
 mod times;

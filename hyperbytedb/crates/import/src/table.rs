@@ -1,0 +1,79 @@
+//! The `table` member of a dry run's response: the columns and first rows of a CSV file.
+
+use std::collections::BTreeMap;
+
+use file_formats::csv::{ColumnRole, SuggestedOptions, TablePreview};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// A [`TablePreview`] with the names that the HTTP API uses.
+#[derive(Debug, Serialize)]
+pub struct TableResponse {
+    delimiter: char,
+    has_header: bool,
+    has_other_tables: bool,
+    measurement: String,
+    timezone: String,
+    columns: Vec<ColumnResponse>,
+    rows: Vec<Vec<String>>,
+    /// Values for options that the request did not set.
+    suggested: BTreeMap<&'static str, Value>,
+}
+
+#[derive(Debug, Serialize)]
+struct ColumnResponse {
+    name: String,
+    role: &'static str,
+    #[serde(rename = "type")]
+    field_type: Option<String>,
+}
+
+impl From<TablePreview> for TableResponse {
+    fn from(table: TablePreview) -> Self {
+        let columns = table.columns.into_iter().map(|column| ColumnResponse {
+            name: column.name,
+            role: role_name(column.role),
+            field_type: column.field_type.map(|field_type| field_type.to_string()),
+        });
+        Self {
+            delimiter: char::from(table.delimiter),
+            has_header: table.has_header,
+            has_other_tables: table.has_other_tables,
+            measurement: table.measurement,
+            timezone: table.time_zone,
+            columns: columns.collect(),
+            rows: table.rows,
+            suggested: suggested_parameters(&table.suggested),
+        }
+    }
+}
+
+fn role_name(role: ColumnRole) -> &'static str {
+    match role {
+        ColumnRole::Skipped => "ignored",
+        ColumnRole::Measurement => "measurement",
+        ColumnRole::Tag => "tag",
+        ColumnRole::TagSet => "tag_set",
+        ColumnRole::Time => "time",
+        ColumnRole::Field => "field",
+        ColumnRole::FieldName => "field_name",
+        ColumnRole::FieldValue => "field_value",
+    }
+}
+
+fn suggested_parameters(suggested: &SuggestedOptions) -> BTreeMap<&'static str, Value> {
+    let mut parameters = BTreeMap::new();
+    if !suggested.time.is_empty() {
+        parameters.insert("time", json!(suggested.time));
+    }
+    if let Some(tags) = &suggested.tags {
+        parameters.insert("tags", json!(tags));
+    }
+    if !suggested.columns.is_empty() {
+        parameters.insert("columns", json!(suggested.columns));
+    }
+    if suggested.skip_rows > 0 {
+        parameters.insert("skip_rows", json!(suggested.skip_rows));
+    }
+    parameters
+}
