@@ -19,16 +19,21 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(output.status.success(), "{output_text}");
 }
 
+/// The node starts backfills at once, so that the browser does not have to wait for them.
+fn browser_sandbox() -> Sandbox {
+    Sandbox::new().with("continuous_queries", "run_interval", "\"200ms\"")
+}
+
 #[test]
 fn console_works_in_browser() {
-    let sandbox = Sandbox::new();
+    let sandbox = browser_sandbox();
     let node = sandbox.start();
     run("node", &["tests/browser.mjs", node.url()]);
 }
 
 #[test]
 fn console_login_works() {
-    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let sandbox = browser_sandbox().with("auth", "enabled", "true");
     let node = sandbox.start();
     node.client()
         .run("CREATE USER admin WITH PASSWORD 'secret' WITH ALL PRIVILEGES");

@@ -1,0 +1,110 @@
+// The Continuous queries page: outcomes of real backfills, and what each user is offered.
+import { doesNotMatch, equal, match } from 'node:assert/strict'
+import { assertAccessible } from '../accessibility.mjs'
+import { go } from '../browser.mjs'
+import { withConsole } from '../session.mjs'
+
+const DB = 'rollup "tests"'
+const QUOTED_DB = '"rollup \\"tests\\""'
+/** 2024-01-15T00:00:00Z, in seconds. */
+const START = 1_705_276_800
+
+const createQuery = (name, target, backfill = '') =>
+  `CREATE CONTINUOUS QUERY ${name} ON ${QUOTED_DB} ${backfill} BEGIN SELECT mean(v) AS v INTO ${target} FROM m GROUP BY time(1h) END`
+
+/** Runs a test with a database that has three old points, and a measurement in which `v` is a string. */
+async function withDatabase(node, test) {
+  await node.query(
+    `CREATE DATABASE ${QUOTED_DB}; CREATE RETENTION POLICY short ON ${QUOTED_DB} DURATION 2d REPLICATION 1`,
+  )
+  try {
+    const lines = [0, 1, 2].map((hour) => `m v=${hour} ${START + 3600 * hour}`)
+    const body = [...lines, `strings v="text" ${START}`].join('\n')
+    await node.send(`/write?${new URLSearchParams({ db: DB, precision: 's' })}`, body)
+    await test()
+  } finally {
+    await node.query(`DROP DATABASE ${QUOTED_DB}`)
+  }
+}
+
+const row = (page, name) => page.getByRole('row').filter({ hasText: `CONTINUOUS QUERY ${name} ON` })
+const button = (scope, name) => scope.getByRole('button', { name, exact: true })
+
+async function backfillOutcome(page, name) {
+  const cell = row(page, name).locator('[data-label="Backfill"]')
+  // An idle node looks for new backfills every `continuous_queries.run_interval`.
+  await cell.filter({ hasNotText: /^(none|waiting|running)/ }).waitFor({ timeout: 60_000 })
+  return cell.innerText()
+}
+
+export const backfills_show_whether_their_points_were_written = (browser, node) =>
+  withDatabase(node, async () => {
+    const targets = { written: 'means', conflict: 'strings', expired: 'short.means' }
+    for (const [name, target] of Object.entries(targets)) await node.query(createQuery(name, target, 'BACKFILL'))
+    await withConsole(browser, node, async (page) => {
+      await go(page, 'continuous')
+      match(await backfillOutcome(page, 'written'), /^finished\s+3 points written/)
+      const reasons = { conflict: /field type conflict/, expired: /too old for the target's retention policy/ }
+      for (const [name, reason] of Object.entries(reasons)) {
+        const outcome = await backfillOutcome(page, name)
+        match(outcome, /^incomplete/)
+        match(outcome, reason)
+        doesNotMatch(outcome, /finished|100 %/)
+      }
+      await assertAccessible(page, 'continuous-backfills')
+    })
+  })
+
+export const the_backfill_form_keeps_its_draft_and_confirmations_name_the_database = (browser, node) =>
+  withDatabase(node, async () => {
+    await node.query(createQuery('rollup', 'means'))
+    await withConsole(browser, node, async (page) => {
+      const [period, dialog] = [page.getByLabel('Period before now'), page.getByRole('dialog')]
+      await go(page, 'continuous')
+      await button(page, 'Backfill rollup').click()
+      await period.fill('1d; DROP')
+      equal(await period.evaluate((input) => input.checkValidity()), false)
+      await period.fill('30d')
+      await go(page, 'running')
+      await period.waitFor({ state: 'detached' })
+      await go(page, 'continuous')
+      equal(await period.inputValue(), '30d')
+      await assertAccessible(page, 'continuous-backfill-form')
+
+      await period.press('Enter')
+      await dialog.getByText(`rollup" ON ${QUOTED_DB} WHERE time >= now() - 30d`).waitFor()
+      await dialog.getByText(DB).waitFor()
+      await button(dialog, 'Start backfill').click()
+      await period.waitFor({ state: 'detached' })
+      await row(page, 'rollup').locator('[data-label="Backfill"]').filter({ hasNotText: /^none/ }).waitFor()
+
+      await button(page, 'Drop rollup').click()
+      await dialog.getByText(DB).waitFor()
+      await button(dialog, 'Drop continuous query').click()
+      await row(page, 'rollup').waitFor({ state: 'detached' })
+    })
+  })
+
+export async function only_writers_are_offered_changes_to_continuous_queries(browser, node) {
+  if (!node.user) return 'needs authentication'
+  const account = { user: 'rollup_user', password: 'rollup-secret' }
+  await withDatabase(node, async () => {
+    await node.query(createQuery('rollup', 'means'))
+    await node.query(`CREATE USER ${account.user} WITH PASSWORD '${account.password}'`)
+    try {
+      for (const [privilege, buttonCount] of Object.entries({ READ: 0, ALL: 2 })) {
+        await node.query(`GRANT ${privilege} ON ${QUOTED_DB} TO ${account.user}`)
+        const test = async (page) => {
+          await go(page, 'continuous')
+          await page.getByText('Only administrators can see whether the scheduled runs succeed').waitFor()
+          equal(await row(page, 'rollup').getByRole('button').count(), buttonCount)
+          equal(await page.getByRole('link', { name: 'New continuous query' }).count(), Math.sign(buttonCount))
+          equal(await page.getByRole('alert').count(), 0)
+        }
+        await withConsole(browser, node, test, { account })
+      }
+    } finally {
+      await node.query(`DROP USER ${account.user}`)
+    }
+  })
+}
