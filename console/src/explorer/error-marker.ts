@@ -9,7 +9,7 @@ import { unquote } from './statement-source'
 
 const POSITIONS: Record<Language, RegExp> = {
   influxql: /.*at line (\d+), char (\d+)/s,
-  sql: /failed at line (\d+), column (\d+)/,
+  sql: /at line (\d+), column (\d+)/,
 }
 
 /** Messages without a position that name the culprit. */
@@ -22,24 +22,18 @@ const NAMES: Record<Language, RegExp[]> = {
   sql: [/`([^`]+)`/, /'([^']+)'/],
 }
 
-/** The index in `text` of a 1-based line and column. InfluxQL counts columns in code points, and SQL in bytes. */
-function textIndex(text: string, line: number, column: number, language: Language): number {
+/** The index in `text` of a 1-based line and column. The node counts columns in code points. */
+function textIndex(text: string, line: number, column: number): number {
   const lines = text.split('\n')
-  let index = lines.slice(0, line - 1).reduce((sum, earlier) => sum + earlier.length + 1, 0)
-  let remaining = column - 1
-  for (const character of lines[line - 1] ?? '') {
-    if (remaining <= 0) break
-    remaining -= language === 'sql' ? new TextEncoder().encode(character).length : 1
-    index += character.length
-  }
-  return index
+  const lineStart = lines.slice(0, line - 1).reduce((sum, earlier) => sum + earlier.length + 1, 0)
+  return lineStart + [...(lines[line - 1] ?? '')].slice(0, column - 1).join('').length
 }
 
 function tokenAtPosition(all: Token[], message: string, range: Range, language: Language): Token | undefined {
   const [, line, column] = POSITIONS[language].exec(message) ?? []
   if (!line) return undefined
   const sent = all.map(({ kind, text }) => (kind === 'variable' ? withRange(text, range, language) : text))
-  let index = textIndex(sent.join(''), Number(line), Number(column), language)
+  let index = textIndex(sent.join(''), Number(line), Number(column))
   // InfluxQL reports a string at the character before its quote.
   const isEarly = (token: Token | undefined): boolean =>
     language === 'influxql' &&

@@ -41,11 +41,12 @@ export async function findSources(database: string, pattern: string, signal: Abo
     policies(database, signal),
   ])
   const defaultPolicy = all.find(({ isDefault }) => isDefault)?.name
-  return found.map(([name, , policy]) => ({
+  const sources = found.map(([name, , policy]) => ({
     database,
     policy: policy === defaultPolicy ? '' : String(policy),
     measurement: String(name),
   }))
+  return sources.sort((a, b) => a.measurement.localeCompare(b.measurement) || a.policy.localeCompare(b.policy))
 }
 
 /** The measurement in each retention policy that has it. */
@@ -72,6 +73,17 @@ async function firstAndLast(from: Source, columns: string, range: Range, signal:
   return results.flatMap(([series]) => series?.values?.map(([time]) => Date.parse(String(time))) ?? [])
 }
 
+/** A range that holds two times, with round ends if they are far apart. */
+function spanAround(first: number, last: number): TimeSpan {
+  const margin = first === last ? SINGLE_POINT_MARGIN_MS : 0
+  const unit = [MINUTE_MS, 1000].find((size) => last - first + 2 * margin >= 60 * size) ?? 1
+  const start = (time: number): number => Math.floor(time / unit) * unit
+  return {
+    from: Math.max(start(first - margin), -TIME_LIMIT_MS),
+    to: Math.min(start(last + margin) + unit, TIME_LIMIT_MS),
+  }
+}
+
 /** A range that holds all points of a measurement, or all values of one field. `undefined` if there are none. */
 export async function dataSpan(
   from: Source,
@@ -79,9 +91,7 @@ export async function dataSpan(
   signal: AbortSignal,
 ): Promise<TimeSpan | undefined> {
   const [first, last] = await firstAndLast(from, field ? identifier(field) : '*', { last: 'all' }, signal)
-  if (first === undefined || last === undefined) return undefined
-  const margin = first === last ? SINGLE_POINT_MARGIN_MS : 0
-  return { from: Math.max(first - margin, -TIME_LIMIT_MS), to: Math.min(last + 1 + margin, TIME_LIMIT_MS) }
+  return first === undefined || last === undefined ? undefined : spanAround(first, last)
 }
 
 async function firstGrouping(from: Source, tagNames: string[], signal: AbortSignal): Promise<string[]> {
@@ -111,7 +121,7 @@ async function firstSelection(from: Source, columns: Columns, signal: AbortSigna
   }
 }
 
-/** The source itself if it has fields, and otherwise the measurement in another retention policy. */
+/** The source itself if it exists, and otherwise the measurement in another retention policy. */
 async function resolve(wanted: Source, signal: AbortSignal): Promise<Source> {
   const found = await findInPolicies(wanted, signal)
   const exact = found.find(({ policy }) => policy === wanted.policy)
@@ -132,6 +142,6 @@ export async function firstQuestion(wanted: Source, base: Question, signal: Abor
   const [first, last] = await firstAndLast(from, identifier(field), timeRange(base), signal)
   if (first !== last) return question
   const span = await dataSpan(from, field, signal)
-  const isOnlyPoint = first !== undefined && span?.from === first - SINGLE_POINT_MARGIN_MS
+  const isOnlyPoint = first !== undefined && span && rangeText(span) === rangeText(spanAround(first, first))
   return span && !isOnlyPoint ? { ...question, range: rangeText(span) } : question
 }
