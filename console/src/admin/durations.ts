@@ -57,6 +57,6 @@ export const describeDuration = (ms: number): string =>
 
 /** The shard duration that the node gives a new policy with a finite duration. */
 export function defaultShardDuration(ms: number): number {
-  if (ms >= 180 * DAY_MS) return 7 * DAY_MS
+  if (ms > 180 * DAY_MS) return 7 * DAY_MS
   return ms >= 2 * DAY_MS ? DAY_MS : HOUR_MS
 }

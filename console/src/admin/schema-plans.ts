@@ -17,8 +17,7 @@ export interface PolicyInput {
   isDefault: boolean
 }
 
-const NEW_DEFAULT =
-  'Writes and queries that name no policy will use this one. Existing points stay in the policy that they are in.'
+const NEW_DEFAULT = 'Writes and queries that name no policy will use this one. No points are moved into it.'
 
 /** The node refuses the same names, but says only "invalid name". */
 function nameProblem(name: string): string | undefined {

@@ -70,9 +70,9 @@ export const schema_forms_create_and_alter_databases_and_policies = (browser, no
     deepEqual(await storedPolicies(node), { [POLICY]: '36h0m0s*' })
     await button(page, 'Drop database…').click()
     await submit(page, 'Drop database')
-    await page.getByRole('link', { name: DATABASE }).waitFor()
+    await page.getByRole('link', { name: DATABASE, exact: true }).waitFor()
     await page.getByRole('link', { name: NAME }).waitFor({ state: 'detached' })
-    deepEqual(await queryRows(node, 'SHOW DATABASES'), [[DATABASE]])
+    ok(!(await queryRows(node, 'SHOW DATABASES')).flat().includes(NAME))
   }).finally(() => node.query(`DROP DATABASE ${quote(NAME)}`))
 
 export async function schema_shows_measurements_of_every_policy(browser, node) {

@@ -175,7 +175,7 @@ export async function admins_may_change_their_own_password_and_role(browser, nod
     await page.reload()
     await button(page, `Privileges of ${ACCOUNT.user}`).click()
     await page.getByRole('checkbox').uncheck()
-    await page.getByRole('combobox').selectOption({ label: 'read' })
+    await page.getByRole('combobox', { name: DATABASE }).selectOption({ label: 'read' })
     await submit(page, 'Change privileges')
     await page.getByText('requires admin privileges').waitFor()
     deepEqual(await queryRows(node, `SHOW GRANTS FOR ${USER}`), [[DATABASE, 'READ']])
