@@ -191,6 +191,22 @@ fn query_status(client: &Client, name: &str) -> Value {
 }
 
 #[test]
+fn last_run_of_new_query_is_before_its_creation() {
+    let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    client.run(
+        "CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM m GROUP BY time(1y) END",
+    );
+    let status = wait::until("it is scheduled", TIMEOUT, || {
+        Some(query_status(client, "q")).filter(|status| status["last_run"].is_string())
+    });
+    let times = ["last_run", "created", "next_run"].map(|member| status[member].as_str());
+    assert!(times[0] < times[1] && times[1] < times[2], "{status}");
+}
+
+#[test]
 fn failing_query_reports_error_and_catches_up() {
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
     let node = sandbox.start();

@@ -86,6 +86,7 @@ fn query_entry(
         (false, 0) => "waiting",
         (false, _) => "failing",
     });
+    entry["created"] = json!(rfc3339(candidate.created));
     entry["last_run"] = json!(candidate.last_run.map(rfc3339));
     entry["next_run"] = json!(rfc3339(candidate.next_due(now, i64::MIN)));
     if let Some(last_run) = &tracked.last_success {

@@ -202,7 +202,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
-        failed.",
+        failed. `last_run` is the time at which the run was due. If it is before `created`, the query has not run yet.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         ..Route::for_admins(
             "/api/v1/continuous_queries",
