@@ -4,6 +4,7 @@ import { identifier } from '../src/influxql/quote'
 import type { Runs } from '../src/server/continuous'
 import {
   backfillStatus,
+  definition,
   lastRunStatus,
   nextRunStatus,
   stateStatus,
@@ -47,6 +48,27 @@ test('a failing continuous query does not show the figures of its last success',
     const runs = { ...SCHEDULED, state, failures: 3, last_error: 'retention policy not found' }
     equal(allText(stateStatus(runs, NOW)), 'failing\nretention policy not found')
     equal(allText(lastRunStatus(runs, NOW)), 'failed\n3 times in a row')
+  }
+})
+
+test('a run whose points were rejected does not look successful', () => {
+  const runs = { ...SCHEDULED, last_error: 'partial write: field type conflict' }
+  equal(allText(stateStatus(runs, NOW)), 'failing\npartial write: field type conflict')
+  equal(allText(lastRunStatus(runs, NOW)), 'incomplete')
+})
+
+test('a new continuous query has no last run', () => {
+  equal(lastRunStatus({ ...SCHEDULED, created: '2026-01-01T11:59:00.123456789Z' }, NOW).text, 'not yet')
+  equal(lastRunStatus({ ...SCHEDULED, created: '2026-01-01T10:59:00Z' }, NOW).text, '60 min ago')
+})
+
+test('the definition of a continuous query leaves out only its name and database', () => {
+  const select = 'SELECT max(v) INTO d.rp.o FROM d.rp.m GROUP BY time(1h)'
+  for (const name of ['q', identifier('" ON d BEGIN \\')]) {
+    const shown = (rest: string): string =>
+      definition({ database: 'd', name, text: `CREATE CONTINUOUS QUERY ${name} ON ${name} ${rest}` })
+    equal(shown(`BEGIN ${select} END`), select)
+    equal(shown(`RESAMPLE FOR 2h BEGIN ${select} END`), `RESAMPLE FOR 2h BEGIN ${select} END`)
   }
 })
 

@@ -110,6 +110,14 @@ test('problems of this node and of the Raft leader spoil the verdict', () => {
   equal(tone({ nodes: [node(1)], peers: [], dataCheck: done() }), 'doubtful')
 })
 
+test('a leader without a majority is reported', () => {
+  const text = (...states: string[]): string =>
+    verdict({ ...HEALTHY, nodes: states.map((state, index) => node(index + 1, state)) }).text
+  match(text('active', 'disconnected', 'disconnected'), /need a majority/)
+  match(text('active', 'disconnected'), /need a majority/)
+  equal(text('active', 'active', 'disconnected'), 'db3 is disconnected.')
+})
+
 test('nodes that have never sent a heartbeat are told apart by their addresses', () => {
   const nodes = [node(1), { ...node(2, 'joining'), node_id: 0 }, { ...node(3, 'joining'), node_id: 0 }]
   const peers = [peer(2), peer(3, 60)].map((entry) => ({ ...entry, node_id: 0 }))

@@ -1,7 +1,6 @@
 import type { JSX } from 'preact'
 import { useCurrent } from '../current'
 import { count } from '../format'
-import { Equality } from '../parts/equality'
 import { type Column, Loading, Rows } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
@@ -24,8 +23,8 @@ export function Cluster(): JSX.Element {
   const load = async (signal: AbortSignal): Promise<{ members?: Membership }> => ({ members: await membership(signal) })
   const { value, error, isLoading, again } = useCurrent('membership', load, MEMBERSHIP_REFRESH_MS)
   const members = value?.members
-  // The comparison is loaded separately, because a frozen peer holds it up for minutes. Any change of a node's state
-  // makes its last result obsolete.
+  // The comparison is loaded separately, because a busy or frozen peer holds it up. Any change of a node's state makes
+  // its last result obsolete.
   const states = JSON.stringify(members?.nodes.map(({ addr, state }) => [addr, state]) ?? [])
   const check = useCurrent(states, async (signal) => members && checkData(signal), COMPARISON_REFRESH_MS)
   const state: ClusterState | undefined = members && { ...members, dataCheck: check.value ?? { state: 'pending' } }
@@ -45,12 +44,21 @@ export function Cluster(): JSX.Element {
       {value && !state && <p class="empty">This node is not part of a cluster.</p>}
       {state && (
         <>
-          <Equality {...verdict(state)} />
+          <Summary state={state} />
           <Nodes state={state} />
           {state.dataCheck.state === 'done' && <Differences comparisons={state.dataCheck.comparisons} />}
         </>
       )}
     </Page>
+  )
+}
+
+function Summary({ state }: { state: ClusterState }): JSX.Element {
+  const { tone, text } = verdict(state)
+  return (
+    <p class={`verdict ${tone}`} role="status">
+      {text}
+    </p>
   )
 }
 

@@ -14,6 +14,7 @@ import { useAccess } from '../server/access'
 import { type ContinuousQuery, continuousQueries, queryKey } from '../server/continuous'
 import {
   backfillStatus,
+  definition,
   isBackfilling,
   lastRunStatus,
   nextRunStatus,
@@ -46,11 +47,11 @@ const DEFINITION_COLUMNS: Column<ContinuousQuery>[] = [
   {
     name: 'Name',
     kind: 'long',
-    cell: ({ name, text }) => (
+    cell: (query) => (
       <>
-        {name}
+        {query.name}
         <small>
-          <code>{text}</code>
+          <code>{definition(query)}</code>
         </small>
       </>
     ),

@@ -64,9 +64,6 @@ export interface Cluster extends Membership {
   dataCheck: DataCheck
 }
 
-/** How long `cluster` waits for the comparison. */
-const COMPARISON_LIMIT_MS = 4000
-
 /** Returns `undefined` if the node is not part of a cluster. */
 export async function membership(signal?: AbortSignal): Promise<Membership | undefined> {
   const get = <T>(path: string) => json<T>(`cluster/${path}`, { signal })
@@ -91,19 +88,13 @@ export async function membership(signal?: AbortSignal): Promise<Membership | und
   }
 }
 
-/** This can take minutes: a peer may have to read all its files, and the node waits as long for a frozen peer. */
+/** This can take minutes: a peer may have to read all its files. */
 export async function checkData(signal: AbortSignal): Promise<DataCheck> {
   const started = Date.now()
   try {
     const { peers } = await json<{ peers: Comparison[] }>('cluster/replicas', { signal })
     return { state: 'done', comparisons: peers, started }
   } catch (error) {
-    return signal.aborted ? { state: 'pending' } : { state: 'failed', error: (error as Error).message }
+    return { state: 'failed', error: (error as Error).message }
   }
-}
-
-/** The membership, with the comparison if that is quick. Returns `undefined` if the node is not part of a cluster. */
-export async function cluster(signal?: AbortSignal): Promise<Cluster | undefined> {
-  const members = await membership(signal)
-  return members && { ...members, dataCheck: await checkData(AbortSignal.timeout(COMPARISON_LIMIT_MS)) }
 }

@@ -14,7 +14,7 @@ export function stateStatus(runs: Runs | undefined, now: number): Status {
   if (state === 'idle') return { text: 'never runs', tone: 'doubtful', details: [error] }
   const skipNote = skipped && `Missed runs were skipped from ${timeRange(skipped.from, skipped.to)}.`
   // A query that is being retried is reported as running.
-  if (failures) return { text: 'failing', tone: 'bad', details: [error, skipNote] }
+  if (failures || error) return { text: 'failing', tone: 'bad', details: [error, skipNote] }
   if (state === 'waiting' && nextRun && now - Date.parse(nextRun) > OVERDUE_MS) {
     return { text: 'overdue', tone: 'doubtful', details: [skipNote] }
   }
@@ -23,10 +23,18 @@ export function stateStatus(runs: Runs | undefined, now: number): Status {
 
 export function lastRunStatus(runs: Runs | undefined, now: number): Status {
   if (!runs) return UNKNOWN
-  const { last_run: time, points_written: points, duration_seconds: seconds, failures } = runs
+  const {
+    created,
+    last_run: time,
+    last_error: error,
+    points_written: points,
+    duration_seconds: seconds,
+    failures,
+  } = runs
   // The time and the figures may belong to an earlier run that succeeded.
   if (failures) return { text: 'failed', tone: 'bad', details: [failures > 1 && `${count(failures)} times in a row`] }
-  if (!time) return { text: 'never', tone: 'faint' }
+  if (error) return { text: 'incomplete', tone: 'bad' }
+  if (!time || (created && Date.parse(time) < Date.parse(created))) return { text: 'not yet', tone: 'faint' }
   const result =
     points !== undefined && seconds !== undefined && `${counted(points, 'point')} in ${duration(seconds * 1000)}`
   return { text: distance(Date.parse(time), now), details: [result] }
@@ -67,6 +75,13 @@ export function backfillStatus(backfill: Backfill | undefined): Status {
         details: [error, points > 0 && written],
       }
   }
+}
+
+/** The text of a query without its name and database, which have their own columns. */
+export function definition({ text }: ContinuousQuery): string {
+  const name = String.raw`(?:"(?:[^"\\]|\\.)*"|\w+)`
+  const body = text.replace(new RegExp(`^CREATE CONTINUOUS QUERY ${name} ON ${name} `), '')
+  return body.replace(/^BEGIN (.*) END$/s, '$1')
 }
 
 /** The database that a query writes to. The node stores the target with its database and retention policy. */

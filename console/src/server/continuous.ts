@@ -15,12 +15,14 @@ export interface Backfill {
 /** An entry of `/api/v1/continuous_queries`. A query that never runs has only a state and an error. */
 export interface Runs {
   state: 'running' | 'waiting' | 'failing' | 'idle'
+  created?: string
+  /** When the last run was due. Before the first run, this is a time before `created`. */
   last_run?: string | null
   next_run?: string
   /** Of the last successful run on this node, like `duration_seconds`. */
   points_written?: number
   duration_seconds?: number
-  /** The number of failures since the last successful run. */
+  /** The number of failures since the last completed run. A run whose points were rejected only sets `last_error`. */
   failures?: number
   last_error?: string | null
   /** Missed intervals that were too old to be computed automatically. */

@@ -59,7 +59,7 @@ function dataStatus(node: NodeReport, { dataCheck }: Cluster): Status {
   const { comparison } = node
   if (comparison?.state === 'differs') return { text: 'differs', tone: 'bad' }
   // The comparison may be older than the loss of contact.
-  if (!isInContact(node)) return { ...UNKNOWN, details: [comparison?.error] }
+  if (!isInContact(node)) return { ...UNKNOWN, details: [comparison?.error !== node.peer?.error && comparison?.error] }
   if (dataCheck.state === 'pending') return { text: 'comparing…', tone: 'faint' }
   if (!comparison) return UNKNOWN
   if (comparison.busy_hours > 0) return { text: 'no differences', details: ['unflushed hours are not compared'] }

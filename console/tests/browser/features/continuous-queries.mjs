@@ -27,7 +27,7 @@ async function withDatabase(node, test) {
   }
 }
 
-const row = (page, name) => page.getByRole('row').filter({ hasText: `CONTINUOUS QUERY ${name} ON` })
+const row = (page, name) => page.getByRole('row', { name: new RegExp(`^${name} SELECT`) })
 const button = (scope, name) => scope.getByRole('button', { name, exact: true })
 
 async function backfillOutcome(page, name) {
@@ -52,6 +52,20 @@ export const backfills_show_whether_their_points_were_written = (browser, node) 
         doesNotMatch(outcome, /finished|100 %/)
       }
       await assertAccessible(page, 'continuous-backfills')
+    })
+  })
+
+export const a_run_whose_points_are_rejected_shows_as_failing = (browser, node) =>
+  withDatabase(node, async () => {
+    await node.query(createQuery('rollup', 'strings'))
+    // A real run would have to fall into the right moment. This is how the node reports one.
+    const runs = { database: DB, name: 'rollup', state: 'waiting', failures: 0, last_error: 'partial write' }
+    await withConsole(browser, node, async (page) => {
+      await page.route('**/api/v1/continuous_queries', (route) =>
+        route.fulfill({ json: { continuous_queries: [runs] } }),
+      )
+      await go(page, 'continuous')
+      match(await row(page, 'rollup').locator('[data-label="State"]').innerText(), /^failing\s+partial write/)
     })
   })
 
