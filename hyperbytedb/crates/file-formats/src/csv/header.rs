@@ -101,16 +101,9 @@ impl CsvLayout {
         let (sample, (length, _)) = shapes.max_by_key(|(sample, (length, rows))| {
             (*length > 1, *rows, sample.delimiter != b',', *length)
         })?;
-        // Spreadsheets pad a title with empty cells.
-        let mut rows = sample
-            .rows
-            .iter()
-            .filter(|row| !row.cell(0).starts_with("# "));
-        let first = rows
-            .find(|row| row.len() + 1 >= length && row.width() * 2 > length)
-            .or(sample.rows.first())?;
-        let is_number = |cell: &str| cell.is_empty() || NumberShape::detect(cell).is_some();
-        let is_data = first.cells().any(is_time) || first.cells().all(is_number);
+        let first = sample.first_table_row(length)?;
+        let is_data = first.cells().any(is_time)
+            || first.cells().all(|cell| cell.is_empty() || is_number(cell));
         let layout = Self {
             delimiter: sample.delimiter,
             skipped_lines: layout.skipped_lines + first.line - 1,
@@ -183,6 +176,22 @@ impl RowSample {
         counts.into_iter().max_by_key(|(_, rows)| *rows)
     }
 
+    /// The likely header of a table with `length` columns, or its first row of data if it has no header.
+    fn first_table_row(&self, length: usize) -> Option<&Record> {
+        // Spreadsheets pad a title with empty cells.
+        let mut rows = self.rows.iter().filter(|row| {
+            !row.cell(0).starts_with("# ") && row.len() + 1 >= length && row.width() * 2 > length
+        });
+        let has_values = |row: &Record| row.cells().any(|cell| is_number(cell) || is_time(cell));
+        // A header names more columns than a row of group titles above it, and no fewer than the units below it.
+        let header = rows
+            .clone()
+            .take(MAX_UNIT_ROWS + 1)
+            .take_while(|row| !has_values(row))
+            .min_by_key(|row| Reverse(row.cells().filter(|cell| !cell.is_empty()).count()));
+        header.or(rows.next()).or(self.rows.first())
+    }
+
     /// Returns true if rows above the header look like data, that is, they contain a time and a number. A single such
     /// row may be metadata, so it only counts if it starts with a time and has as many cells as the header.
     fn has_data_above(&self, header: &Record) -> bool {
@@ -228,6 +237,10 @@ impl RowSample {
 pub(super) fn resembles_time(text: &str) -> bool {
     text.starts_with(|ch: char| ch.is_ascii_digit() || ch == '-')
         || text.bytes().filter(u8::is_ascii_digit).count() >= 4
+}
+
+fn is_number(cell: &str) -> bool {
+    NumberShape::detect(cell).is_some()
 }
 
 /// The position of the time column if the row is a header.

@@ -176,7 +176,15 @@ fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
         .iter()
         .position(|column| column.role == ColumnRole::Time)
         .or_else(|| {
-            fields().find(|index| is_time_name(&columns[*index].name) && is_timestamp(index))
+            let named =
+                fields().filter(|index| is_time_name(&columns[*index].name) && is_timestamp(index));
+            // Of a date and a timestamp, take the finer one.
+            named.max_by_key(|index| {
+                (
+                    count_distinct(rows, &[*index]),
+                    columns[*index].name == "time",
+                )
+            })
         })
         .or_else(|| fields().find(|index| is_mostly(rows, *index, is_date)))
         .or_else(|| fields().find(is_timestamp));

@@ -232,6 +232,8 @@ fn assign_unique_names(columns: &mut [CsvColumn]) -> Vec<String> {
         if column.name.is_empty() && column.role == ColumnRole::Field {
             column.name = positional_name(index);
             column.note = Some(UNNAMED_COLUMN_NOTE.to_string());
+        } else if column.name.is_empty() && column.role == ColumnRole::Skipped {
+            column.name = positional_name(index);
         }
     }
     let mut order: Vec<usize> = (0..columns.len()).collect();

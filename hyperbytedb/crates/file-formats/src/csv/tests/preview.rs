@@ -41,12 +41,26 @@ fn suggested_options_import_common_files() {
             "2026-01-31 12:00,Oslo,1.5\n",
             "m,column_2=Oslo column_3=1.5",
         ),
+        (
+            "Site,,Values\nwhen,city,v\n2026-01-31 12:00,Oslo,1.5\n",
+            "m,city=Oslo v=1.5",
+        ),
+        (
+            "date,time,v\n2026-01-31,1769860800,1.5\n",
+            "m date=\"2026-01-31\",v=1.5",
+        ),
         ("31.01.2026 12:00;1,5\n", "m column_2=1.5"),
         ("time,state\n2026-01-31 12:00,on\n", "m state=\"on\""),
     ] {
         let lines = import_lines(text, &with_suggestions(text));
         assert_eq!(lines, format!("{expected} {NOON}\n"), "{text}");
     }
+}
+
+#[test]
+fn row_of_units_is_not_taken_for_the_header() {
+    let text = "when,v\nUTC,kW\n2026-01-30,1\n2026-01-31,2\n";
+    assert_eq!(with_suggestions(text).time, ["when"]);
 }
 
 #[test]
@@ -86,6 +100,12 @@ fn annotations_give_roles_types_and_time_zone() {
     assert_eq!(table.measurement, "heat");
     assert_eq!(table.time_zone, "-05:00");
     assert_eq!(table.suggested, SuggestedOptions::default());
+}
+
+#[test]
+fn unnamed_flux_column_is_named_after_its_position() {
+    let text = ",result,table,_time,v\n,r,0,2026-01-31T12:00:00Z,1\n";
+    assert_eq!(preview(text, &options("")).columns[0].name, "column_1");
 }
 
 #[test]
