@@ -66,7 +66,10 @@ function optionPart(option: string, word: string | undefined): AdvicePart | unde
   return { text: label, isControl: true }
 }
 
-export function parseAdvice(message: string): AdvicePart[] {
+export function parseAdvice(original: string): AdvicePart[] {
+  const message = original
+    .replace(/add (it|that column) to --time\b/, 'make $1 part of the time')
+    .replace('add it to --tags', 'give it --tags')
   const parts: AdvicePart[] = []
   let end = 0
   for (const { 0: token, 1: option, 2: word, index } of message.matchAll(TOKEN)) {

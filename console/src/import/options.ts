@@ -4,6 +4,8 @@ export interface ImportOption {
   name: string
   label: string
   placeholder?: string
+  /** Shown below a text input. */
+  examples?: string
   /** Values and their labels. The empty value is the default. */
   choices?: Record<string, string>
 }
@@ -24,20 +26,20 @@ export const PRECISION: ImportOption = {
 export const ADVANCED_LINE_OPTIONS: ImportOption[] = [FORMAT, ENCODING]
 
 export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
-  { name: 'delimiter', label: 'Delimiter', placeholder: 'Detect' },
+  { name: 'delimiter', label: 'Delimiter', placeholder: 'Detect', examples: '; or tab' },
   { name: 'decimal', label: 'Decimal separator', choices: { '': 'Detect', '.': 'Point (1.5)', ',': 'Comma (1,5)' } },
-  { name: 'missing', label: 'Null values', placeholder: 'For example n/a,-' },
+  { name: 'missing', label: 'Null values', examples: 'n/a,-' },
   { name: 'accounting', label: 'Accounting format', choices: { '': 'No', true: '(3.5) and 3.5- are negative' } },
-  { name: 'time_format', label: 'Time format', placeholder: 'Detect, or dmy, ms, %Y-%m' },
+  { name: 'time_format', label: 'Time format', placeholder: 'Detect', examples: 'dmy, ms or %Y-%m' },
   { ...PRECISION, choices: { '': 'Detect', ns: 'Nanoseconds', ...UNITS } },
   {
     name: 'ambiguous_time',
-    label: 'Repeated hour (daylight saving)',
+    label: 'Repeated hour (DST)',
     choices: { '': 'Detect', earlier: 'Earlier', later: 'Later' },
   },
   { name: 'period_start', label: 'Times are periods', choices: { '': 'No', true: 'Yes, store their start' } },
   { name: 'skip_rows', label: 'Lines to skip', placeholder: '0' },
-  { name: 'columns', label: 'Column names', placeholder: 'If there is no header' },
+  { name: 'columns', label: 'Column names', placeholder: 'From the header', examples: 'time,city,value' },
   ENCODING,
   FORMAT,
 ]

@@ -1,4 +1,5 @@
 import type { JSX } from 'preact'
+import { useEffect, useRef } from 'preact/hooks'
 import { useDraft } from '../drafts'
 import { measurementName } from '../import/point'
 import type { Preview } from '../import/preview'
@@ -68,6 +69,10 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
   const [settings, setSettings] = useDraft('write.settings', NO_SETTINGS)
   const [attempt, setAttempt] = useDraft<Attempt | undefined>('write.attempt', undefined)
   const isWriting = attempt !== undefined && !attempt.report && !attempt.error
+  const outcome = useRef<HTMLDivElement>(null)
+  useEffect(() => {
+    if (attempt) outcome.current?.scrollIntoView({ block: 'nearest' })
+  }, [attempt])
   // An outcome is only shown beside what it was written from. A running write stays visible until it ends.
   const forgetOutcome = (): void => setAttempt(isWriting ? attempt : undefined)
   const changeSource = (next: Source | undefined): void => {
@@ -114,7 +119,9 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
         />
       )}
       {!source && !destination && <p class="note below">After the preview, you name the new database.</p>}
-      {attempt && <ImportOutcome attempt={attempt} isOfEarlierSource={attempt.sourceId !== source?.id} />}
+      <div ref={outcome}>
+        {attempt && <ImportOutcome attempt={attempt} isOfEarlierSource={attempt.sourceId !== source?.id} />}
+      </div>
     </>
   )
 }

@@ -23,7 +23,7 @@ interface ControlProps extends Props {
 }
 
 function OptionControl({ option, list, settings, onChange }: ControlProps): JSX.Element {
-  const { name, label, placeholder, choices } = option
+  const { name, label, placeholder, examples, choices } = option
   const value = settings.options[name] ?? ''
   // The options of the other format are hidden, so they must not stay in effect.
   const set = (text: string): void => onChange(withOption(name === 'csv' ? NO_SETTINGS : settings, name, text))
@@ -39,6 +39,7 @@ function OptionControl({ option, list, settings, onChange }: ControlProps): JSX.
           autocapitalize="off"
           onInput={(event) => set(event.currentTarget.value)}
         />
+        {examples && <small>Example: {examples}</small>}
       </label>
     )
   return (

@@ -35,7 +35,7 @@ export function ImportPreview({ source, database, footer, ...props }: Props): JS
   const { settings } = props
   const key = JSON.stringify([source.id, database, settings.options, [...settings.roles], [...settings.types]])
   const loaded = useLoaded(key, async (signal) => {
-    await typingRests()
+    if (document.activeElement?.matches('input:not([type=file]), textarea')) await typingRests()
     return loadPreview(source, settings, database, signal)
   })
   const { value: preview, error, isLoading } = useLast(loaded)

@@ -1,24 +1,15 @@
 // Random files and random choices: the preview shows the choices, and the node stores what the preview shows.
-// TEST_SEED selects other files, and TEST_FILES sets their number.
+// TEST_FILES sets the number of files.
 import { deepEqual } from 'node:assert/strict'
+import { withSeed } from '../../seeded.mjs'
 import { choose, dropFile, previewColumns, withWritePage } from '../importing.mjs'
 import { HOSTILE } from '../node.mjs'
 
 const DB = 'write-model'
-const SEED = Number(process.env.TEST_SEED ?? 1)
 const FILES = Number(process.env.TEST_FILES ?? 4)
 const NAMES = ['v', 'V', 'a,b', 'say "hi"', "it's", 'x=y', 'größe (m)', '__proto__', '--tags', 'a;b', HOSTILE, '']
 const WORDS = ['Oslo', 'New York', 'a,b', 'x"y', 'k=v', '<b>']
 const START_MS = Date.UTC(2020, 0, 31)
-
-function generator(seed) {
-  let state = seed
-  const below = (limit) => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0
-    return Math.floor((state / 2 ** 32) * limit)
-  }
-  return { below, pick: (items) => items[below(items.length)] }
-}
 
 /** For each kind of column: a random value, its detected role, and the types that can hold it. */
 const KINDS = [
@@ -98,20 +89,22 @@ async function storedContent(node, measurement) {
 }
 
 export const the_node_stores_what_the_preview_shows = (browser, node) =>
-  withWritePage(browser, node, DB, async (page, write) => {
-    const random = generator(SEED)
-    for (let number = 0; number < FILES; number++) {
-      const file = randomFile(random)
-      try {
-        await dropFile(page, `file ${number}.csv`, file.text)
-        deepEqual(await previewColumns(page), file.columns.map(describe))
-        await chooseAtRandom(page, random, file.columns)
-        deepEqual(await previewColumns(page), file.columns.map(describe))
-        await write()
-        await page.getByRole('status').getByText(`${file.times.length} points written.`).waitFor()
-        deepEqual(await storedContent(node, `file ${number}`), expectedContent(file))
-      } catch (cause) {
-        throw new Error(`seed ${SEED}, file ${number}:\n${file.text}\n${cause.message}`, { cause })
+  withWritePage(browser, node, DB, (page, write) =>
+    withSeed(async (pick) => {
+      const random = { pick, below: (limit) => pick([...Array(limit).keys()]) }
+      for (let number = 0; number < FILES; number++) {
+        const file = randomFile(random)
+        try {
+          await dropFile(page, `file ${number}.csv`, file.text)
+          deepEqual(await previewColumns(page), file.columns.map(describe))
+          await chooseAtRandom(page, random, file.columns)
+          deepEqual(await previewColumns(page), file.columns.map(describe))
+          await write()
+          await page.getByRole('status').getByText(`${file.times.length} points written.`).waitFor()
+          deepEqual(await storedContent(node, `file ${number}`), expectedContent(file))
+        } catch (cause) {
+          throw new Error(`file ${number}:\n${file.text}\n${cause.message}`, { cause })
+        }
       }
-    }
-  })
+    }),
+  )
