@@ -4,32 +4,32 @@ import { describeDuration, durationLiteral, parseDuration, sumDuration } from '.
 import { addSample, averageRates, type CounterSample, formatRate } from '../src/admin/rates'
 import { planDatabase, planPolicyChange } from '../src/admin/schema-plans'
 import { planPassword, planPrivileges, planUser, planUserDrop, type User } from '../src/admin/user-plans'
-import { withSeed } from './seeded.mjs'
+import { randomSource } from './random.mjs'
 
 const HOUR = 3_600_000
 const DAY = 24 * HOUR
 
-test('a rate covers only one process, whenever the node restarts', () =>
-  withSeed((pick) => {
-    let samples: CounterSample[] = []
-    let [seconds, uptime, rate] = [0, 1000, 5]
-    for (let step = 0; step < 5000; step++) {
-      const gap = pick([2, 2, 2, 2, 2.3, 7, 45, 300])
-      // A restart is invisible only if the process was a few seconds old and its counters have caught up.
-      const isRestarted = uptime > 5 && pick([true, false, false, false, false, false])
-      seconds += gap
-      uptime = isRestarted ? gap * pick([0.1, 0.5, 1]) : uptime + gap
-      if (isRestarted) rate = pick([0, 0.01, 5, 1e6])
-      const sample = { seconds, uptimeSeconds: Math.floor(uptime), points: rate * uptime, queries: 2 * rate * uptime }
-      samples = addSample(samples, sample)
-      const rates = averageRates(samples)
-      equal(rates === undefined, step === 0 || isRestarted || gap > 60)
-      if (!rates) continue
-      ok(Math.abs(rates.pointsPerSecond - rate) <= rate / 1e6, `${rates.pointsPerSecond} instead of ${rate}`)
-      ok(Math.abs(rates.queriesPerSecond - 2 * rate) <= rate / 1e6)
-      ok(rates.windowSeconds <= 60)
-    }
-  }))
+test('a rate covers only one process, whenever the node restarts', () => {
+  const { pick } = randomSource()
+  let samples: CounterSample[] = []
+  let [seconds, uptime, rate] = [0, 1000, 5]
+  for (let step = 0; step < 5000; step++) {
+    const gap = pick([2, 2, 2, 2, 2.3, 7, 45, 300])
+    // A restart is invisible only if the process was a few seconds old and its counters have caught up.
+    const isRestarted = uptime > 5 && pick([true, false, false, false, false, false])
+    seconds += gap
+    uptime = isRestarted ? gap * pick([0.1, 0.5, 1]) : uptime + gap
+    if (isRestarted) rate = pick([0, 0.01, 5, 1e6])
+    const sample = { seconds, uptimeSeconds: Math.floor(uptime), points: rate * uptime, queries: 2 * rate * uptime }
+    samples = addSample(samples, sample)
+    const rates = averageRates(samples)
+    equal(rates === undefined, step === 0 || isRestarted || gap > 60)
+    if (!rates) continue
+    ok(Math.abs(rates.pointsPerSecond - rate) <= rate / 1e6, `${rates.pointsPerSecond} instead of ${rate}`)
+    ok(Math.abs(rates.queriesPerSecond - 2 * rate) <= rate / 1e6)
+    ok(rates.windowSeconds <= 60)
+  }
+})
 
 test('a small rate is not shown as zero', () => {
   deepEqual([0, 1 / 60, 2.345, 12_345.6].map(formatRate), ['0', '0.017', '2.3', '12,346'])

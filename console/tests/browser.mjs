@@ -30,6 +30,7 @@ async function run(url, rows) {
   const total = onEmptyNode.length + onFilledNode.length
   const browser = await openBrowser()
   let failed = 0
+  let skipped = 0
   const runAll = async (tests) => {
     for (const [name, test] of tests) {
       const began = performance.now()
@@ -37,6 +38,11 @@ async function run(url, rows) {
       const took = `${((performance.now() - began) / 1000).toFixed(1)} s`
       const isFailed = outcome instanceof Error
       failed += Number(isFailed)
+      if (outcome === 'needs authentication' && !node.user) {
+        skipped++
+        console.log(`skipped ${name} (${outcome})`)
+        continue
+      }
       console.log(isFailed ? `FAILED ${name} (${took})\n${outcome.stack.trim()}` : `ok ${name} (${outcome ?? took})`)
     }
   }
@@ -45,8 +51,8 @@ async function run(url, rows) {
   await runAll(onFilledNode)
   await remove()
   await browser.close()
-  console.log(`${total - failed} passed, ${failed} failed`)
-  return total > 0 && failed === 0
+  console.log(`${total - failed - skipped} passed, ${failed} failed, ${skipped} skipped`)
+  return total > skipped && failed === 0
 }
 
 const [url, rows = '20000'] = process.argv.slice(2)

@@ -1,8 +1,9 @@
 /** What the explorer asks the node: which measurements exist, what they hold, and when. */
-import { identifier, regex, source } from '../influxql/quote'
+import { identifier, source } from '../influxql/quote'
 import { type Range, rangeText, TIME_LIMIT_MS, withRange } from '../influxql/range'
-import { query, rows } from '../server/query'
-import { type Field, fields, NAMES_MAX, policies, tags, tagValues } from '../server/schema'
+import { type PolicyMeasurements, policiesWith, searchMeasurements } from '../server/policies'
+import { query } from '../server/query'
+import { type Field, fields, NAMES_MAX, tags, tagValues } from '../server/schema'
 import { MINUTE_MS, zone, zoneName } from '../time/zone'
 import { type Question, timeRange } from './question'
 import { freeName, isNumeric, type Selection, withSelection } from './selection'
@@ -33,25 +34,26 @@ const SINGLE_POINT_MARGIN_MS = 30 * MINUTE_MS
 
 export const sourceText = ({ measurement, policy }: Source): string => source(measurement, policy)
 
-/** The measurements of all retention policies whose names match a regular expression, or all if it is empty. */
-export async function findSources(database: string, pattern: string, signal: AbortSignal): Promise<Source[]> {
-  const filter = pattern && ` WITH MEASUREMENT =~ /${pattern}/`
-  const [found, all] = await Promise.all([
-    rows(`SHOW MEASUREMENTS ON ${identifier(database)}.*${filter} LIMIT ${NAMES_MAX}`, {}, signal),
-    policies(database, signal),
-  ])
-  const defaultPolicy = all.find(({ isDefault }) => isDefault)?.name
-  const sources = found.map(([name, , policy]) => ({
-    database,
-    policy: policy === defaultPolicy ? '' : String(policy),
-    measurement: String(name),
-  }))
-  return sources.sort((a, b) => a.measurement.localeCompare(b.measurement) || a.policy.localeCompare(b.policy))
+const toSources = (database: string, found: PolicyMeasurements[]): Source[] =>
+  found
+    .flatMap(({ policy, names }) =>
+      names.map((measurement) => ({ database, policy: policy.isDefault ? '' : policy.name, measurement })),
+    )
+    .sort((a, b) => a.measurement.localeCompare(b.measurement))
+
+/** The measurements whose name contains a text, and whether there may be more of them. */
+export async function searchSources(
+  database: string,
+  text: string,
+  signal: AbortSignal,
+): Promise<{ sources: Source[]; isCut: boolean }> {
+  const found = await searchMeasurements(database, text, signal)
+  return { sources: toSources(database, found), isCut: found.some(({ names }) => names.length >= NAMES_MAX) }
 }
 
 /** The measurement in each retention policy that has it. */
-export const findInPolicies = ({ database, measurement }: Source, signal: AbortSignal): Promise<Source[]> =>
-  findSources(database, `^${regex(measurement)}$`, signal)
+export const findInPolicies = async ({ database, measurement }: Source, signal: AbortSignal): Promise<Source[]> =>
+  toSources(database, await policiesWith(database, measurement, signal))
 
 export async function loadColumns(from: Source, signal: AbortSignal): Promise<Columns> {
   const [allFields, allTags] = await Promise.all([
@@ -123,13 +125,11 @@ async function firstSelection(from: Source, columns: Columns, signal: AbortSigna
 
 /** The source itself if it exists, and otherwise the measurement in another retention policy. */
 async function resolve(wanted: Source, signal: AbortSignal): Promise<Source> {
-  const found = await findInPolicies(wanted, signal)
-  const exact = found.find(({ policy }) => policy === wanted.policy)
-  if (exact) return exact
-  // A link may spell out the name of the default policy.
-  if (wanted.policy && (await loadColumns(wanted, signal)).fields.length) return { ...wanted, policy: '' }
-  if (found[0]) return found[0]
-  throw new Error(`The database “${wanted.database}” has no measurement “${wanted.measurement}”.`)
+  const found = await policiesWith(wanted.database, wanted.measurement, signal)
+  const named = found.filter(({ policy }) => policy.name === wanted.policy)
+  const [source] = toSources(wanted.database, named.length ? named : found)
+  if (!source) throw new Error(`The database “${wanted.database}” has no measurement “${wanted.measurement}”.`)
+  return source
 }
 
 /** The question that a click on a measurement asks. If the range has too few points for a line, it is replaced. */

@@ -2,12 +2,10 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useDraft } from '../drafts'
 import { count } from '../format'
-import { regex } from '../influxql/quote'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
-import { NAMES_MAX } from '../server/schema'
 import { Builder } from './builder'
-import { findSources, type Source } from './lookup'
+import { type Source, searchSources } from './lookup'
 import { activeSelection, readSelection } from './selection'
 import type { QuerySession, SessionState } from './session'
 
@@ -26,10 +24,10 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
   const loaded = useLast(
     useLoaded(JSON.stringify([database, search, changeCount]), async (signal) => {
       if (search) await typingRests()
-      return findSources(database, search && `(?i)${regex(search)}`, signal)
+      return searchSources(database, search, signal)
     }),
   )
-  const found = loaded.value?.filter((source) => source.database === database) ?? []
+  const found = loaded.value?.sources.filter((source) => source.database === database) ?? []
   const selection = readSelection(draft)
   const selected = selection && { database, policy: draft.rp ?? '', measurement: selection.measurement }
   const selectedKey = selected && sourceKey(selected)
@@ -78,11 +76,11 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
           )
         })}
       </ul>
-      {!loaded.isLoading && loaded.value?.length === 0 && (
+      {!loaded.isLoading && loaded.value?.sources.length === 0 && (
         <p class="note">{search ? 'No measurement matches.' : 'This database has no measurements yet.'}</p>
       )}
-      {found.length >= NAMES_MAX && (
-        <p class="note">The first {count(found.length)} are shown. Search to find others.</p>
+      {loaded.value?.isCut && (
+        <p class="note">Only {count(found.length)} measurements are shown. Search to find others.</p>
       )}
     </section>
   )

@@ -45,18 +45,16 @@ export function Cardinality({ parameters }: { parameters: Parameters }) {
   const { value, error, isLoading } = useCurrent(JSON.stringify([db, measurement]), async (signal) =>
     db ? json<Answer>('api/v1/cardinality', { parameters: { db, measurement, top: '50' }, signal }) : undefined,
   )
-  if (databases.value?.length === 0)
+  if (!db && databases.length === 0)
     return (
       <Page title="Cardinality">
         <FirstPoints />
       </Page>
     )
-  const tools = (
-    <DatabaseSelect database={db} all={databases.value ?? []} onChange={(db) => go('cardinality', { db })} />
-  )
+  const tools = <DatabaseSelect database={db} all={databases} onChange={(db) => go('cardinality', { db })} />
   return (
     <Page title="Cardinality" tools={tools}>
-      <Problem error={databases.error ?? error} />
+      <Problem error={error} />
       {isLoading && <Loading />}
       {value && <Total {...value} />}
       {value && (

@@ -6,11 +6,10 @@ import { BackfillForm } from '../parts/backfill-form'
 import { askToChange } from '../parts/change'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
-import { WithReadableDatabase } from '../parts/readable-database'
 import { StatusCell } from '../parts/status'
 import { useDatabase } from '../parts/target'
 import { link } from '../route'
-import { useAccess } from '../server/access'
+import { useAccess, useAnyReadableDatabase } from '../server/access'
 import { type ContinuousQuery, continuousQueries, queryKey } from '../server/continuous'
 import {
   backfillStatus,
@@ -28,9 +27,9 @@ const example = (database: string): string =>
   `CREATE CONTINUOUS QUERY "hourly" ON ${identifier(database)} BEGIN SELECT mean(*) INTO "hourly" FROM "measurement" GROUP BY time(1h), * END`
 
 export function ContinuousQueries(): JSX.Element {
-  const { canRead, canWrite } = useAccess()
+  const { canWrite } = useAccess()
   const { database: latest, databases } = useDatabase(undefined)
-  const db = [latest, ...(databases.value ?? [])].find((name) => name && canRead(name) && canWrite(name))
+  const db = [latest, ...databases].find((name) => name && canWrite(name))
   const create = db && (
     <a class="button" href={link('query', { db, q: example(db) })}>
       New continuous query…
@@ -38,7 +37,7 @@ export function ContinuousQueries(): JSX.Element {
   )
   return (
     <Page title="Continuous queries" tools={create}>
-      <WithReadableDatabase>{(database): JSX.Element => <Queries database={database} />}</WithReadableDatabase>
+      <Queries database={useAnyReadableDatabase()} />
     </Page>
   )
 }

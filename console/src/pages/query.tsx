@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo } from 'preact/hooks'
 import { useDraft } from '../drafts'
 import { errorToken } from '../explorer/error-marker'
 import { LibraryButtons } from '../explorer/library-dialogs'
@@ -55,26 +55,21 @@ function useSession(parameters: Record<string, string>): QuerySession {
 export function Query({ parameters }: { parameters: Record<string, string> }): JSX.Element {
   const session = useSession(parameters)
   const state = useShared(session.state)
-  const { draft, execution, opening, changeCount } = state
+  const { draft, execution, opening } = state
   const { database, databases } = useDatabase(opening?.database ?? draft.db)
-  const knownChanges = useRef(changeCount)
-  useEffect(() => {
-    if (knownChanges.current !== changeCount) databases.again()
-    knownChanges.current = changeCount
-  }, [changeCount, databases.again])
   const props = { session, state, database }
   return (
     <>
       <h1 class="hidden">Query</h1>
-      <Settings {...props} databases={databases.value ?? []} />
+      <Settings {...props} databases={databases} />
       <div class={database ? 'explorer' : 'explorer without-tree'}>
         {database && <SchemaTree {...props} />}
         <div>
           <Statements {...props} />
-          <Problem error={state.error ?? (execution ? undefined : databases.error)} />
+          <Problem error={state.error} />
           {state.notice && <p class="note hint">{state.notice}</p>}
           {execution && <Outcome session={session} execution={execution} refresh={draft.refresh} />}
-          {!execution && !draft.q && databases.value && <Introduction hasDatabase={Boolean(database)} />}
+          {!execution && !draft.q && <Introduction hasDatabase={Boolean(database)} />}
         </div>
       </div>
     </>

@@ -2,8 +2,7 @@ import { useCurrent } from '../current'
 import { askToChange } from '../parts/change'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
-import { WithReadableDatabase } from '../parts/readable-database'
-import { useAccess } from '../server/access'
+import { useAccess, useAnyReadableDatabase } from '../server/access'
 import { rows } from '../server/query'
 
 const OWN = 'SHOW QUERIES'
@@ -33,7 +32,7 @@ async function running(database: string, signal: AbortSignal): Promise<Query[]> 
 export function Running() {
   return (
     <Page title="Running queries">
-      <WithReadableDatabase>{(database) => <Queries database={database} />}</WithReadableDatabase>
+      <Queries database={useAnyReadableDatabase()} />
     </Page>
   )
 }

@@ -24,13 +24,11 @@ interface Parameters {
 }
 
 export function Schema({ parameters }: { parameters: Parameters }): JSX.Element {
-  const { isAdmin, canRead, databases } = useAccess()
-  const readable = databases.filter(({ read }) => read).map(({ name }) => name)
-  const latest = useDatabase(parameters.db).database
-  const database = parameters.db || (readable.includes(latest) ? latest : readable[0])
+  const { isAdmin, canRead } = useAccess()
+  const { database, databases } = useDatabase(parameters.db)
   const tools = (
     <>
-      {database && <DatabaseSelect database={database} all={readable} onChange={(db) => go('schema', { db })} />}
+      {database && <DatabaseSelect database={database} all={databases} onChange={(db) => go('schema', { db })} />}
       {isAdmin && <NewDatabase />}
       {isAdmin && database && <DatabaseTools database={database} />}
     </>

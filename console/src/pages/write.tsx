@@ -9,9 +9,7 @@ import { askToChange } from '../parts/change'
 import { ImportPreview } from '../parts/import'
 import { type Attempt, ImportOutcome } from '../parts/import-report'
 import { SourcePicker } from '../parts/import-source'
-import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
-import { Problem } from '../parts/problem'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import { go, route } from '../route'
 import { useAccess } from '../server/access'
@@ -19,14 +17,13 @@ import { type Destination, importFile, type Source } from '../server/import'
 
 export function Write({ parameters }: { parameters: { db?: string; rp?: string } }): JSX.Element {
   const access = useAccess()
-  const { database: preferred, databases } = useDatabase(parameters.db)
+  const { database: preferred, databases } = useDatabase(parameters.db, 'write')
   const [wantsNewDatabase, setWantsNewDatabase] = useDraft('write.wantsNewDatabase', false)
-  const writable = (databases.value ?? []).filter((name) => name !== '_internal' && access.canWrite(name))
+  const writable = databases.filter((name) => name !== '_internal')
   const db = preferred && preferred !== '_internal' && access.canWrite(preferred) ? preferred : (writable[0] ?? '')
   const rp = (db === parameters.db && parameters.rp) || ''
   const isNew = access.isAdmin && (wantsNewDatabase || !db)
   const onCreated = (name: string): void => {
-    databases.again()
     setWantsNewDatabase(false)
     if (route.value.page === 'write') go('write', { db: name })
   }
@@ -43,12 +40,10 @@ export function Write({ parameters }: { parameters: { db?: string; rp?: string }
       )}
     </>
   )
-  if (!databases.value)
-    return <Page title="Write">{databases.error ? <Problem error={databases.error} /> : <Loading />}</Page>
   return (
     <Page title="Write" tools={tools}>
       {db || isNew ? (
-        <Importer destination={isNew ? undefined : { db, rp }} existing={databases.value} onCreated={onCreated} />
+        <Importer destination={isNew ? undefined : { db, rp }} existing={databases} onCreated={onCreated} />
       ) : (
         <p class="empty">You may not write to any database. An admin can grant you that privilege.</p>
       )}

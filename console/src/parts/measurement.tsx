@@ -156,7 +156,8 @@ interface Props {
 
 /** The tags and fields of a measurement in one retention policy. Its props must not change. */
 export function Measurement({ database: db, name, policy, onDropped }: Props): JSX.Element {
-  const { value: policies, error } = useLoaded('policies', (signal) => policiesWith(db, name, signal))
+  const { value: found, error } = useLoaded('policies', (signal) => policiesWith(db, name, signal))
+  const policies = found?.map((match) => match.policy.name)
   if (error) return <Problem error={error} />
   if (!policies) return <Loading />
   const rp = policies.find((candidate) => !policy || candidate === policy)

@@ -1,26 +1,25 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect } from 'preact/hooks'
 import { useLoaded } from '../loaded'
-import { databases, policies } from '../server/schema'
+import { useAccess } from '../server/access'
+import { loadPolicies } from '../server/policies'
 import { Shared, useShared } from '../shared'
 
 /** The database that was chosen last, on any page. */
 const latest = new Shared('')
 
-/** How often an empty node is asked whether it has a database now, in milliseconds. */
-const EMPTY_MS = 2000
-
-/** The database of a page: the one in its address, or the latest, or the first. */
-export function useDatabase(given: string | undefined) {
+/**
+ * The database of a page: the one in its address, or the latest, or the first. `databases` are those on which the user
+ * has the privilege.
+ */
+export function useDatabase(given: string | undefined, privilege: 'read' | 'write' = 'read') {
   const remembered = useShared(latest)
-  const [isEmpty, setEmpty] = useState(false)
-  const list = useLoaded('databases', databases, isEmpty ? EMPTY_MS : undefined)
-  useEffect(() => setEmpty(list.value?.length === 0), [list.value])
-  const all = list.value ?? []
-  const database = given || (all.includes(remembered) ? remembered : (all.find((name) => name !== '_internal') ?? ''))
+  const databases = useAccess().databases.flatMap((access) => (access[privilege] ? [access.name] : []))
+  const database =
+    given || (databases.includes(remembered) ? remembered : (databases.find((name) => name !== '_internal') ?? ''))
   useEffect(() => {
     if (database) latest.value = database
   }, [database])
-  return { database, databases: list }
+  return { database, databases }
 }
 
 interface DatabaseProps {
@@ -54,7 +53,7 @@ interface PolicyProps {
 
 export function PolicySelect({ database, policy, onChange }: PolicyProps) {
   const { value = [] } = useLoaded(`policies of ${database}`, async (signal) =>
-    database ? policies(database, signal) : [],
+    database ? loadPolicies(database, signal) : [],
   )
   if (!database) return null
   return (

@@ -52,6 +52,15 @@ export function useAccess(): Access {
   }
 }
 
+/**
+ * Unless the user is an admin, `SHOW QUERIES`, `SHOW CONTINUOUS QUERIES` and `SHOW BACKFILLS` require a readable database,
+ * although their results cover other databases too.
+ */
+export function useAnyReadableDatabase(): string {
+  const { isAdmin, databases } = useAccess()
+  return isAdmin ? '' : (databases.find(({ read }) => read)?.name ?? '')
+}
+
 async function loadSession(): Promise<SessionState> {
   try {
     const session = await json<Session>('api/v1/session')

@@ -42,8 +42,9 @@ export const searchMeasurements = (
 ): Promise<PolicyMeasurements[]> =>
   listMeasurements(database, text && `WITH MEASUREMENT =~ /(?i)${regex(text)}/`, signal)
 
-/** The names of the policies that have a measurement. The default policy comes first. */
-export async function policiesWith(database: string, measurement: string, signal: AbortSignal): Promise<string[]> {
-  const matches = await listMeasurements(database, `WITH MEASUREMENT = ${identifier(measurement)}`, signal)
-  return matches.map(({ policy }) => policy.name)
-}
+/** The policies that have a measurement. The default policy comes first. */
+export const policiesWith = (
+  database: string,
+  measurement: string,
+  signal: AbortSignal,
+): Promise<PolicyMeasurements[]> => listMeasurements(database, `WITH MEASUREMENT = ${identifier(measurement)}`, signal)

@@ -8,28 +8,6 @@ const first = (rows: Cell[][]) => rows.map((row) => String(row[0]))
 
 export const databases = async (signal?: AbortSignal) => first(await rows('SHOW DATABASES', {}, signal))
 
-export interface Policy {
-  name: string
-  /** How long it keeps points, in milliseconds; 0 for ever. */
-  keepsMs: number
-  isDefault: boolean
-}
-
-/** A duration as the node writes it: `720h0m0s`. */
-function milliseconds(text: string): number {
-  const [, hours, minutes, seconds] = /^(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?$/.exec(text) ?? []
-  return 1000 * (3600 * Number(hours ?? 0) + 60 * Number(minutes ?? 0) + Number(seconds ?? 0))
-}
-
-export async function policies(database: string, signal?: AbortSignal): Promise<Policy[]> {
-  const found = await rows(`SHOW RETENTION POLICIES ON ${identifier(database)}`, {}, signal)
-  return found.map(([name, duration, , , isDefault]) => ({
-    name: String(name),
-    keepsMs: milliseconds(String(duration)),
-    isDefault: isDefault === true,
-  }))
-}
-
 /** Measurements that have this text in their name. */
 export async function measurements(database: string, part: string, signal?: AbortSignal): Promise<string[]> {
   const filter = part && ` WITH MEASUREMENT =~ /(?i)${regex(part)}/`

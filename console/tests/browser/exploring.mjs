@@ -1,11 +1,12 @@
 // Helpers for tests of the query page.
 import { deepEqual } from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
+import { quote } from './admin.mjs'
 import { go } from './browser.mjs'
 import { withConsole } from './session.mjs'
 
 export const DB = 'explorer "tests"'
-export const QUOTED_DB = JSON.stringify(DB)
+const QUOTED_DB = quote(DB)
 
 const POLL_MS = 25
 const LIMIT_MS = 15_000
@@ -13,7 +14,6 @@ const LIMIT_MS = 15_000
 export const editor = (page) => page.getByLabel('Statements')
 export const setting = (page, name) => page.getByRole('combobox', { name })
 export const tree = (page) => page.getByRole('region', { name: 'Measurements' })
-export const button = (scope, name) => scope.getByRole('button', { name, exact: true })
 
 /** Waits until `read` returns the expected value, and fails with the difference if it never does. */
 export async function eventually(read, expected, message) {

@@ -1,7 +1,8 @@
 // Random clicks in the schema tree, in both languages, compared with a model that computes the results from the points.
 // TEST_SEED selects other points and clicks, and TEST_CLICKS sets their number.
 import { randomSource } from '../../random.mjs'
-import { button, editor, eventually, nanoseconds, setting, tree, withExplorer, write } from '../exploring.mjs'
+import { button } from '../admin.mjs'
+import { editor, eventually, nanoseconds, setting, tree, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
 
 const CLICKS = Number(process.env.TEST_CLICKS ?? 24)

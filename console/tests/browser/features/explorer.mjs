@@ -1,19 +1,9 @@
 // The query page: finding data, time ranges, drafts, error markers, the history and saved queries.
 import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
+import { button } from '../admin.mjs'
 import { go, isAnswered } from '../browser.mjs'
-import {
-  button,
-  DB,
-  editor,
-  eventually,
-  nanoseconds,
-  setting,
-  tableRows,
-  tree,
-  withExplorer,
-  write,
-} from '../exploring.mjs'
+import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 import { signIn } from '../session.mjs'
 
 const OSLO = { timezoneId: 'Europe/Oslo' }

@@ -1,6 +1,6 @@
 // The Users page, and what users with few privileges see.
 import { deepEqual, equal, ok } from 'node:assert/strict'
-import { withSeed } from '../../seeded.mjs'
+import { randomSource } from '../../random.mjs'
 import { assertAccessible } from '../accessibility.mjs'
 import { asUser, button, field, isAllowed, quote, queryRows, submit, typePassword } from '../admin.mjs'
 import { go } from '../browser.mjs'
@@ -122,9 +122,11 @@ export async function random_grants_match_what_the_node_allows(browser, node) {
     })
   await forAll('CREATE')
   await createUser(node)
-  await withSeed((pick) =>
-    node.user ? withConsole(browser, node, (userPage) => run(pick, userPage), { account: ACCOUNT }) : run(pick),
-  ).finally(() => Promise.all([dropUser(node), forAll('DROP')]))
+  const { pick } = randomSource()
+  const test = node.user
+    ? withConsole(browser, node, (userPage) => run(pick, userPage), { account: ACCOUNT })
+    : run(pick)
+  await test.finally(() => Promise.all([dropUser(node), forAll('DROP')]))
 }
 
 export async function readers_see_only_what_they_may_use(browser, node) {

@@ -1,7 +1,7 @@
 // Random files and random choices: the preview shows the choices, and the node stores what the preview shows.
 // TEST_FILES sets the number of files.
 import { deepEqual } from 'node:assert/strict'
-import { withSeed } from '../../seeded.mjs'
+import { randomSource } from '../../random.mjs'
 import { choose, dropFile, previewColumns, withWritePage } from '../importing.mjs'
 import { HOSTILE } from '../node.mjs'
 
@@ -89,22 +89,20 @@ async function storedContent(node, measurement) {
 }
 
 export const the_node_stores_what_the_preview_shows = (browser, node) =>
-  withWritePage(browser, node, DB, (page, write) =>
-    withSeed(async (pick) => {
-      const random = { pick, below: (limit) => pick([...Array(limit).keys()]) }
-      for (let number = 0; number < FILES; number++) {
-        const file = randomFile(random)
-        try {
-          await dropFile(page, `file ${number}.csv`, file.text)
-          deepEqual(await previewColumns(page), file.columns.map(describe))
-          await chooseAtRandom(page, random, file.columns)
-          deepEqual(await previewColumns(page), file.columns.map(describe))
-          await write()
-          await page.getByRole('status').getByText(`${file.times.length} points written.`).waitFor()
-          deepEqual(await storedContent(node, `file ${number}`), expectedContent(file))
-        } catch (cause) {
-          throw new Error(`file ${number}:\n${file.text}\n${cause.message}`, { cause })
-        }
+  withWritePage(browser, node, DB, async (page, write) => {
+    const random = randomSource()
+    for (let number = 0; number < FILES; number++) {
+      const file = randomFile(random)
+      try {
+        await dropFile(page, `file ${number}.csv`, file.text)
+        deepEqual(await previewColumns(page), file.columns.map(describe))
+        await chooseAtRandom(page, random, file.columns)
+        deepEqual(await previewColumns(page), file.columns.map(describe))
+        await write()
+        await page.getByRole('status').getByText(`${file.times.length} points written.`).waitFor()
+        deepEqual(await storedContent(node, `file ${number}`), expectedContent(file))
+      } catch (cause) {
+        throw new Error(`file ${number}:\n${file.text}\n${cause.message}`, { cause })
       }
-    }),
-  )
+    }
+  })

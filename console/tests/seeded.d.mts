@@ -1,1 +1,0 @@
-export function withSeed(test: (pick: <T>(items: readonly T[]) => T) => void | Promise<void>): Promise<void>
