@@ -6,7 +6,7 @@ export function forward(asked, answer, url) {
   const { request } = new URL(url).protocol === 'https:' ? https : http
   const forwarded = request(url, { method: asked.method, headers: asked.headers }, (reply) => {
     answer.writeHead(reply.statusCode, reply.headers)
-    reply.pipe(answer)
+    reply.on('error', () => answer.destroy()).pipe(answer)
   })
   forwarded.on('error', (error) => (answer.headersSent ? answer.destroy() : answer.writeHead(502).end(String(error))))
   answer.on('close', () => forwarded.destroy())
