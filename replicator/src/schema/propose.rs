@@ -14,7 +14,7 @@ use prost::Message;
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
-    ApplyResult, PeerProposeRequest, ProposeRequest, ProposeResponse, WaitAppliedRequest,
+    ApplyResult, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender, WaitAppliedRequest,
 };
 use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
@@ -29,8 +29,6 @@ pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 /// How long a drop waits for the other members to apply it.
 const PEER_APPLY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Only members with a heartbeat within this time are waited for.
-const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 /// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_BITS: u32 = 22;
 
@@ -242,16 +240,27 @@ pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) ->
     }
 }
 
-/// Waits until all members with a recent heartbeat have applied the index. Returns those that did not do so in time.
+/// The addresses of the connected peers that apply the Raft log.
+fn connected_members(node: &Node) -> Vec<String> {
+    let heartbeats = node.directory.heartbeats_within(node.peer_timeout());
+    let members = node.raft.view.borrow().members.clone();
+    // A node that has just formed or joined the cluster accepts writes before a heartbeat reports its cluster id.
+    let is_new_member = |sender: &Sender| {
+        let mut addresses = members.iter().map(|member| &member.cluster_addr);
+        sender.cluster_id.is_empty() && addresses.any(|address| *address == sender.cluster_addr)
+    };
+    heartbeats
+        .into_iter()
+        .filter_map(|heartbeat| heartbeat.introduction.sender)
+        .filter(|sender| node.is_same_cluster(Some(sender)) || is_new_member(sender))
+        .map(|sender| sender.cluster_addr)
+        .collect()
+}
+
+/// Waits until all connected members have applied the index. Returns those that did not do so in time.
 async fn wait_applied_on_peers(node: &Arc<Node>, index: u64) -> Vec<String> {
     let mut tasks = tokio::task::JoinSet::new();
-    let heartbeats = node
-        .directory
-        .heartbeats_within(MAX_HEARTBEAT_AGE)
-        .into_iter();
-    let senders = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
-    for sender in senders.filter(|sender| node.is_same_cluster(Some(sender))) {
-        let address = sender.cluster_addr;
+    for address in connected_members(node) {
         let Some(mut client) = node.directory.client(&address) else {
             continue;
         };

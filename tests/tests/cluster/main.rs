@@ -14,3 +14,4 @@ mod partition;
 mod renames;
 mod replication;
 mod restarts;
+mod schema_changes;

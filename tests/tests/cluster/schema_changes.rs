@@ -1,0 +1,51 @@
+//! A schema change that affects writes waits for every connected node.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use process_tests::{Cluster, wait};
+use serde_json::Value;
+
+/// Longer than two heartbeat intervals.
+const TIMEOUT: Duration = Duration::from_secs(70);
+
+/// Runs a drop while a follower's database is frozen, and checks that the drop waited for that follower.
+fn assert_drop_waits_for_frozen_follower(cluster: &Cluster) {
+    let leader = cluster.leader();
+    let follower = &cluster.nodes[(leader + 1) % 3];
+    cluster.client(leader).run("CREATE DATABASE d");
+    let database = follower.database.as_ref().unwrap();
+    database.signal("STOP");
+    cluster.client(leader).run("DROP DATABASE d");
+    database.signal("CONT");
+    let log = cluster.nodes[leader].sandbox.log();
+    let mut warnings = log.lines().filter(|line| line.contains("not applied"));
+    assert!(
+        warnings.any(|line| line.contains(&follower.address)),
+        "{log}"
+    );
+}
+
+#[test]
+fn drop_right_after_bootstrap_waits_for_all_members() {
+    assert_drop_waits_for_frozen_follower(&Cluster::start(3));
+}
+
+#[test]
+fn drop_waits_for_members_between_rare_heartbeats() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "heartbeat_interval_secs", "30");
+    let cluster = cluster.start_all();
+    let leader = cluster.client(cluster.leader());
+    wait::until("the peers' heartbeats are 6 s old", TIMEOUT, || {
+        let now = UNIX_EPOCH.elapsed().unwrap();
+        let is_old = |node: &Value| {
+            Duration::from_millis(node["last_heartbeat"].as_u64().unwrap()) + Duration::from_secs(6)
+                < now
+        };
+        let response = leader.get("/cluster/nodes").json();
+        let nodes = response["nodes"].as_array()?;
+        let mut peers = nodes.iter().filter(|node| node["self"] != true);
+        peers.all(is_old).then_some(())
+    });
+    assert_drop_waits_for_frozen_follower(&cluster);
+}
