@@ -26,8 +26,11 @@ fn succeeded(reply: &Reply) -> bool {
 
 /// Finds out what a user may do by trying it.
 fn observed_session(client: &Client, user: &str) -> Value {
+    // Writes to the former name of a renamed database succeed too, but that name is not a database.
+    let existing = run_as(client, "root", "SHOW DATABASES").text();
     let databases: Vec<Value> = DATABASES
         .iter()
+        .filter(|name| existing.contains(&format!("[\"{name}\"]")))
         .filter_map(|name| {
             let show = format!("SHOW RETENTION POLICIES ON \"{name}\"");
             let read = succeeded(&run_as(client, user, &show));
