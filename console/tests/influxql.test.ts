@@ -49,6 +49,13 @@ test('a text is split into statements, and passwords are found in it', () => {
   equal(hasPassword(`SELECT v::field / 2 FROM m; SET PASSWORD FOR u = 'x'`), true)
   equal(hasPassword(`CREATE SUBSCRIPTION s ON d.p DESTINATIONS ALL 'http://u:x@host:1'`), true)
   equal(hasPassword(`SELECT * FROM m WHERE url = 'http://host:1'`), false)
+  equal(hasPassword(`SELECT v FROM m WHERE reason = 'wrong password'`), false)
+  for (const text of [
+    `SELECT v FROM m SET PASSWORD FOR u = 'x'`,
+    `ALTER USER u PASSWORD 'x'`,
+    `SELECT 1; PASSWORD 'x'`,
+  ])
+    equal(hasPassword(text), true, text)
   equal(explained('SELECT a FROM b ; SHOW DATABASES;'), 'EXPLAIN ANALYZE SELECT a FROM b')
   equal(explained('SHOW DATABASES'), undefined)
 })
@@ -57,9 +64,9 @@ test('the range takes the place of its variables, not of texts that look like th
   const text = `SELECT mean("$time") FROM m WHERE $time AND h = '$time' GROUP BY time($interval)`
   equal(
     withRange(text, { last: '6h' }),
-    `SELECT mean("$time") FROM m WHERE time >= now() - 6h AND h = '$time' GROUP BY time(2m)`,
+    `SELECT mean("$time") FROM m WHERE time >= now() - 6h AND time <= now() AND h = '$time' GROUP BY time(2m)`,
   )
-  equal(withRange('$time $other', { from: 1000, to: 2000 }), 'time >= 1000ms AND time < 2000ms $other')
+  equal(withRange('$timeFilter $other', { from: 1000, to: 2000 }), 'time >= 1000ms AND time < 2000ms $other')
   equal(usesRange(`SELECT '$time'`), false)
   deepEqual(
     ['5m', '24h', '7d', '1w', 'all'].map((last) => intervalOf({ last })),

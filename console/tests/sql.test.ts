@@ -58,7 +58,7 @@ test('the range replaces variables in SQL, except in quotes and comments', () =>
   equal(usesRange(quoted, 'sql'), false)
   equal(
     withRange(`${quoted}a[1] / 2, $interval WHERE $time`, { last: '1h' }, 'sql'),
-    `${quoted}a[1] / 2, INTERVAL 15 SECOND WHERE (time >= now() - INTERVAL 3600 SECOND)`,
+    `${quoted}a[1] / 2, INTERVAL 15 SECOND WHERE (time >= now() - INTERVAL 3600 SECOND AND time <= now64(9))`,
   )
   equal(
     withRange('$time', { from: 1, to: 2 }, 'sql'),

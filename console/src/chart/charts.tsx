@@ -4,7 +4,7 @@ import { counted } from '../format'
 import type { Lines } from '../result/lines'
 import { useShared } from '../shared'
 import { zone as chosenZone } from '../time/zone'
-import { groupByScale } from './layout'
+import { groupByScale, isDrawable } from './layout'
 import { drawPlot, type PlotSettings, type TimeAxis } from './plot'
 
 const HEIGHT_PX = { single: 320, stacked: 200 }
@@ -28,7 +28,8 @@ export function Charts({
   lines: Lines
   axis: TimeAxis
 }): JSX.Element {
-  const groups = useMemo(() => groupByScale(lines), [lines])
+  const groups = useMemo(() => groupByScale(lines.filter(isDrawable)), [lines])
+  const undrawnCount = lines.length - groups.flat().length
   const hiddenLines = useMemo(() => new Set<string>(), [])
   const height = groups.length > 1 ? HEIGHT_PX.stacked : HEIGHT_PX.single
   const settings = { ...axis, times, height, hiddenLines, zone: useShared(chosenZone), isDark: useDarkMode() }
@@ -38,6 +39,9 @@ export function Charts({
         <Chart key={group[0]?.quantity} {...settings} lines={group} />
       ))}
       {isCut && <p class="note">Only the first {counted(lines.length, 'line')} are drawn. The table has all rows.</p>}
+      {undrawnCount > 0 && (
+        <p class="note">The chart omits {counted(undrawnCount, 'line')} with values too large or too small to draw.</p>
+      )}
       {mergedCount > 0 && (
         <p class="note">
           The chart omits {counted(mergedCount, 'value')}, because a line can show only one value per millisecond. The
@@ -67,5 +71,14 @@ function Chart(settings: PlotSettings): JSX.Element {
     }
   }, [lines, height, zone, isDark])
   const label = `${counted(lines.length, 'line')} over time. The table has the values.`
-  return <div ref={container} class="chart" role="img" aria-label={label} style={{ minHeight: `${height}px` }} />
+  return (
+    <div
+      ref={container}
+      class="chart"
+      role="img"
+      onDblClick={settings.onReset}
+      aria-label={label}
+      style={{ minHeight: `${height}px` }}
+    />
+  )
 }

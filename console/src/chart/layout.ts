@@ -15,6 +15,12 @@ const GAP_WITHOUT_NULL = { factor: 5, share: 0.02 }
 const magnitude = (values: Value[]): number =>
   values.reduce<number>((largest, value) => Math.max(largest, Math.abs(value ?? 0)), 0)
 
+/** Outside these limits, uPlot finds no ticks for the axis or takes all values for zero. */
+export function isDrawable({ values }: Line): boolean {
+  const size = magnitude(values)
+  return size === 0 || (size > 1e-20 && size < 1e30)
+}
+
 /** Splits lines into charts by the size of their values. Lines of one quantity stay together. */
 export function groupByScale(lines: Line[], ratio: number = MAX_SCALE_RATIO): Line[][] {
   const magnitudes = new Map<string, number>()

@@ -10,6 +10,8 @@ export interface TimeAxis {
   span?: { from: number; to: number }
   /** Receives the range that the user has dragged over. Without it, dragging zooms the chart. */
   onRange?(from: number, to: number): void
+  /** Called on a double click, which undoes the zoom. */
+  onReset?(): void
 }
 
 export interface PlotSettings extends TimeAxis {

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { count } from '../format'
+import { hasPassword } from '../influxql/statements'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
 import { NAMES_MAX, tagValues } from '../server/schema'
 import { zone, zoneName } from '../time/zone'
-import { loadColumns, type Source, sourceText } from './lookup'
+import { loadColumns, SCHEMA_POLL_MS, type Source, sourceText } from './lookup'
 import { FUNCTIONS, filterValues, INTERVALS, type Selection, toggled, toggleField, toggleFilter } from './selection'
 
 interface Props {
@@ -19,18 +20,26 @@ const SEARCH_FROM = 12
 
 /** The fields, tags, function and interval of the selected measurement. */
 export function Builder({
-  isEdited,
+  editedText,
   changeCount,
   ...props
-}: Props & { isEdited: boolean; changeCount: number }): JSX.Element {
+}: Props & { editedText?: string; changeCount: number }): JSX.Element {
   const { source, selection, onChange } = props
-  const { value, error } = useLoaded(JSON.stringify([source, changeCount]), (signal) => loadColumns(source, signal))
+  const { value, error } = useLoaded(
+    JSON.stringify([source, changeCount]),
+    (signal) => loadColumns(source, signal),
+    SCHEMA_POLL_MS,
+  )
   // What the statement uses stays listed after it is dropped, so that it can be deselected.
   const fields = new Map([...(value?.fields ?? []), ...selection.fields].map((field) => [field.name, field]))
   const tags = new Set([...(value?.tags ?? []), ...selection.groupBy, ...selection.filters.map(({ tag }) => tag)])
   return (
     <div class="builder">
-      {isEdited && <p class="note">A change here replaces the edited statement. The history keeps it.</p>}
+      {editedText && (
+        <p class="note">
+          A change here replaces the edited statement.{!hasPassword(editedText) && ' The history keeps it.'}
+        </p>
+      )}
       <Problem error={error} />
       <Aggregation {...props} />
       <fieldset>

@@ -1,66 +1,77 @@
 import type { JSX } from 'preact'
-import { rangeBounds, rangeText, usesRange } from '../influxql/range'
+import { type Range, rangeText, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { useLoaded } from '../loaded'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
-import { dataSpan, findInPolicies, type Source, type TimeSpan } from './lookup'
+import { ALL_TIME, findInPolicies, loadExtent, type Source, spanAround, type TimeSpan } from './lookup'
 import { type Question, timeRange } from './question'
 import { activeSelection } from './selection'
-import type { Execution } from './session'
 import { statementSource } from './statement-source'
 import { rangeLabel } from './time-controls'
 
-interface Props {
-  execution: Execution
-  onChoose(change: Question): void
+interface Findings {
+  hasPointsInRange: boolean
+  /** The range of all points, if the statement may have missed some of them. */
+  widerSpan?: TimeSpan
+  /** The measurement in other retention policies. */
+  others: Source[]
 }
 
-/** When the measurement has points, or else which other retention policies have it. */
-async function locatePoints(
-  source: Source,
-  field: string | undefined,
-  signal: AbortSignal,
-): Promise<{ span?: TimeSpan; others: Source[] }> {
-  const span = await dataSpan(source, field, signal)
-  const all = span ? [] : await findInPolicies(source, signal)
-  return { span, others: all.filter(({ policy }) => policy !== source.policy) }
+async function locatePoints(source: Source, range: Range | undefined, signal: AbortSignal): Promise<Findings> {
+  const [whole, inRange, all] = await Promise.all([
+    loadExtent(source, ALL_TIME, signal),
+    loadExtent(source, range ?? ALL_TIME, signal),
+    findInPolicies(source, signal),
+  ])
+  // Even over all time, a grouping by time ends now.
+  const isCutAtNow = range && rangeText(range) === rangeText(ALL_TIME) && whole && whole.last > Date.now()
+  const isWider = isCutAtNow || whole?.first !== inRange?.first || whole?.last !== inRange?.last
+  return {
+    hasPointsInRange: inRange !== undefined,
+    widerSpan: whole && isWider ? spanAround(whole) : undefined,
+    others: all.filter(({ policy }) => policy !== source.policy),
+  }
 }
 
 /** Says where the points are when a statement has found none. It stays silent if it cannot find out. */
-export function EmptyResultHint({ execution: { question, startedAt }, onChoose }: Props): JSX.Element | null {
+export function EmptyResultHint({
+  question,
+  onChoose,
+}: {
+  question: Question
+  onChoose(change: Question): void
+}): JSX.Element | null {
   const source = statementSource(question)
-  const selection = activeSelection(question)
-  const field = selection?.fields.length === 1 ? selection.fields[0]?.name : undefined
+  const range = usesVariable(question.q ?? '', '$time', languageOf(question)) ? timeRange(question) : undefined
   const { value } = useLoaded(
-    JSON.stringify([source, field]),
-    async (signal) => source && locatePoints(source, field, signal),
+    JSON.stringify([source, range]),
+    async (signal) => source && locatePoints(source, range, signal),
   )
   const shownZone = useShared(zone)
   if (!source || !value) return null
-  const { span, others } = value
-  const bounds = usesRange(question.q ?? '', languageOf(question)) && rangeBounds(timeRange(question), startedAt)
-  if (
-    span &&
-    bounds &&
-    (span.from < bounds.from || span.to > Math.max(bounds.to, 'last' in timeRange(question) ? Date.now() : 0))
-  ) {
-    return (
-      <p class="tools hint">
-        “{source.measurement}” has points in the range {rangeLabel(span, shownZone)}.
-        <button type="button" onClick={(): void => onChoose({ range: rangeText(span) })}>
-          Show this range
-        </button>
-      </p>
-    )
-  }
+  const { hasPointsInRange, widerSpan, others } = value
+  const name = `“${source.measurement}”`
   return (
     <>
+      {hasPointsInRange && (
+        <p class="hint">
+          {name} has points{range && ' in this time range'}, but none that the statement selects. Check its field names
+          and conditions. Tag values take single quotes.
+        </p>
+      )}
+      {widerSpan && (
+        <p class="tools hint">
+          All points of {name} are in the range {rangeLabel(widerSpan, shownZone)}.
+          <button type="button" onClick={(): void => onChoose({ range: rangeText(widerSpan) })}>
+            Show this range
+          </button>
+        </p>
+      )}
       {others.map(({ policy }) => (
         <p key={policy} class="tools hint">
-          “{source.measurement}” has points in{' '}
-          {policy ? `the retention policy “${policy}”` : 'the default retention policy'}.
-          {(selection || !source.namesPolicy) && (
+          {name} has points in {policy ? `the retention policy “${policy}”` : 'the default retention policy'}.
+          {(activeSelection(question) || !source.namesPolicy) && (
             <button type="button" onClick={(): void => onChoose({ rp: policy })}>
               Use this policy
             </button>

@@ -1,5 +1,5 @@
 /** What the explorer asks the node: which measurements exist, what they hold, and when. */
-import { identifier, source } from '../influxql/quote'
+import { source } from '../influxql/quote'
 import { type Range, rangeText, TIME_LIMIT_MS, withRange } from '../influxql/range'
 import { type PolicyMeasurements, policiesWith, searchMeasurements } from '../server/policies'
 import { query } from '../server/query'
@@ -32,6 +32,11 @@ const MAX_GROUP_CANDIDATES = 5
 /** The margin of a range around a single point. */
 const SINGLE_POINT_MARGIN_MS = 30 * MINUTE_MS
 
+/** How often the tree looks for changes that other clients have made. */
+export const SCHEMA_POLL_MS = 15_000
+
+export const ALL_TIME: Range = { last: 'all' }
+
 export const sourceText = ({ measurement, policy }: Source): string => source(measurement, policy)
 
 const toSources = (database: string, found: PolicyMeasurements[]): Source[] =>
@@ -61,22 +66,30 @@ export async function loadColumns(from: Source, signal: AbortSignal): Promise<Co
     tags(from.database, sourceText(from), signal),
   ])
   // A field is listed once for each type that it has. The first type is the one that queries use.
-  const byName = new Map<string, Field>()
-  for (const field of allFields) if (!byName.has(field.name)) byName.set(field.name, field)
-  return { fields: [...byName.values()], tags: allTags }
+  const types = new Map<string, string[]>()
+  for (const { name, type } of allFields) types.set(name, [...(types.get(name) ?? []), type])
+  return { fields: [...types].map(([name, all]) => ({ name, type: all.join(', ') })), tags: allTags }
 }
 
-/** The times of the first and the last point in a range. */
-async function firstAndLast(from: Source, columns: string, range: Range, signal: AbortSignal): Promise<number[]> {
-  // Like a grouping by time, a range that ends now leaves out future points.
-  const end = 'last' in range && range.last !== 'all' ? ' AND time <= now()' : ''
-  const select = withRange(`SELECT ${columns} FROM ${sourceText(from)} WHERE $time${end} ORDER BY time`, range)
+/** The first and the last point of a measurement within a range. */
+export interface Extent {
+  first: number
+  last: number
+  /** The fields that the last point has. */
+  lastFields: string[]
+}
+
+export async function loadExtent(from: Source, range: Range, signal: AbortSignal): Promise<Extent | undefined> {
+  const select = withRange(`SELECT *::field FROM ${sourceText(from)} WHERE $time ORDER BY time`, range)
   const results = await query(`${select} ASC LIMIT 1; ${select} DESC LIMIT 1`, { database: from.database }, signal)
-  return results.flatMap(([series]) => series?.values?.map(([time]) => Date.parse(String(time))) ?? [])
+  const [firstRow, lastRow] = results.map(([series]) => series?.values?.[0])
+  if (!firstRow || !lastRow) return undefined
+  const lastFields = results[1]?.[0]?.columns.filter((_, index) => index > 0 && lastRow[index] !== null) ?? []
+  return { first: Date.parse(String(firstRow[0])), last: Date.parse(String(lastRow[0])), lastFields }
 }
 
-/** A range that holds two times, with round ends if they are far apart. */
-function spanAround(first: number, last: number): TimeSpan {
+/** A range that holds both points, with round ends if they are far apart. */
+export function spanAround({ first, last }: Extent): TimeSpan {
   const margin = first === last ? SINGLE_POINT_MARGIN_MS : 0
   const unit = [MINUTE_MS, 1000].find((size) => last - first + 2 * margin >= 60 * size) ?? 1
   const start = (time: number): number => Math.floor(time / unit) * unit
@@ -84,16 +97,6 @@ function spanAround(first: number, last: number): TimeSpan {
     from: Math.max(start(first - margin), -TIME_LIMIT_MS),
     to: Math.min(start(last + margin) + unit, TIME_LIMIT_MS),
   }
-}
-
-/** A range that holds all points of a measurement, or all values of one field. `undefined` if there are none. */
-export async function dataSpan(
-  from: Source,
-  field: string | undefined,
-  signal: AbortSignal,
-): Promise<TimeSpan | undefined> {
-  const [first, last] = await firstAndLast(from, field ? identifier(field) : '*', { last: 'all' }, signal)
-  return first === undefined || last === undefined ? undefined : spanAround(first, last)
 }
 
 async function firstGrouping(from: Source, tagNames: string[], signal: AbortSignal): Promise<string[]> {
@@ -104,22 +107,23 @@ async function firstGrouping(from: Source, tagNames: string[], signal: AbortSign
   return []
 }
 
-async function firstSelection(from: Source, columns: Columns, signal: AbortSignal): Promise<Selection> {
-  const numeric = columns.fields.find(isNumeric)
+/** Selects one of the `preferred` fields if possible, and a numeric one among those. */
+async function firstSelection(from: Source, preferred: string[], signal: AbortSignal): Promise<Selection> {
+  const columns = await loadColumns(from, signal)
+  const candidates = columns.fields.filter(({ name }) => preferred.includes(name))
+  const numeric = candidates.find(isNumeric)
   const fieldNames = columns.fields.map(({ name }) => name)
   const taken = [...fieldNames, ...columns.tags]
   return {
     measurement: from.measurement,
     // One field, because different fields rarely have the same unit.
-    fields: numeric ? [numeric] : columns.fields.slice(0, 1),
+    fields: numeric ? [numeric] : [...candidates, ...columns.fields].slice(0, 1),
     filters: [],
     groupBy: numeric ? await firstGrouping(from, columns.tags, signal) : [],
     function: numeric ? 'mean' : 'none',
     interval: 'auto',
     timeZone: zoneName(zone.value),
-    shadowedTags: columns.tags
-      .filter((tag) => fieldNames.includes(tag))
-      .map((tag) => [tag, freeName(`tag_${tag}`, taken)]),
+    tagColumns: columns.tags.map((tag) => [tag, fieldNames.includes(tag) ? freeName(`tag_${tag}`, taken) : tag]),
   }
 }
 
@@ -132,16 +136,34 @@ async function resolve(wanted: Source, signal: AbortSignal): Promise<Source> {
   return source
 }
 
-/** The question that a click on a measurement asks. If the range has too few points for a line, it is replaced. */
-export async function firstQuestion(wanted: Source, base: Question, signal: AbortSignal): Promise<Question> {
+/**
+ * The range in which a measurement is charted, and its points there. It is the range that holds all points if the wanted
+ * one has too few for a line. That also replaces "all time", whose interval would be a day and which would end now.
+ */
+async function fitRange(from: Source, wanted: Range, signal: AbortSignal): Promise<{ range: Range; extent?: Extent }> {
+  const isAllTime = rangeText(wanted) === rangeText(ALL_TIME)
+  const extent = isAllTime ? undefined : await loadExtent(from, wanted, signal)
+  if (extent && extent.first !== extent.last) return { range: wanted, extent }
+  const whole = await loadExtent(from, ALL_TIME, signal)
+  if (!whole || (extent && whole.first === whole.last)) return { range: wanted, extent }
+  return { range: spanAround(whole), extent: whole }
+}
+
+/** The question that a click on a measurement asks. Unless a field is named, it takes one that is still written. */
+export async function firstQuestion(
+  wanted: Source & { field?: string },
+  base: Question,
+  signal: AbortSignal,
+): Promise<Question> {
   const from = await resolve(wanted, signal)
-  const selection = await firstSelection(from, await loadColumns(from, signal), signal)
-  const question = withSelection({ ...base, db: from.database, rp: from.policy }, selection)
-  const field = selection.fields[0]?.name
-  if (field === undefined) return question
-  const [first, last] = await firstAndLast(from, identifier(field), timeRange(base), signal)
-  if (first !== last) return question
-  const span = await dataSpan(from, field, signal)
-  const isOnlyPoint = first !== undefined && span && rangeText(span) === rangeText(spanAround(first, first))
-  return span && !isOnlyPoint ? { ...question, range: rangeText(span) } : question
+  const { range, extent } = await fitRange(from, timeRange(base), signal)
+  const selection = await firstSelection(from, wanted.field ? [wanted.field] : (extent?.lastFields ?? []), signal)
+  return withSelection({ ...base, db: from.database, rp: from.policy, range: rangeText(range) }, selection)
+}
+
+/** The same selection over the range that holds all points of its measurement. */
+export async function withAllPoints(question: Question, selection: Selection, signal: AbortSignal): Promise<Question> {
+  const from = { database: question.db ?? '', policy: question.rp ?? '', measurement: selection.measurement }
+  const { range } = await fitRange(from, ALL_TIME, signal)
+  return withSelection({ ...question, range: rangeText(range) }, selection)
 }

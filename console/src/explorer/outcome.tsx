@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
-import { rangeBounds, rangeText, usesRange } from '../influxql/range'
+import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
 import { tokens } from '../influxql/tokens'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
@@ -11,8 +11,9 @@ import { RequestError } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
-import { timeRange } from './question'
+import { type Question, timeRange } from './question'
 import type { Execution, QuerySession } from './session'
+import { unquote } from './statement-source'
 import { REFRESH_INTERVALS } from './time-controls'
 
 interface Props {
@@ -20,14 +21,22 @@ interface Props {
   execution: Execution
   /** Seconds between automatic runs. */
   refresh?: string
+  editorText: string
 }
 
 /** The error of the request, or of the first statement that failed. */
 export const failureMessage = ({ error, results }: Progress): string | undefined =>
   error?.message ?? results.find((result) => result.error)?.error
 
-/** Calls `refresh` each time that `seconds` have passed since the last call ended. Pauses while the tab is hidden. */
-function useAutoRefresh(seconds: number | undefined, session: QuerySession): void {
+/** A refresh that takes longer is pointed out. */
+const SLOW_REFRESH_MS = 3000
+
+/**
+ * Refreshes the results each time that `seconds` have passed since the last refresh ended, and pauses while the tab is
+ * hidden. Returns whether a refresh is taking long.
+ */
+function useAutoRefresh(seconds: number | undefined, session: QuerySession): boolean {
+  const [isSlow, setSlow] = useState(false)
   const [isHidden, setHidden] = useState(document.hidden)
   useEffect(() => {
     const update = (): void => setHidden(document.hidden)
@@ -38,7 +47,11 @@ function useAutoRefresh(seconds: number | undefined, session: QuerySession): voi
     if (!seconds || isHidden) return undefined
     let isActive = true
     const tick = async (): Promise<void> => {
-      if (isActive) await session.refresh()
+      if (!isActive) return
+      const timer = setTimeout(() => setSlow(true), SLOW_REFRESH_MS)
+      await session.refresh()
+      clearTimeout(timer)
+      setSlow(false)
       if (isActive) setTimeout(tick, 1000 * seconds)
     }
     setTimeout(tick, 1000 * seconds)
@@ -46,20 +59,29 @@ function useAutoRefresh(seconds: number | undefined, session: QuerySession): voi
       isActive = false
     }
   }, [seconds, isHidden, session])
+  return isSlow
 }
 
 function timeAxis({ question, startedAt }: Execution, session: QuerySession): TimeAxis {
-  const variables = tokens(question.q ?? '', languageOf(question)).map(({ text }) => text)
-  if (!usesRange(question.q ?? '', languageOf(question))) return {}
-  const fillsRange = variables.includes('$time') && variables.includes('$interval')
+  const uses = (variable: '$time' | '$interval'): boolean =>
+    usesVariable(question.q ?? '', variable, languageOf(question))
+  if (!uses('$time')) return {}
   return {
-    span: fillsRange ? rangeBounds(timeRange(question), startedAt) : undefined,
-    onRange: (from, to): void => void session.choose({ range: rangeText({ from, to }) }),
+    span: uses('$interval') ? rangeBounds(timeRange(question), startedAt) : undefined,
+    onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
+    onReset: (): void => void session.zoomOut(),
   }
 }
 
+/** In SQL, an alias replaces the column of the same name even in `WHERE`. */
+function hasTimeAlias({ q = '', lang }: Question): boolean {
+  if (lang !== 'sql' || !usesVariable(q, '$time', 'sql')) return false
+  const words = tokens(q, 'sql').filter(({ kind }) => kind !== 'space' && kind !== 'comment')
+  return words.some((token, index) => unquote(token) === 'time' && words[index - 1]?.text.toUpperCase() === 'AS')
+}
+
 /** The results of an execution, refreshed if the user has asked for it. */
-export function Outcome({ session, execution, refresh = '' }: Props): JSX.Element {
+export function Outcome({ session, execution, refresh = '', editorText }: Props): JSX.Element {
   const { run, startedAt } = execution
   const progress = useShared(run.progress)
   useShared(zone)
@@ -68,17 +90,27 @@ export function Outcome({ session, execution, refresh = '' }: Props): JSX.Elemen
   const isSignedOut = error instanceof RequestError && error.status === 401
   const canRefresh = !run.isConfirmed && (state === 'done' || state === 'failed') && !isSignedOut
   const isWanted = REFRESH_INTERVALS.has(refresh)
-  useAutoRefresh(isWanted && canRefresh ? Number(refresh) : undefined, session)
+  const isSlow = useAutoRefresh(isWanted && canRefresh ? Number(refresh) : undefined, session)
   const isPaused = isWanted && !canRefresh && state !== 'running'
   const isEmpty = state === 'done' && rows === 0 && !run.isConfirmed && !failureMessage(progress)
+  const remarks = [
+    `Ran at ${moment(startedAt)}`,
+    editorText !== execution.editorText && 'the text was edited since',
+    isPaused && 'refresh is paused',
+    isSlow && 'still waiting for the next result',
+  ]
   return (
     <>
-      <Results
-        run={run}
-        axis={timeAxis(execution, session)}
-        remark={`Ran at ${moment(startedAt)}${isPaused ? '; refresh is paused' : ''}`}
-      />
-      {isEmpty && <EmptyResultHint execution={execution} onChoose={(change): void => void session.choose(change)} />}
+      {hasTimeAlias(execution.question) && (
+        <p class="hint doubtful">
+          The alias <code>time</code> hides the column of that name, so <code>$time</code> may select the wrong points.
+          Choose another alias.
+        </p>
+      )}
+      <Results run={run} axis={timeAxis(execution, session)} remark={remarks.filter(Boolean).join('; ')} />
+      {isEmpty && (
+        <EmptyResultHint question={execution.question} onChoose={(change): void => void session.choose(change)} />
+      )}
     </>
   )
 }

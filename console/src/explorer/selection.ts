@@ -22,8 +22,8 @@ export interface Selection {
   interval: (typeof INTERVALS)[number]
   /** Where days begin at midnight. */
   timeZone: string
-  /** The SQL columns of the tags that have the same name as a field. */
-  shadowedTags: [tag: string, column: string][]
+  /** All tags with their SQL columns. The two differ if a field has the tag's name. */
+  tagColumns: [tag: string, column: string][]
 }
 
 const SQL_INTERVALS: Record<Selection['interval'], string> = {
@@ -46,7 +46,7 @@ const SQL_AGGREGATES: Record<Aggregate, (column: string) => string> = {
   last: (column) => `argMax(${column}, time)`,
 }
 
-export const isNumeric = ({ type }: Field): boolean => ['float', 'integer', 'unsigned'].includes(type)
+export const isNumeric = ({ type }: Field): boolean => /^(float|integer|unsigned)/.test(type)
 
 /** Strings and booleans have no mean, so they get `last`. */
 const aggregateFor = (field: Field, wanted: Aggregate): Aggregate =>
@@ -61,7 +61,7 @@ export function freeName(name: string, taken: string[]): string {
 
 function influxqlStatement(selection: Selection, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
-  const shadowed = new Map(selection.shadowedTags)
+  const shadowed = new Set(selection.tagColumns.flatMap(([tag, column]) => (tag === column ? [] : [tag])))
   const conditions = filters.map(({ tag, values }) => {
     const comparisons = values.map(
       (value) => `${identifier(tag)}${shadowed.has(tag) ? '::tag' : ''} = ${literal(value)}`,
@@ -86,8 +86,8 @@ function influxqlStatement(selection: Selection, policy: string | undefined): st
 
 function sqlStatement(selection: Selection, database: string, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
-  const shadowed = new Map(selection.shadowedTags)
-  const column = (tag: string): string => shadowed.get(tag) ?? tag
+  const tagColumns = new Map(selection.tagColumns)
+  const column = (tag: string): string => tagColumns.get(tag) ?? tag
   const conditions = filters.map(
     ({ tag, values }) => `${identifier(column(tag))} IN (${values.map(literal).join(', ')})`,
   )
@@ -96,7 +96,8 @@ function sqlStatement(selection: Selection, database: string, policy: string | u
   const tags = groupBy.map(column).map(identifier)
   const names = fields.map(({ name }) => name)
   if (wanted === 'none') {
-    return `SELECT ${['time', ...tags, ...names.map(identifier)].join(', ')}\n${from}\nORDER BY time DESC`
+    const shownTags = tags.length ? tags : [...tagColumns.values()].map(identifier)
+    return `SELECT ${['time', ...shownTags, ...names.map(identifier)].join(', ')}\n${from}\nORDER BY time DESC`
   }
   // An alias would replace a column of the same name in the whole statement.
   const taken = [...names, ...groupBy.map(column), ...filters.map(({ tag }) => column(tag))]
@@ -139,7 +140,7 @@ export function readSelection(question: Question): Selection | undefined {
       ...selection.groupBy.map((tag) => tag),
       ...selection.fields.flatMap(({ name, type }) => [name, type]),
       ...selection.filters.flatMap(({ tag, values }) => [tag, ...values.map((value) => value)]),
-      ...new Map(selection.shadowedTags).values(),
+      ...new Map(selection.tagColumns).values(),
     ]
     const hasKnownChoices = FUNCTIONS.includes(selection.function) && INTERVALS.includes(selection.interval)
     return hasKnownChoices && texts.every(isText) ? selection : undefined

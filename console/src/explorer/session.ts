@@ -14,12 +14,14 @@ import { link, route } from '../route'
 import { needsConfirmation } from '../server/query'
 import { Shared } from '../shared'
 import { addToHistory } from './library'
-import { firstQuestion, type Source } from './lookup'
+import { firstQuestion, type Source, withAllPoints } from './lookup'
 import { DEFAULT_RANGE, linkParameters, type Question, timeRange, toQuestion } from './question'
 import { activeSelection, readSelection, type Selection, withSelection } from './selection'
 
 export interface Execution {
   question: Question
+  /** What the editor held. It differs from the question's text for Explain. */
+  editorText: string
   run: Run
   /** When it started, in milliseconds since 1970. */
   startedAt: number
@@ -46,6 +48,9 @@ export class QuerySession {
   private address = ''
   /** The user's own range, while one that fits a measurement's points replaces it. */
   private replacedRange?: string
+  /** The range before the first zoom, and the one after the latest. */
+  private zoom?: { from?: string; to: string }
+  private isLookingUp = false
   private pending = new AbortController()
 
   private get draft(): Question {
@@ -60,6 +65,7 @@ export class QuerySession {
   private supersede(): AbortSignal {
     this.pending.abort()
     this.pending = new AbortController()
+    this.isLookingUp = false
     this.update({ opening: undefined })
     return this.pending.signal
   }
@@ -75,9 +81,9 @@ export class QuerySession {
     this.update({ draft, notice: undefined, error: undefined })
   }
 
-  private async execute(question: Question, mayAsk: boolean): Promise<void> {
+  private async execute(question: Question, mayAsk: boolean, editorText: string = this.draft.q ?? ''): Promise<void> {
     this.supersede()
-    const attempt = prepare(question)
+    const attempt = prepare(question, editorText)
     this.show(attempt)
     await attempt.run.go()
     if (this.state.value.execution !== attempt || !needsConfirmation(attempt.run.progress.value.error)) return
@@ -97,7 +103,7 @@ export class QuerySession {
     this.replaceDraft(question)
     if (!question.q?.trim()) return this.clearResults()
     const shared = activeSelection(question) ? question : { ...question, selection: undefined }
-    if (!hasPassword(question.q)) this.navigate(linkParameters(shared), replacesAddress)
+    this.navigate(linkParameters(hasPassword(question.q) ? { db: question.db } : shared), replacesAddress)
     await this.execute(question, mayAsk)
     // Only now is it known whose history this is: the run may have asked the user to sign in.
     addToHistory(shared, previous && isSameMeasurement(previous, question) ? previous : undefined)
@@ -120,9 +126,9 @@ export class QuerySession {
     const address = link('query', parameters)
     if (address === this.address && history.state === VISITED) return
     const question = toQuestion(parameters)
-    const { db, rp = '', measurement } = parameters
+    const { db, rp = '', measurement, field } = parameters
     if (db && measurement) {
-      await this.explore({ database: db, policy: rp, measurement }, question)
+      await this.explore({ database: db, policy: rp, measurement, field }, question)
     } else if (question.q) {
       this.replacedRange = undefined
       const isValid = !question.range || rangeOf(question.range)
@@ -143,7 +149,7 @@ export class QuerySession {
 
   /** `database` is the one that the page shows. Typing pins it, so that another page cannot change it. */
   type(text: string, database: string): void {
-    if (this.state.value.opening) this.supersede()
+    if (this.isLookingUp) this.supersede()
     this.update({ draft: { ...this.draft, q: text, db: database || undefined } })
   }
 
@@ -161,15 +167,30 @@ export class QuerySession {
     return this.submit(question)
   }
 
-  /** Changes a setting, and runs the statement again if its results are shown. */
+  /** Changes a setting. Results that are shown are computed again, so that they always match the settings. */
   async choose(change: Question): Promise<void> {
     if ('range' in change) this.replacedRange = undefined
     const { execution } = this.state.value
-    const next = { ...this.draft, ...change }
     const selection = activeSelection(this.draft)
-    if (selection) await this.submit(withSelection(next, selection))
-    else if (execution && execution.question.q === next.q && !execution.run.isConfirmed) await this.submit(next)
-    else this.update({ draft: next })
+    const next = withChange(this.draft, change)
+    if (selection && change.range === 'all') {
+      return this.submitFitted(change.range, (signal) => withAllPoints(next, selection, signal))
+    }
+    const isRepeatable = execution && !execution.run.isConfirmed
+    if (selection || (isRepeatable && execution.question.q === this.draft.q)) return this.submit(next)
+    this.update({ draft: next, notice: undefined })
+    if (isRepeatable) await this.execute(withChange(execution.question, change), false, execution.editorText)
+    else this.clearResults()
+  }
+
+  zoomIn(range: string): Promise<void> {
+    this.zoom = { from: this.zoom && this.zoom.to === this.draft.range ? this.zoom.from : this.draft.range, to: range }
+    return this.choose({ range })
+  }
+
+  /** Returns to the range before the first zoom, unless the user has chosen another range since. */
+  async zoomOut(): Promise<void> {
+    if (this.zoom && this.zoom.to === this.draft.range) await this.choose({ range: this.zoom.from })
   }
 
   async chooseDatabase(db: string): Promise<void> {
@@ -189,16 +210,28 @@ export class QuerySession {
   }
 
   /** Charts a measurement. `fromLink` has the settings of the link that names it. */
-  async explore(source: Source, fromLink?: Question): Promise<void> {
-    const signal = this.supersede()
-    this.update({ opening: source, error: undefined })
+  explore(source: Source & { field?: string }, fromLink?: Question): Promise<void> {
     const range = fromLink?.range ?? this.replacedRange ?? this.draft.range ?? DEFAULT_RANGE
+    const base = { ...(fromLink ?? this.draft), range }
+    const submitted = this.submitFitted(range, (signal) => firstQuestion(source, base, signal), fromLink !== undefined)
+    this.update({ opening: source })
+    return submitted
+  }
+
+  /** Submits a question whose time range has to be looked up first, and may then differ from the wanted one. */
+  private async submitFitted(
+    wantedRange: string,
+    lookUp: (signal: AbortSignal) => Promise<Question>,
+    replacesAddress = false,
+  ): Promise<void> {
+    const signal = this.supersede()
+    this.isLookingUp = true
     try {
-      const question = await firstQuestion(source, { ...(fromLink ?? this.draft), range }, signal)
+      const question = await lookUp(signal)
       if (signal.aborted) return
-      const isReplaced = question.range !== range
-      this.replacedRange = isReplaced ? range : undefined
-      const submitted = this.submit(question, { replacesAddress: fromLink !== undefined })
+      const isReplaced = question.range !== wantedRange
+      this.replacedRange = isReplaced ? wantedRange : undefined
+      const submitted = this.submit(question, { replacesAddress })
       if (isReplaced) this.update({ notice: 'The time range was changed to show all points of this measurement.' })
       await submitted
     } catch (error) {
@@ -210,21 +243,27 @@ export class QuerySession {
 
   /** Runs the shown statement again, and keeps its results on the page until the new ones are complete. */
   async refresh(): Promise<void> {
-    const { execution, opening } = this.state.value
-    if (!execution || opening) return
+    const { execution } = this.state.value
+    if (!execution || this.isLookingUp) return
     const signal = this.supersede()
-    const next = prepare(execution.question)
+    const next = prepare(execution.question, execution.editorText)
     signal.addEventListener('abort', () => next.run.stop())
     await next.run.go()
     if (!signal.aborted) this.show(next)
   }
 }
 
-function prepare(question: Question): Execution {
+function prepare(question: Question, editorText: string): Execution {
   const language = languageOf(question)
   const text = withRange(question.q ?? '', timeRange(question), language)
   const run = new Run(text, { database: question.db, policy: question.rp, language }, false)
-  return { question, run, startedAt: Date.now() }
+  return { question, editorText, run, startedAt: Date.now() }
+}
+
+/** Applies a change of settings, also to the statement if the tree has built it. */
+function withChange(question: Question, change: Question): Question {
+  const selection = activeSelection(question)
+  return selection ? withSelection({ ...question, ...change }, selection) : { ...question, ...change }
 }
 
 /** Drops the selection together with the statement that it built. */

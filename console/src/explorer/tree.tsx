@@ -5,7 +5,7 @@ import { count } from '../format'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
 import { Builder } from './builder'
-import { type Source, searchSources } from './lookup'
+import { SCHEMA_POLL_MS, type Source, searchSources } from './lookup'
 import { activeSelection, readSelection } from './selection'
 import type { QuerySession, SessionState } from './session'
 
@@ -22,10 +22,14 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
   const [search, setSearch] = useDraft('measurement search', '')
   const [foldedKey, setFoldedKey] = useState<string>()
   const loaded = useLast(
-    useLoaded(JSON.stringify([database, search, changeCount]), async (signal) => {
-      if (search) await typingRests()
-      return searchSources(database, search, signal)
-    }),
+    useLoaded(
+      JSON.stringify([database, search, changeCount]),
+      async (signal) => {
+        if (search) await typingRests()
+        return searchSources(database, search, signal)
+      },
+      SCHEMA_POLL_MS,
+    ),
   )
   const found = loaded.value?.sources.filter((source) => source.database === database) ?? []
   const selection = readSelection(draft)
@@ -67,7 +71,7 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
                 <Builder
                   source={source}
                   selection={selection}
-                  isEdited={!activeSelection(draft)}
+                  editedText={activeSelection(draft) ? undefined : draft.q}
                   changeCount={changeCount}
                   onChange={(next): void => void session.select(next)}
                 />

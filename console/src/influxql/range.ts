@@ -25,7 +25,7 @@ function secondsOf(range: Range): number | undefined {
 
 function conditionOf(range: Range): string {
   if ('from' in range) return `time >= ${Math.floor(range.from)}ms AND time < ${Math.ceil(range.to)}ms`
-  return secondsOf(range) === undefined ? `time >= ${BEGINNING}` : `time >= now() - ${range.last}`
+  return secondsOf(range) === undefined ? `time >= ${BEGINNING}` : `time >= now() - ${range.last} AND time <= now()`
 }
 
 export function intervalOf(range: Range): string {
@@ -54,13 +54,22 @@ function sqlConditionOf(range: Range): string {
   const time = (ms: number) => `fromUnixTimestamp64Milli(${ms})`
   if ('from' in range) return `(time >= ${time(Math.floor(range.from))} AND time < ${time(Math.ceil(range.to))})`
   const seconds = secondsOf(range)
-  return seconds === undefined ? 'true' : `(time >= now() - INTERVAL ${seconds} SECOND)`
+  return seconds === undefined ? 'true' : `(time >= now() - INTERVAL ${seconds} SECOND AND time <= now64(9))`
 }
 
-export const VARIABLES = ['$time', '$interval']
+/** The variable that a token stands for. Grafana's names work too, so that its queries can be pasted. */
+const VARIABLES = new Map([
+  ['$time', '$time'],
+  ['$timeFilter', '$time'],
+  ['$interval', '$interval'],
+  ['$__interval', '$interval'],
+])
+
+export const usesVariable = (text: string, variable: '$time' | '$interval', language?: Language): boolean =>
+  tokens(text, language).some((token) => VARIABLES.get(token.text) === variable)
 
 export const usesRange = (text: string, language?: Language) =>
-  tokens(text, language).some((token) => VARIABLES.includes(token.text))
+  tokens(text, language).some((token) => VARIABLES.has(token.text))
 
 /** Puts the range into a text, where that has `$time` and `$interval`. */
 export function withRange(text: string, range: Range, language?: Language): string {
@@ -70,7 +79,7 @@ export function withRange(text: string, range: Range, language?: Language): stri
       ? { $time: sqlConditionOf(range), $interval: sqlInterval(interval) }
       : { $time: conditionOf(range), $interval: interval }
   return tokens(text, language)
-    .map((token) => (token.kind === 'variable' && values[token.text]) || token.text)
+    .map((token) => (token.kind === 'variable' && values[VARIABLES.get(token.text) ?? '']) || token.text)
     .join('')
 }
 

@@ -19,8 +19,11 @@ const isWord = (token: Token | undefined, word: string) =>
   token?.kind === 'keyword' && token.text.toUpperCase() === word
 
 /** Whether a text may have a password, which nothing may keep. Tokens are not used, since they can be misread. */
-export const hasPassword = (text: string): boolean =>
-  /\bpassword\b|\bcreate\s+user\b|(^|;)\s*set\s/i.test(text) || withoutCredentials(text) !== text
+export function hasPassword(text: string): boolean {
+  const isOneSelect = /^\s*select\b[^;]*;?\s*$/i.test(text)
+  const setsPassword = /\b(with|set)\s+password\b|\bcreate\s+user\b|(^|;)\s*set\s/i.test(text)
+  return setsPassword || (!isOneSelect && /\bpassword\b/i.test(text)) || withoutCredentials(text) !== text
+}
 
 /** The same statements with their plan and its cost; `undefined` if there is nothing to explain. */
 export function explained(text: string): string | undefined {

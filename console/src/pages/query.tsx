@@ -68,7 +68,9 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
           <Statements {...props} />
           <Problem error={state.error} />
           {state.notice && <p class="note hint">{state.notice}</p>}
-          {execution && <Outcome session={session} execution={execution} refresh={draft.refresh} />}
+          {execution && (
+            <Outcome session={session} execution={execution} refresh={draft.refresh} editorText={draft.q ?? ''} />
+          )}
           {!execution && !draft.q && <Introduction hasDatabase={Boolean(database)} />}
         </div>
       </div>

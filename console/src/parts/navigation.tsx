@@ -1,9 +1,15 @@
 import { useState } from 'preact/hooks'
 import { meets } from '../admin/requirements'
 import { PAGES } from '../pages'
-import { link } from '../route'
+import { go, link } from '../route'
 import { useSession } from '../server/access'
 import { leave } from '../server/session'
+
+/** Also leaves the current address, because it may hold a statement that the next user must not run. */
+function signOut(): void {
+  go('overview')
+  leave()
+}
 
 export function Navigation({ current }: { current: string }) {
   const [isOpen, setOpen] = useState(false)
@@ -46,7 +52,7 @@ function Account() {
   return (
     <p>
       {user}{' '}
-      <button type="button" onClick={leave}>
+      <button type="button" onClick={signOut}>
         Sign out
       </button>
     </p>

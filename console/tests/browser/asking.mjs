@@ -44,6 +44,8 @@ export const a_chart_sets_the_range = (browser, node) =>
     await page.mouse.up()
     await page.waitForURL(/range=\d+-\d+/)
     await isAnswered(page)
+    await page.locator('.u-over').dblclick()
+    await page.waitForURL((url) => !url.hash.includes('range='))
   })
 
 export const an_answer_can_be_kept = (browser, node) =>

@@ -69,6 +69,7 @@ export const results_disclose_merged_times_line_breaks_and_separate_scales = (br
   const fill = () =>
     write(node, [
       ...[1, 2, 3, 5_000_000].map((time) => `fast v=${time} ${time}`),
+      'huge v=1.7e308 0\nhuge v=-1.7e308 9000000',
       'log text="first\nsecond" 0',
       ...series(9, MINUTE_MS, (index) => `host percent=${40 + index},bytes=${8e9 + index * 1e8}`),
     ])
@@ -80,6 +81,8 @@ export const results_disclose_merged_times_line_breaks_and_separate_scales = (br
       await go(page, 'query', { db: DB, q: 'SELECT v FROM fast' })
       await page.getByText('The chart omits 2 values').waitFor()
       equal((await tableRows(page)).length, 4)
+      await go(page, 'query', { db: DB, q: 'SELECT v FROM huge' })
+      await page.getByText('too large or too small').waitFor()
       await go(page, 'query', { db: DB, q: 'SELECT text FROM log' })
       await eventually(() => tableRows(page), [['1970-01-01T00:00:00Z', 'first↵second']])
       await go(page, 'query', { db: DB, q: 'SELECT * FROM host' })

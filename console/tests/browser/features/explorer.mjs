@@ -40,6 +40,38 @@ export const old_points_and_other_policies_are_found = (browser, node) => {
   })
 }
 
+export const results_match_the_settings_and_hints_name_the_cause = (browser, node) => {
+  const point = (fields, minutes) => `m ${fields} ${nanoseconds(Date.now() + minutes * 60_000)}`
+  const fill = () => write(node, [point('a=1', -9000), point('z=2', -40), point('z=3', -2), point('z=4', 3000)])
+  return withExplorer(browser, node, fill, async (page) => {
+    // The field `a` is no longer written, and the last point lies in the future.
+    await button(tree(page), 'm').click()
+    await eventually(() => values(page), ['2', '3'])
+    await setting(page, 'Time range').selectOption('all')
+    await eventually(async () => (await values(page)).at(-1), '4')
+
+    await setting(page, 'Time range').selectOption('1h')
+    await run(page, 'SELECT count(z) FROM m WHERE $time')
+    await eventually(() => values(page), ['2'])
+    await editor(page).fill('SELECT misspelt FROM m WHERE $time')
+    await setting(page, 'Time range').selectOption('15m')
+    await eventually(() => values(page), ['1'])
+    await page.getByText('the text was edited since').waitFor()
+    await button(page, 'Run').click()
+    await page.getByText('Check its field names').waitFor()
+
+    await go(page, 'query', { db: DB, measurement: 'm', field: 'a', range: 'all' })
+    await eventually(() => values(page), ['1'])
+    await go(page, 'query', { db: DB, lang: 'sql', q: 'SELECT toStartOfDay(time) AS time FROM m WHERE $time' })
+    await page.getByText('hides the column').waitFor()
+    if (!node.user) return
+    await button(page, 'Sign out').click()
+    await signIn(page, node)
+    await page.getByRole('navigation').getByRole('link', { name: 'Query', exact: true }).click()
+    equal(await editor(page).inputValue(), '')
+  })
+}
+
 export const typed_ranges_and_the_table_follow_the_time_zone = (browser, node) => {
   const test = async (page) => {
     await run(page, 'SELECT v FROM m WHERE $time')
@@ -120,7 +152,7 @@ export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, 
     await dialog(page).getByText(draft).click()
     await page.getByText('Click Run to review and confirm it').waitFor()
     await button(page, 'Run').click()
-    await dialog(page).getByText(`the database “${DB}”`).waitFor()
+    await dialog(page).getByText(`the database “${DB}”. Points are deleted in all retention policies`).waitFor()
     await button(dialog(page), 'Run').click()
     await button(tree(page), 'm').waitFor({ state: 'detached' })
   }
