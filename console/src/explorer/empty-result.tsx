@@ -5,7 +5,7 @@ import { useLoaded } from '../loaded'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { ALL_TIME, findInPolicies, loadExtent, type Source, spanAround, type TimeSpan } from './lookup'
-import { type Question, timeRange } from './question'
+import { type QuerySpec, timeRange } from './query-spec'
 import { activeSelection } from './selection'
 import { statementSource } from './statement-source'
 import { rangeLabel } from './time-controls'
@@ -36,14 +36,14 @@ async function locatePoints(source: Source, range: Range | undefined, signal: Ab
 
 /** Says where the points are when a statement has found none. It stays silent if it cannot find out. */
 export function EmptyResultHint({
-  question,
+  spec,
   onChoose,
 }: {
-  question: Question
-  onChoose(change: Question): void
+  spec: QuerySpec
+  onChoose(change: QuerySpec): void
 }): JSX.Element | null {
-  const source = statementSource(question)
-  const range = usesVariable(question.q ?? '', '$time', languageOf(question)) ? timeRange(question) : undefined
+  const source = statementSource(spec)
+  const range = usesVariable(spec.q ?? '', '$time', languageOf(spec)) ? timeRange(spec) : undefined
   const { value } = useLoaded(
     JSON.stringify([source, range]),
     async (signal) => source && locatePoints(source, range, signal),
@@ -71,7 +71,7 @@ export function EmptyResultHint({
       {others.map(({ policy }) => (
         <p key={policy} class="tools hint">
           {name} has points in {policy ? `the retention policy “${policy}”` : 'the default retention policy'}.
-          {(activeSelection(question) || !source.namesPolicy) && (
+          {(activeSelection(spec) || !source.namesPolicy) && (
             <button type="button" onClick={(): void => onChoose({ rp: policy })}>
               Use this policy
             </button>

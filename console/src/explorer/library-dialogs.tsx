@@ -2,24 +2,24 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
-import { type Entry, historyError, readEntries, type Shelf, saveQuery, writeEntries } from './library'
-import type { Question } from './question'
+import { type Entry, historyError, readEntries, type LibrarySection, saveQuery, writeEntries } from './library'
+import type { QuerySpec } from './query-spec'
 
 interface LibraryProps {
   /** The editor's contents. */
-  current: Question
-  onChoose(question: Question): void
+  current: QuerySpec
+  onChoose(spec: QuerySpec): void
 }
 
 type DialogProps = LibraryProps & { onClose(): void }
 
 /** The buttons that open the history and the saved queries. */
 export function LibraryButtons({ current, onChoose }: LibraryProps): JSX.Element {
-  const [open, setOpen] = useState<Shelf>()
+  const [open, setOpen] = useState<LibrarySection>()
   const onClose = (): void => setOpen(undefined)
-  const choose = (question: Question): void => {
+  const choose = (spec: QuerySpec): void => {
     onClose()
-    onChoose(question)
+    onChoose(spec)
   }
   return (
     <>
@@ -35,39 +35,39 @@ export function LibraryButtons({ current, onChoose }: LibraryProps): JSX.Element
   )
 }
 
-/** The entries of a shelf, and a way to change them that reports failures. */
-function useShelf(shelf: Shelf): { entries: Entry[]; error?: Error; change(write: () => void): void } {
-  const [state, setState] = useState<{ entries: Entry[]; error?: Error }>(() => ({ entries: readEntries(shelf) }))
+/** The entries of a section, and a way to change them that reports failures. */
+function useSection(section: LibrarySection): { entries: Entry[]; error?: Error; change(write: () => void): void } {
+  const [state, setState] = useState<{ entries: Entry[]; error?: Error }>(() => ({ entries: readEntries(section) }))
   const change = (write: () => void): void => {
     try {
       write()
-      setState({ entries: readEntries(shelf) })
+      setState({ entries: readEntries(section) })
     } catch (error) {
-      setState({ entries: readEntries(shelf), error: error as Error })
+      setState({ entries: readEntries(section), error: error as Error })
     }
   }
   return { ...state, change }
 }
 
 function EntryButton({
-  entry: { name, question },
+  entry: { name, spec },
   onChoose,
 }: {
   entry: Entry
-  onChoose(question: Question): void
+  onChoose(spec: QuerySpec): void
 }): JSX.Element {
-  const details = [question.lang === 'sql' && 'SQL', question.db, question.rp].filter(Boolean)
+  const details = [spec.lang === 'sql' && 'SQL', spec.db, spec.rp].filter(Boolean)
   return (
-    <button type="button" class="entry" onClick={(): void => onChoose(question)}>
+    <button type="button" class="entry" onClick={(): void => onChoose(spec)}>
       {name && <strong>{name}</strong>}
-      <code>{question.q}</code>
+      <code>{spec.q}</code>
       <small>{details.join(', ')}</small>
     </button>
   )
 }
 
 function HistoryDialog({ onChoose, onClose }: DialogProps): JSX.Element {
-  const { entries, error, change } = useShelf('history')
+  const { entries, error, change } = useSection('history')
   return (
     <Modal title="History" onClose={onClose}>
       <Problem error={error ?? historyError.value} />
@@ -93,7 +93,7 @@ function HistoryDialog({ onChoose, onClose }: DialogProps): JSX.Element {
 }
 
 function SavedDialog({ current, onChoose, onClose }: DialogProps): JSX.Element {
-  const { entries, error, change } = useShelf('saved')
+  const { entries, error, change } = useSection('saved')
   const [typedName, setTypedName] = useState('')
   const name = typedName.trim()
   const save = (event: Event): void => {

@@ -7,14 +7,14 @@ import { readPreference } from '../preferences'
 import { nodeUrl } from '../server/request'
 import { credentials } from '../server/session'
 import { Shared } from '../shared'
-import { type Question, toQuestion } from './question'
+import { type QuerySpec, toQuerySpec } from './query-spec'
 
-export type Shelf = 'history' | 'saved'
+export type LibrarySection = 'history' | 'saved'
 
 export interface Entry {
   /** Empty in the history. */
   name: string
-  question: Question
+  spec: QuerySpec
 }
 
 const MAX_HISTORY_ENTRIES = 100
@@ -22,20 +22,21 @@ const MAX_HISTORY_ENTRIES = 100
 /** Why the latest statement is missing from the history. */
 export const historyError = new Shared<Error | undefined>(undefined)
 
-const storageKey = (shelf: Shelf): string => JSON.stringify([shelf, nodeUrl(), credentials.value?.user ?? null])
+const storageKey = (section: LibrarySection): string =>
+  JSON.stringify([section, nodeUrl(), credentials.value?.user ?? null])
 
-export function readEntries(shelf: Shelf): Entry[] {
+export function readEntries(section: LibrarySection): Entry[] {
   try {
-    const entries: Entry[] = JSON.parse(readPreference(storageKey(shelf)) ?? '[]')
-    return entries.map(({ name, question }) => ({ name: String(name), question: toQuestion(question) }))
+    const entries: Entry[] = JSON.parse(readPreference(storageKey(section)) ?? '[]')
+    return entries.map(({ name, spec }) => ({ name: String(name), spec: toQuerySpec(spec) }))
   } catch {
     return []
   }
 }
 
-export function writeEntries(shelf: Shelf, entries: Entry[]): void {
+export function writeEntries(section: LibrarySection, entries: Entry[]): void {
   try {
-    localStorage.setItem(storageKey(shelf), JSON.stringify(entries))
+    localStorage.setItem(storageKey(section), JSON.stringify(entries))
   } catch (cause) {
     throw new Error("The browser's storage is full or blocked. Clear the history, or allow this site to store data.", {
       cause,
@@ -43,29 +44,28 @@ export function writeEntries(shelf: Shelf, entries: Entry[]): void {
   }
 }
 
-const isSameStatement = (a: Question, b: Question): boolean => a.q === b.q && a.db === b.db && a.lang === b.lang
+const isSameStatement = (a: QuerySpec, b: QuerySpec): boolean => a.q === b.q && a.db === b.db && a.lang === b.lang
 
-/** Puts a question at the top of the history, in place of `replaced` if that is at the top now. */
-export function addToHistory(question: Question, replaced?: Question): void {
-  if (!question.q?.trim() || hasPassword(question.q)) return
-  const added = toQuestion(question)
+/** Puts a query at the top of the history, in place of `replaced` if that is at the top now. */
+export function addToHistory(spec: QuerySpec, replaced?: QuerySpec): void {
+  if (!spec.q?.trim() || hasPassword(spec.q)) return
+  const added = toQuerySpec(spec)
   const others = readEntries('history').filter(
     (entry, index) =>
-      !isSameStatement(entry.question, added) &&
-      !(index === 0 && replaced && isSameStatement(entry.question, replaced)),
+      !isSameStatement(entry.spec, added) && !(index === 0 && replaced && isSameStatement(entry.spec, replaced)),
   )
   try {
-    writeEntries('history', [{ name: '', question: added }, ...others].slice(0, MAX_HISTORY_ENTRIES))
+    writeEntries('history', [{ name: '', spec: added }, ...others].slice(0, MAX_HISTORY_ENTRIES))
     historyError.value = undefined
   } catch (error) {
     historyError.value = error as Error
   }
 }
 
-/** Saves a question under a name, replacing the one that had the name. */
-export function saveQuery(name: string, question: Question): void {
-  if (hasPassword(question.q ?? '')) throw new Error('A statement that may contain a password cannot be saved.')
+/** Saves a query under a name, replacing the one that had the name. */
+export function saveQuery(name: string, spec: QuerySpec): void {
+  if (hasPassword(spec.q ?? '')) throw new Error('A statement that may contain a password cannot be saved.')
   const others = readEntries('saved').filter((entry) => entry.name !== name)
-  const entries = [...others, { name, question }].sort((a, b) => a.name.localeCompare(b.name))
+  const entries = [...others, { name, spec }].sort((a, b) => a.name.localeCompare(b.name))
   writeEntries('saved', entries)
 }

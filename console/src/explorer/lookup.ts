@@ -5,7 +5,7 @@ import { type PolicyMeasurements, policiesWith, searchMeasurements } from '../se
 import { query } from '../server/query'
 import { type Field, fields, NAMES_MAX, tags, tagValues } from '../server/schema'
 import { MINUTE_MS, zone, zoneName } from '../time/zone'
-import { type Question, timeRange } from './question'
+import { type QuerySpec, timeRange } from './query-spec'
 import { freeName, isNumeric, type Selection, withSelection } from './selection'
 
 /** A measurement in one retention policy. An empty policy stands for the default one. */
@@ -51,9 +51,13 @@ export async function searchSources(
   database: string,
   text: string,
   signal: AbortSignal,
-): Promise<{ sources: Source[]; isCut: boolean }> {
+): Promise<{ sources: Source[]; isCut: boolean; defaultPolicy?: string }> {
   const found = await searchMeasurements(database, text, signal)
-  return { sources: toSources(database, found), isCut: found.some(({ names }) => names.length >= NAMES_MAX) }
+  return {
+    sources: toSources(database, found),
+    isCut: found.some(({ names }) => names.length >= NAMES_MAX),
+    defaultPolicy: found.find(({ policy }) => policy.isDefault)?.policy.name,
+  }
 }
 
 /** The measurement in each retention policy that has it. */
@@ -149,12 +153,12 @@ async function fitRange(from: Source, wanted: Range, signal: AbortSignal): Promi
   return { range: spanAround(whole), extent: whole }
 }
 
-/** The question that a click on a measurement asks. Unless a field is named, it takes one that is still written. */
-export async function firstQuestion(
+/** The query that a click on a measurement runs. Unless a field is named, it takes one that is still written. */
+export async function firstQuery(
   wanted: Source & { field?: string },
-  base: Question,
+  base: QuerySpec,
   signal: AbortSignal,
-): Promise<Question> {
+): Promise<QuerySpec> {
   const from = await resolve(wanted, signal)
   const { range, extent } = await fitRange(from, timeRange(base), signal)
   const selection = await firstSelection(from, wanted.field ? [wanted.field] : (extent?.lastFields ?? []), signal)
@@ -162,8 +166,8 @@ export async function firstQuestion(
 }
 
 /** The same selection over the range that holds all points of its measurement. */
-export async function withAllPoints(question: Question, selection: Selection, signal: AbortSignal): Promise<Question> {
-  const from = { database: question.db ?? '', policy: question.rp ?? '', measurement: selection.measurement }
+export async function withAllPoints(spec: QuerySpec, selection: Selection, signal: AbortSignal): Promise<QuerySpec> {
+  const from = { database: spec.db ?? '', policy: spec.rp ?? '', measurement: selection.measurement }
   const { range } = await fitRange(from, ALL_TIME, signal)
-  return withSelection({ ...question, range: rangeText(range) }, selection)
+  return withSelection({ ...spec, range: rangeText(range) }, selection)
 }

@@ -11,7 +11,7 @@ import { RequestError } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
-import { type Question, timeRange } from './question'
+import { type QuerySpec, timeRange } from './query-spec'
 import type { Execution, QuerySession } from './session'
 import { unquote } from './statement-source'
 import { REFRESH_INTERVALS } from './time-controls'
@@ -62,19 +62,18 @@ function useAutoRefresh(seconds: number | undefined, session: QuerySession): boo
   return isSlow
 }
 
-function timeAxis({ question, startedAt }: Execution, session: QuerySession): TimeAxis {
-  const uses = (variable: '$time' | '$interval'): boolean =>
-    usesVariable(question.q ?? '', variable, languageOf(question))
+function timeAxis({ spec, startedAt }: Execution, session: QuerySession): TimeAxis {
+  const uses = (variable: '$time' | '$interval'): boolean => usesVariable(spec.q ?? '', variable, languageOf(spec))
   if (!uses('$time')) return {}
   return {
-    span: uses('$interval') ? rangeBounds(timeRange(question), startedAt) : undefined,
+    span: uses('$interval') ? rangeBounds(timeRange(spec), startedAt) : undefined,
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),
   }
 }
 
 /** In SQL, an alias replaces the column of the same name even in `WHERE`. */
-function hasTimeAlias({ q = '', lang }: Question): boolean {
+function hasTimeAlias({ q = '', lang }: QuerySpec): boolean {
   if (lang !== 'sql' || !usesVariable(q, '$time', 'sql')) return false
   const words = tokens(q, 'sql').filter(({ kind }) => kind !== 'space' && kind !== 'comment')
   return words.some((token, index) => unquote(token) === 'time' && words[index - 1]?.text.toUpperCase() === 'AS')
@@ -101,16 +100,14 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
   ]
   return (
     <>
-      {hasTimeAlias(execution.question) && (
+      {hasTimeAlias(execution.spec) && (
         <p class="hint doubtful">
           The alias <code>time</code> hides the column of that name, so <code>$time</code> may select the wrong points.
           Choose another alias.
         </p>
       )}
       <Results run={run} axis={timeAxis(execution, session)} remark={remarks.filter(Boolean).join('; ')} />
-      {isEmpty && (
-        <EmptyResultHint question={execution.question} onChoose={(change): void => void session.choose(change)} />
-      )}
+      {isEmpty && <EmptyResultHint spec={execution.spec} onChoose={(change): void => void session.choose(change)} />}
     </>
   )
 }

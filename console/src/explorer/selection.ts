@@ -1,7 +1,7 @@
 /** What is selected in the schema tree, and the statement that it stands for. */
 import { identifier, literal, source } from '../influxql/quote'
 import type { Field } from '../server/schema'
-import type { Question } from './question'
+import type { QuerySpec } from './query-spec'
 
 export const FUNCTIONS = ['mean', 'median', 'min', 'max', 'sum', 'count', 'first', 'last', 'none'] as const
 export const INTERVALS = ['auto', '10s', '1m', '5m', '1h', '1d'] as const
@@ -116,31 +116,31 @@ function sqlStatement(selection: Selection, database: string, policy: string | u
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
 }
 
-/** The statement for a selection in the question's language and retention policy. Empty if no field is selected. */
-export function buildStatement(selection: Selection, { lang, db = '', rp }: Question): string {
+/** The statement for a selection in the query's language and retention policy. Empty if no field is selected. */
+export function buildStatement(selection: Selection, { lang, db = '', rp }: QuerySpec): string {
   if (!selection.fields.length) return ''
   return lang === 'sql' ? sqlStatement(selection, db, rp) : influxqlStatement(selection, rp)
 }
 
-export const withSelection = (question: Question, selection: Selection): Question => ({
-  ...question,
-  q: buildStatement(selection, question),
+export const withSelection = (spec: QuerySpec, selection: Selection): QuerySpec => ({
+  ...spec,
+  q: buildStatement(selection, spec),
   selection: JSON.stringify(selection),
 })
 
 const isText = (value: unknown): boolean => typeof value === 'string'
 
-/** The question's selection, unless it has none or a link has supplied a malformed one. */
-export function readSelection(question: Question): Selection | undefined {
+/** The query's selection, unless it has none or a link has supplied a malformed one. */
+export function readSelection(spec: QuerySpec): Selection | undefined {
   try {
-    const selection: Selection = JSON.parse(question.selection ?? '')
+    const selection: Selection = JSON.parse(spec.selection ?? '')
     const texts = [
       selection.measurement,
       selection.timeZone,
       ...selection.groupBy.map((tag) => tag),
       ...selection.fields.flatMap(({ name, type }) => [name, type]),
       ...selection.filters.flatMap(({ tag, values }) => [tag, ...values.map((value) => value)]),
-      ...new Map(selection.tagColumns).values(),
+      ...selection.tagColumns.flatMap(([tag, column]) => [column, tag]),
     ]
     const hasKnownChoices = FUNCTIONS.includes(selection.function) && INTERVALS.includes(selection.interval)
     return hasKnownChoices && texts.every(isText) ? selection : undefined
@@ -149,10 +149,10 @@ export function readSelection(question: Question): Selection | undefined {
   }
 }
 
-/** The question's selection, if the editor holds exactly its statement. */
-export function activeSelection(question: Question): Selection | undefined {
-  const selection = readSelection(question)
-  return selection && buildStatement(selection, question) === (question.q ?? '') ? selection : undefined
+/** The query's selection, if the editor holds exactly its statement. */
+export function activeSelection(spec: QuerySpec): Selection | undefined {
+  const selection = readSelection(spec)
+  return selection && buildStatement(selection, spec) === (spec.q ?? '') ? selection : undefined
 }
 
 export const toggled = <T>(items: T[], item: T): T[] =>

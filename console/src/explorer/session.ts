@@ -1,7 +1,7 @@
 /**
  * The state of the query page: the draft in the editor, and the latest execution with its results.
  *
- * It lives outside the page's components, so it survives a visit to another page. Running a question also makes it the
+ * It lives outside the page's components, so it survives a visit to another page. Running a query also makes it the
  * page's address, and following a link does the reverse. Nothing that is not confirmed can change data, because the
  * node rejects it; only Run and Explain ask for that confirmation.
  */
@@ -12,24 +12,27 @@ import { askToRun } from '../parts/change'
 import { Run } from '../result/run'
 import { link, route } from '../route'
 import { needsConfirmation } from '../server/query'
+import { credentials } from '../server/session'
 import { Shared } from '../shared'
 import { addToHistory } from './library'
-import { firstQuestion, type Source, withAllPoints } from './lookup'
-import { DEFAULT_RANGE, linkParameters, type Question, timeRange, toQuestion } from './question'
+import { firstQuery, type Source, withAllPoints } from './lookup'
+import { DEFAULT_RANGE, linkParameters, type QuerySpec, timeRange, toQuerySpec } from './query-spec'
 import { activeSelection, readSelection, type Selection, withSelection } from './selection'
 
 export interface Execution {
-  question: Question
-  /** What the editor held. It differs from the question's text for Explain. */
+  spec: QuerySpec
+  /** What the editor held. It differs from the query's text for Explain. */
   editorText: string
   run: Run
   /** When it started, in milliseconds since 1970. */
   startedAt: number
 }
 
-export interface SessionState {
-  draft: Question
+export interface QueryState {
+  draft: QuerySpec
   execution?: Execution
+  /** Confirmed changes that were still running when other results replaced theirs. */
+  earlierChanges: Run[]
   /** The measurement that was clicked, until its first statement is known. */
   opening?: Source
   /** Something that the page has done differently than asked. */
@@ -43,7 +46,7 @@ export interface SessionState {
 const VISITED = 'query visited'
 
 export class QuerySession {
-  readonly state = new Shared<SessionState>({ draft: toQuestion({}), changeCount: 0 })
+  readonly state = new Shared<QueryState>({ draft: toQuerySpec({}), earlierChanges: [], changeCount: 0 })
   /** The address that the draft was last loaded from or written to. */
   private address = ''
   /** The user's own range, while one that fits a measurement's points replaces it. */
@@ -53,11 +56,11 @@ export class QuerySession {
   private isLookingUp = false
   private pending = new AbortController()
 
-  private get draft(): Question {
+  private get draft(): QuerySpec {
     return this.state.value.draft
   }
 
-  private update(change: Partial<SessionState>): void {
+  private update(change: Partial<QueryState>): void {
     this.state.value = { ...this.state.value, ...change }
   }
 
@@ -71,24 +74,28 @@ export class QuerySession {
   }
 
   private show(execution: Execution | undefined): void {
-    this.state.value.execution?.run.stop()
-    this.update({ execution })
+    const previous = this.state.value.execution?.run
+    if (!previous?.isConfirmed) previous?.stop()
+    // An aborted change may be half applied, so it goes on, and its outcome stays on the page.
+    const isUnfinished = previous?.isConfirmed && previous.progress.value.state === 'running'
+    const { earlierChanges } = this.state.value
+    this.update({ execution, earlierChanges: isUnfinished ? [...earlierChanges, previous] : earlierChanges })
   }
 
   /** Replaces the editor's contents. Typed text goes to the history first, so that it is not lost. */
-  private replaceDraft(draft: Question): void {
+  private replaceDraft(draft: QuerySpec): void {
     if (this.draft.q !== draft.q && !activeSelection(this.draft)) addToHistory(this.draft)
     this.update({ draft, notice: undefined, error: undefined })
   }
 
-  private async execute(question: Question, mayAsk: boolean, editorText: string = this.draft.q ?? ''): Promise<void> {
+  private async execute(spec: QuerySpec, mayConfirm: boolean, editorText: string = this.draft.q ?? ''): Promise<void> {
     this.supersede()
-    const attempt = prepare(question, editorText)
+    const attempt = prepare(spec, editorText)
     this.show(attempt)
     await attempt.run.go()
     if (this.state.value.execution !== attempt || !needsConfirmation(attempt.run.progress.value.error)) return
     this.show(undefined)
-    if (!mayAsk) return this.update({ notice: 'This statement makes changes. Click Run to review and confirm it.' })
+    if (!mayConfirm) return this.update({ notice: 'This statement makes changes. Click Run to review and confirm it.' })
     const { text, target } = attempt.run
     if (!(await askToRun(text, target))) return
     const confirmed = { ...attempt, run: new Run(text, target, true) }
@@ -97,16 +104,17 @@ export class QuerySession {
     this.update({ changeCount: this.state.value.changeCount + 1 })
   }
 
-  /** Makes a question the draft and the address, and runs it. */
-  private async submit(question: Question, { mayAsk = false, replacesAddress = false } = {}): Promise<void> {
-    const previous = activeSelection(this.draft) && activeSelection(question) ? this.draft : undefined
-    this.replaceDraft(question)
-    if (!question.q?.trim()) return this.clearResults()
-    const shared = activeSelection(question) ? question : { ...question, selection: undefined }
-    this.navigate(linkParameters(hasPassword(question.q) ? { db: question.db } : shared), replacesAddress)
-    await this.execute(question, mayAsk)
-    // Only now is it known whose history this is: the run may have asked the user to sign in.
-    addToHistory(shared, previous && isSameMeasurement(previous, question) ? previous : undefined)
+  /** Makes a query the draft and the address, and runs it. */
+  private async submit(spec: QuerySpec, { mayConfirm = false, replacesAddress = false } = {}): Promise<void> {
+    const previous = activeSelection(this.draft) && activeSelection(spec) ? this.draft : undefined
+    this.replaceDraft(spec)
+    if (!spec.q?.trim()) return this.clearResults()
+    const shared = activeSelection(spec) ? spec : { ...spec, selection: undefined }
+    this.navigate(linkParameters(hasPassword(spec.q) ? { db: spec.db } : shared), replacesAddress)
+    const user = credentials.value?.user
+    await this.execute(spec, mayConfirm)
+    if (user !== credentials.value?.user) return
+    addToHistory(shared, previous && isSameMeasurement(previous, spec) ? previous : undefined)
   }
 
   private navigate(parameters: Record<string, string>, replaces: boolean): void {
@@ -122,29 +130,36 @@ export class QuerySession {
   }
 
   /** Loads the page's address. One without a statement or a measurement keeps what is in the editor. */
-  async load(parameters: Record<string, string>): Promise<void> {
+  async load(parameters: Record<string, string>, defaultDatabase: string): Promise<void> {
     const address = link('query', parameters)
     if (address === this.address && history.state === VISITED) return
-    const question = toQuestion(parameters)
+    const spec = toQuerySpec({ ...parameters, db: parameters.db || defaultDatabase })
     const { db, rp = '', measurement, field } = parameters
     if (db && measurement) {
-      await this.explore({ database: db, policy: rp, measurement, field }, question)
-    } else if (question.q) {
+      this.address = ''
+      await this.explore({ database: db, policy: rp, measurement, field }, spec)
+    } else if (spec.q) {
       this.replacedRange = undefined
-      const isValid = !question.range || rangeOf(question.range)
-      const submitted = this.submit(isValid ? question : { ...question, range: undefined }, { replacesAddress: true })
-      if (!isValid) this.update({ notice: `“${question.range}” is not a time range, so the last hour is shown.` })
+      const isValid = !spec.range || rangeOf(spec.range)
+      const submitted = this.submit(isValid ? spec : { ...spec, range: undefined }, { replacesAddress: true })
+      if (!isValid) this.update({ notice: `“${spec.range}” is not a time range, so the last hour is shown.` })
       await submitted
     } else if (db && (db !== this.draft.db || rp !== (this.draft.rp ?? ''))) {
+      this.address = ''
       this.clearResults()
       this.update({ draft: { ...withoutSelection(this.draft), db, rp } })
     }
   }
 
-  /** Ends all requests when the user leaves the page. */
+  /** Ends all requests but confirmed changes when the user leaves the page. */
   leave(): void {
     this.supersede()
-    this.state.value.execution?.run.stop()
+    const run = this.state.value.execution?.run
+    if (!run?.isConfirmed) run?.stop()
+  }
+
+  dismiss(change: Run): void {
+    this.update({ earlierChanges: this.state.value.earlierChanges.filter((other) => other !== change) })
   }
 
   /** `database` is the one that the page shows. Typing pins it, so that another page cannot change it. */
@@ -154,7 +169,7 @@ export class QuerySession {
   }
 
   run(database: string): Promise<void> {
-    return this.submit({ ...this.draft, db: database || undefined }, { mayAsk: true })
+    return this.submit({ ...this.draft, db: database || undefined }, { mayConfirm: true })
   }
 
   explain(text: string, database: string): Promise<void> {
@@ -162,13 +177,13 @@ export class QuerySession {
   }
 
   /** Loads an entry of the history or a saved query, and runs it if it only reads. */
-  recall(question: Question): Promise<void> {
+  recall(spec: QuerySpec): Promise<void> {
     this.replacedRange = undefined
-    return this.submit(question)
+    return this.submit(spec)
   }
 
   /** Changes a setting. Results that are shown are computed again, so that they always match the settings. */
-  async choose(change: Question): Promise<void> {
+  async choose(change: QuerySpec): Promise<void> {
     if ('range' in change) this.replacedRange = undefined
     const { execution } = this.state.value
     const selection = activeSelection(this.draft)
@@ -177,10 +192,10 @@ export class QuerySession {
       return this.submitFitted(change.range, (signal) => withAllPoints(next, selection, signal))
     }
     const isRepeatable = execution && !execution.run.isConfirmed
-    if (selection || (isRepeatable && execution.question.q === this.draft.q)) return this.submit(next)
+    if (selection || (isRepeatable && execution.spec.q === this.draft.q)) return this.submit(next)
     this.update({ draft: next, notice: undefined })
-    if (isRepeatable) await this.execute(withChange(execution.question, change), false, execution.editorText)
-    else this.clearResults()
+    if (isRepeatable) await this.execute(withChange(execution.spec, change), false, execution.editorText)
+    else this.supersede()
   }
 
   zoomIn(range: string): Promise<void> {
@@ -210,28 +225,28 @@ export class QuerySession {
   }
 
   /** Charts a measurement. `fromLink` has the settings of the link that names it. */
-  explore(source: Source & { field?: string }, fromLink?: Question): Promise<void> {
+  explore(source: Source & { field?: string }, fromLink?: QuerySpec): Promise<void> {
     const range = fromLink?.range ?? this.replacedRange ?? this.draft.range ?? DEFAULT_RANGE
     const base = { ...(fromLink ?? this.draft), range }
-    const submitted = this.submitFitted(range, (signal) => firstQuestion(source, base, signal), fromLink !== undefined)
+    const submitted = this.submitFitted(range, (signal) => firstQuery(source, base, signal), fromLink !== undefined)
     this.update({ opening: source })
     return submitted
   }
 
-  /** Submits a question whose time range has to be looked up first, and may then differ from the wanted one. */
+  /** Submits a query whose time range has to be looked up first, and may then differ from the wanted one. */
   private async submitFitted(
     wantedRange: string,
-    lookUp: (signal: AbortSignal) => Promise<Question>,
+    lookUp: (signal: AbortSignal) => Promise<QuerySpec>,
     replacesAddress = false,
   ): Promise<void> {
     const signal = this.supersede()
     this.isLookingUp = true
     try {
-      const question = await lookUp(signal)
+      const spec = await lookUp(signal)
       if (signal.aborted) return
-      const isReplaced = question.range !== wantedRange
+      const isReplaced = spec.range !== wantedRange
       this.replacedRange = isReplaced ? wantedRange : undefined
-      const submitted = this.submit(question, { replacesAddress })
+      const submitted = this.submit(spec, { replacesAddress })
       if (isReplaced) this.update({ notice: 'The time range was changed to show all points of this measurement.' })
       await submitted
     } catch (error) {
@@ -246,32 +261,32 @@ export class QuerySession {
     const { execution } = this.state.value
     if (!execution || this.isLookingUp) return
     const signal = this.supersede()
-    const next = prepare(execution.question, execution.editorText)
+    const next = prepare(execution.spec, execution.editorText)
     signal.addEventListener('abort', () => next.run.stop())
     await next.run.go()
     if (!signal.aborted) this.show(next)
   }
 }
 
-function prepare(question: Question, editorText: string): Execution {
-  const language = languageOf(question)
-  const text = withRange(question.q ?? '', timeRange(question), language)
-  const run = new Run(text, { database: question.db, policy: question.rp, language }, false)
-  return { question, editorText, run, startedAt: Date.now() }
+function prepare(spec: QuerySpec, editorText: string): Execution {
+  const language = languageOf(spec)
+  const text = withRange(spec.q ?? '', timeRange(spec), language)
+  const run = new Run(text, { database: spec.db, policy: spec.rp, language }, false)
+  return { spec, editorText, run, startedAt: Date.now() }
 }
 
 /** Applies a change of settings, also to the statement if the tree has built it. */
-function withChange(question: Question, change: Question): Question {
-  const selection = activeSelection(question)
-  return selection ? withSelection({ ...question, ...change }, selection) : { ...question, ...change }
+function withChange(spec: QuerySpec, change: QuerySpec): QuerySpec {
+  const selection = activeSelection(spec)
+  return selection ? withSelection({ ...spec, ...change }, selection) : { ...spec, ...change }
 }
 
 /** Drops the selection together with the statement that it built. */
-const withoutSelection = (question: Question): Question => ({
-  ...question,
-  q: activeSelection(question) ? undefined : question.q,
+const withoutSelection = (spec: QuerySpec): QuerySpec => ({
+  ...spec,
+  q: activeSelection(spec) ? undefined : spec.q,
   selection: undefined,
 })
 
-const isSameMeasurement = (a: Question, b: Question): boolean =>
+const isSameMeasurement = (a: QuerySpec, b: QuerySpec): boolean =>
   a.db === b.db && readSelection(a)?.measurement === readSelection(b)?.measurement

@@ -1,7 +1,7 @@
 import { type Token, tokens } from '../influxql/tokens'
 import { languageOf } from '../language'
 import type { Source } from './lookup'
-import type { Question } from './question'
+import type { QuerySpec } from './query-spec'
 
 /** A name or string without its quotes and escapes. */
 export function unquote({ kind, text }: Token): string {
@@ -21,18 +21,18 @@ function dottedName(following: Token[]): string[] {
   return parts
 }
 
-/** The measurement after the last `FROM`, and whether the statement itself names its retention policy. */
-export function statementSource(question: Question): (Source & { namesPolicy: boolean }) | undefined {
-  const language = languageOf(question)
-  const all = tokens(question.q ?? '', language).filter(({ kind }) => kind !== 'space' && kind !== 'comment')
+/** The measurement after the last `FROM` of a `SELECT`, and whether the statement names its retention policy. */
+export function statementSource(spec: QuerySpec): (Source & { namesPolicy: boolean }) | undefined {
+  const language = languageOf(spec)
+  const all = tokens(spec.q ?? '', language).filter(({ kind }) => kind !== 'space' && kind !== 'comment')
   const index = all.findLastIndex(({ kind, text }) => kind === 'keyword' && text.toUpperCase() === 'FROM')
   const [measurement, ...qualifiers] = index < 0 ? [] : dottedName(all.slice(index + 1)).reverse()
-  if (!measurement) return undefined
+  if (!measurement || all[0]?.text.toUpperCase() !== 'SELECT') return undefined
   const [policy, database] =
     language === 'sql' ? (qualifiers[0]?.split('/') ?? []).concat('', '').slice(0, 2).reverse() : qualifiers
-  const defaultPolicy = language === 'sql' ? '' : (question.rp ?? '')
+  const defaultPolicy = language === 'sql' ? '' : (spec.rp ?? '')
   return {
-    database: database || (question.db ?? ''),
+    database: database || (spec.db ?? ''),
     policy: policy || defaultPolicy,
     measurement,
     namesPolicy: language === 'sql' || Boolean(policy),

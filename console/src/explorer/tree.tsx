@@ -7,12 +7,12 @@ import { Problem } from '../parts/problem'
 import { Builder } from './builder'
 import { SCHEMA_POLL_MS, type Source, searchSources } from './lookup'
 import { activeSelection, readSelection } from './selection'
-import type { QuerySession, SessionState } from './session'
+import type { QuerySession, QueryState } from './session'
 
 interface Props {
   database: string
   session: QuerySession
-  state: SessionState
+  state: QueryState
 }
 
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
@@ -33,7 +33,8 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
   )
   const found = loaded.value?.sources.filter((source) => source.database === database) ?? []
   const selection = readSelection(draft)
-  const selected = selection && { database, policy: draft.rp ?? '', measurement: selection.measurement }
+  const policy = draft.rp === loaded.value?.defaultPolicy ? '' : (draft.rp ?? '')
+  const selected = selection && { database, policy, measurement: selection.measurement }
   const selectedKey = selected && sourceKey(selected)
   const sources = selected && !found.some((source) => sourceKey(source) === selectedKey) ? [selected, ...found] : found
   const click = (source: Source): void => {

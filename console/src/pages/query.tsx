@@ -1,20 +1,21 @@
 import type { JSX } from 'preact'
-import { useEffect, useLayoutEffect, useMemo } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 import { useDraft } from '../drafts'
 import { errorToken } from '../explorer/error-marker'
 import { LibraryButtons } from '../explorer/library-dialogs'
 import { failureMessage, Outcome } from '../explorer/outcome'
-import { type Question, timeRange } from '../explorer/question'
+import { type QuerySpec, timeRange } from '../explorer/query-spec'
 import { activeSelection } from '../explorer/selection'
-import { QuerySession, type SessionState } from '../explorer/session'
+import { QuerySession, type QueryState } from '../explorer/session'
 import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
 import { rangeText, usesRange } from '../influxql/range'
-import { explained } from '../influxql/statements'
+import { explained, hasPassword } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
 import { type Choices, Editor } from '../parts/editor'
 import { LanguageSelect } from '../parts/language'
 import { Problem } from '../parts/problem'
+import { Results } from '../parts/results'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import type { Progress } from '../result/run'
 import { link } from '../route'
@@ -31,7 +32,7 @@ const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
 
 interface PartProps {
   session: QuerySession
-  state: SessionState
+  state: QueryState
   database: string
 }
 
@@ -41,22 +42,24 @@ function explanation(text: string, language: Language): string | undefined {
   return /^\s*(explain\b|$)/i.test(text) ? undefined : `EXPLAIN ${text}`
 }
 
-/** The page's session, which follows the address. It is a draft, so a new one begins when the user signs out. */
-function useSession(parameters: Record<string, string>): QuerySession {
+/** The page's session. It is a draft, so a new one begins when the user signs out. */
+function useQuerySession(): QuerySession {
   const [kept, keep] = useDraft<QuerySession | undefined>('query session', undefined)
   const session = useMemo(() => kept ?? new QuerySession(), [kept])
   useLayoutEffect(() => keep(session))
-  // Loading rewrites the address, so it must not wait until the user may have gone to another one.
-  useLayoutEffect(() => void session.load(parameters), [session, parameters])
   useEffect(() => (): void => session.leave(), [session])
   return session
 }
 
 export function Query({ parameters }: { parameters: Record<string, string> }): JSX.Element {
-  const session = useSession(parameters)
+  const session = useQuerySession()
   const state = useShared(session.state)
   const { draft, execution, opening } = state
   const { database, databases } = useDatabase(opening?.database ?? draft.db)
+  const shownDatabase = useRef(database)
+  shownDatabase.current = database
+  // Loading rewrites the address, so it must not wait until the user may have gone to another one.
+  useLayoutEffect(() => void session.load(parameters, shownDatabase.current), [session, parameters])
   const props = { session, state, database }
   return (
     <>
@@ -67,6 +70,7 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
         <div>
           <Statements {...props} />
           <Problem error={state.error} />
+          <EarlierChanges {...props} />
           {state.notice && <p class="note hint">{state.notice}</p>}
           {execution && (
             <Outcome session={session} execution={execution} refresh={draft.refresh} editorText={draft.q ?? ''} />
@@ -74,6 +78,21 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
           {!execution && !draft.q && <Introduction hasDatabase={Boolean(database)} />}
         </div>
       </div>
+    </>
+  )
+}
+
+function EarlierChanges({ session, state }: PartProps): JSX.Element {
+  return (
+    <>
+      {state.earlierChanges.map((change) => (
+        <div key={change} class="earlier-change">
+          <Results run={change} axis={{}} remark={hasPassword(change.text) ? 'An earlier change' : change.text} />
+          <button type="button" onClick={(): void => session.dismiss(change)}>
+            Dismiss
+          </button>
+        </div>
+      ))}
     </>
   )
 }
@@ -100,7 +119,7 @@ function Settings({
 }: PartProps & { databases: string[] }): JSX.Element {
   const language = languageOf(draft)
   const selection = activeSelection(draft)
-  const choose = (change: Question): void => void session.choose({ db: database || undefined, ...change })
+  const choose = (change: QuerySpec): void => void session.choose({ db: database || undefined, ...change })
   const chooseLanguage = (chosen: Language): void => {
     rememberLanguage(chosen)
     void session.chooseLanguage(chosen)
@@ -129,11 +148,11 @@ function Settings({
 }
 
 /** The error of the latest run with its place in the editor, as long as the text is the one that ran. */
-function useErrorMarker({ draft, execution }: SessionState): { message: string; from: number } | undefined {
+function useErrorMarker({ draft, execution }: QueryState): { message: string; from: number } | undefined {
   const progress = useShared<Progress | undefined>((execution?.run.progress as typeof NO_PROGRESS) ?? NO_PROGRESS)
   const message = progress && failureMessage(progress)
-  if (!message || !draft.q || execution?.question.q !== draft.q) return undefined
-  const token = errorToken(message, draft.q, timeRange(execution.question), languageOf(draft))
+  if (!message || !draft.q || execution?.spec.q !== draft.q) return undefined
+  const token = errorToken(message, draft.q, timeRange(execution.spec), languageOf(draft))
   return token && { message, from: token.from }
 }
 
@@ -165,10 +184,7 @@ function Statements({ session, state, database }: PartProps): JSX.Element {
           Explain
         </button>
         <div class="tools actions">
-          <LibraryButtons
-            current={{ ...draft, db: database }}
-            onChoose={(question): void => void session.recall(question)}
-          />
+          <LibraryButtons current={{ ...draft, db: database }} onChoose={(spec): void => void session.recall(spec)} />
         </div>
       </div>
     </div>

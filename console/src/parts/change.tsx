@@ -35,11 +35,11 @@ export function askFirst(
 /** Asks whether statements from the editor may run. They can name any database, so the target is only their default. */
 export function askToRun(statement: string, target: Target): Promise<boolean> {
   const scope = target.database
-    ? ` Unless it names another database, it applies to the database “${target.database}”.`
+    ? ` Unless they name another database, they apply to the database “${target.database}”.`
     : ''
   const deletes = /\bdelete\b|\bdrop\s+(series|measurement)\b/i.test(statement)
   const reach = deletes ? ' Points are deleted in all retention policies, not only the selected one.' : ''
-  return ask({ action: 'Run', statement, run: async () => {}, lead: `This text makes changes.${scope}${reach}` })
+  return ask({ action: 'Run', statement, run: async () => {}, lead: `These statements make changes.${scope}${reach}` })
 }
 
 const targetName = ({ database, policy }: Target): string =>

@@ -1,13 +1,14 @@
 import { useState } from 'preact/hooks'
 import { meets } from '../admin/requirements'
 import { PAGES } from '../pages'
-import { go, link } from '../route'
+import { link, route } from '../route'
 import { useSession } from '../server/access'
 import { leave } from '../server/session'
 
 /** Also leaves the current address, because it may hold a statement that the next user must not run. */
 function signOut(): void {
-  go('overview')
+  history.replaceState(null, '', link('overview'))
+  route.value = { page: 'overview', parameters: {} }
   leave()
 }
 

@@ -9,7 +9,8 @@ export const DB = 'explorer "tests"'
 const QUOTED_DB = quote(DB)
 
 const POLL_MS = 25
-const LIMIT_MS = 15_000
+/** Long enough for the SQL engine to start on a busy machine. */
+const LIMIT_MS = 60_000
 
 export const editor = (page) => page.getByLabel('Statements')
 export const setting = (page, name) => page.getByRole('combobox', { name })

@@ -9,7 +9,7 @@ import { DATABASE, HOSTILE } from './node.mjs'
 const PAGES = [
   ['overview', {}, 'points/s'],
   ['query', {}, HOSTILE],
-  ['query', { db: DATABASE, q: `SELECT * FROM "${HOSTILE}"` }, HOSTILE],
+  ['query', { db: DATABASE, q: `SELECT * FROM "${HOSTILE}"` }, '1 row,'],
   ['query', { db: DATABASE, q: 'SELECT mean(usage) FROM cpu WHERE $time GROUP BY time($interval), host' }, 'web-1'],
   [
     'query',
@@ -21,7 +21,7 @@ const PAGES = [
   ['cardinality', { db: DATABASE, measurement: HOSTILE }, 'Values with most series'],
   ['write', { db: DATABASE }, 'drop it here'],
   ['statements', {}, 'Total time'],
-  ['running', {}, 'Running'],
+  ['running', {}, 'No query is running'],
   ['continuous', {}, HOSTILE],
   ['subscriptions', {}, HOSTILE],
   ['users', {}, 'No users yet'],

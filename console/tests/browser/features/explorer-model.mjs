@@ -114,10 +114,10 @@ export const random_clicks_in_the_tree_give_the_results_of_a_model = (browser, n
     for (const tag of Object.keys(TAGS)) await button(tree(page), tag).click()
     const model = { fields: ['both'], filters: { [HOSTILE]: [], both: [] }, groupBy: [HOSTILE], aggregate: 'mean' }
     const all = actions(page, model, random)
-    for (let click = 0; click < CLICKS; click++) {
+    for (let click = 0; click <= CLICKS; click++) {
+      if (click > 0) await random.pick(all)()
       const expected = normalized(expectedRows(points, model))
       await eventually(async () => normalized(await shownRows(page)), expected, await editor(page).inputValue())
-      await random.pick(all)()
     }
   }
   const fill = () => write(node, points.map(lineProtocol), 'rollup')

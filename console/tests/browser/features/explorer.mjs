@@ -6,10 +6,19 @@ import { go, isAnswered } from '../browser.mjs'
 import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 import { signIn } from '../session.mjs'
 
+const STREAMED_QUERY = /\/query\?.*chunked/
 const OSLO = { timezoneId: 'Europe/Oslo' }
 const hourly = (name) => [10, 11, 12].map((hour) => `${name} v=${hour} ${nanoseconds(Date.UTC(2020, 0, 31, hour))}`)
 const values = async (page) => (await tableRows(page)).map((row) => row.at(-1))
 const dialog = (page) => page.getByRole('dialog')
+
+function deferred() {
+  const parts = {}
+  parts.promise = new Promise((resolve) => {
+    parts.resolve = resolve
+  })
+  return parts
+}
 
 async function run(page, text) {
   await editor(page).fill(text)
@@ -37,6 +46,20 @@ export const old_points_and_other_policies_are_found = (browser, node) => {
     await eventually(() => values(page), ['10', '11', '12'])
     await go(page, 'query', { db: DB, measurement: 'missing' })
     await page.getByRole('alert').getByText('has no measurement “missing”').waitFor()
+    await page.goBack()
+    await eventually(() => values(page), ['10', '11', '12'])
+    // This link names no database, and its selection is incomplete.
+    const selection = {
+      measurement: 'm',
+      fields: [{ name: 'v', type: 'float' }],
+      filters: [],
+      groupBy: [],
+      function: 'sum',
+      interval: '1d',
+      timeZone: 'UTC',
+    }
+    await go(page, 'query', { q: 'SELECT sum(v) FROM recent', selection: JSON.stringify(selection) })
+    await eventually(() => values(page), ['3'])
   })
 }
 
@@ -104,8 +127,9 @@ export const refresh_repeats_the_shown_statement_and_reports_a_failure = (browse
     await write(node, ['m v=1'])
     await eventually(() => values(page), ['4'])
     equal(await editor(page).inputValue(), 'DROP MEASUREMENT m')
-    await page.route(/\/query\?.*chunked/, (route) => route.abort(), { times: 1 })
+    await page.route(STREAMED_QUERY, (route) => route.abort())
     await page.getByRole('status').getByText('Failed').waitFor()
+    await page.unroute(STREAMED_QUERY)
     await eventually(() => values(page), ['4'])
   }
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
@@ -118,7 +142,7 @@ export const errors_are_marked_in_the_editor = (browser, node) => {
       ['influxql', "SHOW DATABASES;\nSELECT v FROM m WHERE $time\nLIMIT'ten'", "'ten'"],
       ['influxql', 'SELECT v FROM m WHERE ', 'WHERE'],
       ['influxql', 'SELECT avg(v) FROM m WHERE $time', 'avg'],
-      ['sql', "SELECT 'üüü😀', v FROM m WHERE $time ORDER v", 'v'],
+      ['sql', "SELECT 'üüü😀', v FROM m WHERE $time ORDER zzz", 'zzz'],
       ['sql', 'SELECT v, nope FROM m WHERE $time', 'nope'],
     ]) {
       await go(page, 'query', { db: DB, lang, q })
@@ -146,14 +170,21 @@ export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, 
       equal(await editor(page).inputValue(), draft)
     }
     await button(tree(page), 'm').click()
-    await page.locator('.uplot').waitFor()
     await eventually(async () => /mean/.test(await editor(page).inputValue()), true)
     await button(page, 'History').click()
     await dialog(page).getByText(draft).click()
     await page.getByText('Click Run to review and confirm it').waitFor()
     await button(page, 'Run').click()
     await dialog(page).getByText(`the database “${DB}”. Points are deleted in all retention policies`).waitFor()
+    // A confirmed change goes on, and its outcome is shown, even if the user moves on to something else.
+    const { promise: request, resolve } = deferred()
+    await page.route(/read_only=false/, resolve)
     await button(dialog(page), 'Run').click()
+    const held = await request
+    await run(page, 'SHOW DATABASES')
+    await isAnswered(page)
+    await held.continue()
+    await page.getByRole('status').getByText('Done').waitFor()
     await button(tree(page), 'm').waitFor({ state: 'detached' })
   }
   return withExplorer(browser, node, () => write(node, hourly('m')), test)

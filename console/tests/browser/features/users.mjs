@@ -160,6 +160,7 @@ export async function readers_see_only_what_they_may_use(browser, node) {
     deepEqual(await menu(page), [])
     await button(page.locator('main'), 'Sign in').click()
     await signIn(page, node)
+    await go(page, 'users')
     await button(page, 'New user…').waitFor()
   }
   return withConsole(browser, node, test, { account: ACCOUNT }).finally(() => dropUser(node))

@@ -2,7 +2,7 @@ import { type Range, rangeOf } from '../influxql/range'
 import { type Language, languageOf } from '../language'
 
 /** Statements with everything needed to run them. Links, the history and saved queries all have this shape. */
-export interface Question {
+export interface QuerySpec {
   lang?: string
   db?: string
   rp?: string
@@ -18,22 +18,21 @@ export const DEFAULT_RANGE = '1h'
 
 const KEYS = ['lang', 'db', 'rp', 'range', 'refresh', 'q', 'selection'] as const
 
-export const timeRange = (question: Question): Range =>
-  rangeOf(question.range ?? DEFAULT_RANGE) ?? { last: DEFAULT_RANGE }
+export const timeRange = (spec: QuerySpec): Range => rangeOf(spec.range ?? DEFAULT_RANGE) ?? { last: DEFAULT_RANGE }
 
 /** Takes the valid members of a link's parameters or a stored entry, and fixes the language. */
-export function toQuestion(source: object): Question & { lang: Language } {
+export function toQuerySpec(source: object): QuerySpec & { lang: Language } {
   const values = new Map<string, unknown>(Object.entries(source))
-  const question: Question = {}
+  const spec: QuerySpec = {}
   for (const key of KEYS) {
     const value = values.get(key)
-    if (typeof value === 'string' && value) question[key] = value
+    if (typeof value === 'string' && value) spec[key] = value
   }
-  return { ...question, lang: languageOf(question) }
+  return { ...spec, lang: languageOf(spec) }
 }
 
-/** The parameters of the question's link. InfluxQL is the default for a link that has a statement. */
-export function linkParameters(question: Question): Record<string, string> {
-  const { lang, ...others } = toQuestion(question)
+/** The parameters of the query's link. InfluxQL is the default for a link that has a statement. */
+export function linkParameters(spec: QuerySpec): Record<string, string> {
+  const { lang, ...others } = toQuerySpec(spec)
   return lang === 'sql' ? { lang, ...others } : { ...others }
 }
