@@ -12,6 +12,7 @@
 //! Memory does not grow with the number of rows.
 
 mod annotations;
+mod batch_overwrites;
 mod dialect;
 mod error;
 mod external_sort;
@@ -39,6 +40,7 @@ use std::io::BufRead;
 
 use ::points::FieldType;
 
+pub use batch_overwrites::{BatchDuplicates, BatchOverwrites};
 pub(crate) use dialect::CsvDialect;
 pub use error::{CsvError, ExampleCell, RowError};
 pub use number::DecimalMark;

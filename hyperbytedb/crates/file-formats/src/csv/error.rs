@@ -36,7 +36,7 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 /// Quotes an item of a list option, so that the suggestion in an error message can be pasted into a shell.
-fn shell_quote_item(item: &str) -> String {
+pub(super) fn shell_quote_item(item: &str) -> String {
     format!("'{}'", item.replace(',', "\\,").replace('\'', "'\\''"))
 }
 
@@ -96,6 +96,14 @@ pub enum CsvError {
         "several columns are called {0:?}, and a row can only have one time; use --columns to give them different names"
     )]
     RepeatedTimeColumn(String),
+    #[error(
+        "column {column:?} holds AM and PM, which the times lack; use --time {time}. If the times are on a 24-hour clock, give --time-format a pattern with %H"
+    )]
+    SeparateAmPm { column: String, time: String },
+    #[error(
+        "column {column:?} holds UTC offsets, which the times lack; use --time {time} to apply them, or --timezone 'UTC' if the times are in UTC"
+    )]
+    SeparateOffset { column: String, time: String },
     #[error(
         "a tag or field cannot be called \"time\"; add that column to --time or rename it with --columns"
     )]

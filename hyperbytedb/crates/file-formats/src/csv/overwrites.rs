@@ -10,6 +10,7 @@ use std::ops::RangeInclusive;
 
 use chrono::{Datelike, Timelike, Weekday};
 use foldhash::fast::RandomState;
+use points::calendar::HOUR_NS;
 use points::line_protocol::FieldValue;
 
 use super::CsvError;
@@ -68,7 +69,7 @@ impl fmt::Display for RowConflicts {
                 "All times are at midnight: if another column has the time of day, add it to --time, and if one identifies the series, add it to --tags"
             }
             ConflictCause::ClockChange => {
-                "This looks like the hour that is repeated when clocks are set back: name the zone of the times with --timezone"
+                "This looks like the hour that is repeated when clocks are set back: name the zone of the times with --timezone. If a column distinguishes these rows instead, name it with --tags"
             }
         })
     }
@@ -198,6 +199,27 @@ struct RowComparison {
     line: u64,
     last_replacing_line: u64,
     last_conflicting_line: u64,
+    last_conflict: Option<Conflict>,
+}
+
+/// Two rows with different values for one field of a point.
+#[derive(Clone, Copy)]
+struct Conflict {
+    series: u64,
+    field: u64,
+    time: u64,
+    earlier_line: u64,
+    line: u64,
+}
+
+impl Conflict {
+    /// Returns true if two conflicts are in the same hour, but one is complete before the other begins. When clocks
+    /// are set back, all times of the hour occur once before any of them occurs again.
+    fn rules_out_clock_change(self, other: Self) -> bool {
+        (self.series, self.field) == (other.series, other.field)
+            && self.time.abs_diff(other.time) < HOUR_NS.cast_unsigned()
+            && self.earlier_line.max(other.earlier_line) >= self.line.min(other.line)
+    }
 }
 
 impl RowComparison {
@@ -223,7 +245,16 @@ impl RowComparison {
             self.conflicting_rows += 1;
             let lines = (line, earlier_line);
             self.first_conflict = Some(self.first_conflict.map_or(lines, |first| first.min(lines)));
-            self.has_unexplained_conflict |= !may_be_clock_change(zone.local(time.cast_signed()));
+            let conflict = Conflict {
+                series,
+                field,
+                time,
+                earlier_line,
+                line,
+            };
+            let previous = self.last_conflict.replace(conflict);
+            self.has_unexplained_conflict |= !may_be_clock_change(zone.local(time.cast_signed()))
+                || previous.is_some_and(|previous| previous.rules_out_clock_change(conflict));
         }
     }
 }

@@ -8,7 +8,7 @@ use super::CsvOptions;
 use super::fields::FieldProfile;
 use super::number::{NumberShape, is_digits};
 use super::table::{ColumnRole, CsvColumn, is_time_name};
-use super::time::{TimeFormat, TimeZoneSpec};
+use super::time::{TimeFormat, TimeQualifier, TimeZoneSpec};
 
 /// Text that is longer than this is a message rather than the name of a series.
 const MAX_TAG_BYTES: usize = 100;
@@ -35,7 +35,8 @@ pub struct SuggestedOptions {
 
 impl SuggestedOptions {
     pub(super) fn add_time(&mut self, columns: &[CsvColumn], rows: &[Vec<String>]) {
-        let indexes = time_from_parts(columns).unwrap_or_else(|| time_from_values(columns, rows));
+        let indexes = time_from_parts(columns)
+            .unwrap_or_else(|| with_qualifiers(time_from_values(columns, rows), columns, rows));
         if indexes
             .iter()
             .any(|index| columns[*index].role != ColumnRole::Time)
@@ -201,4 +202,28 @@ fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
             && is_mostly(rows, *index, is_time_of_day)
     });
     std::iter::once(date).chain(time_of_day).collect()
+}
+
+/// Appends the columns that hold AM or PM and the UTC offset to the time columns.
+fn with_qualifiers(
+    mut time: Vec<usize>,
+    columns: &[CsvColumn],
+    rows: &[Vec<String>],
+) -> Vec<usize> {
+    let join = |row: &Vec<String>| {
+        let parts: Vec<&str> = time.iter().map(|index| row[*index].trim()).collect();
+        parts.join(" ")
+    };
+    let times: Vec<String> = rows.iter().map(join).collect();
+    for qualifier in [TimeQualifier::AmPm, TimeQualifier::Offset] {
+        time.extend((0..columns.len()).find(|index| {
+            let cells = times
+                .iter()
+                .zip(rows)
+                .map(|(time, row)| (time.as_str(), row[*index].trim()));
+            columns[*index].role == ColumnRole::Field
+                && qualifier.fits_column(&columns[*index].name, cells)
+        }));
+    }
+    time
 }

@@ -5,7 +5,7 @@ use super::fields::{FieldCache, FieldProfile, FieldProfiles};
 use super::row_buffer::RowBuffer;
 use super::row_reader::{ImportNotes, RowKind, RowReader};
 use super::table::ColumnRole;
-use super::time::{TimeDetector, TimeParser, TimeZoneSpec, Timeline};
+use super::time::{QualifierCheck, TimeDetector, TimeParser, TimeZoneSpec, Timeline};
 use super::{CsvError, CsvOptions, RowError};
 
 /// The result of the first pass.
@@ -38,6 +38,7 @@ impl FileSurvey {
     pub(super) fn run(mut reader: RowReader<'_>, options: &CsvOptions) -> Result<Self, CsvError> {
         let mut detector = TimeDetector::new(options)?;
         let mut field_survey = FieldSurvey::new(options);
+        let mut qualifiers = QualifierCheck::default();
         let (mut rows, mut has_data) = (0, false);
         let mut first_invalid: Option<(u64, RowError)> = None;
         let mut unit_notes = ImportNotes::default();
@@ -50,6 +51,7 @@ impl FileSurvey {
                     // Ignore rows without a valid time, so that a row of totals cannot affect the field types.
                     if detector.observe(row)? {
                         field_survey.observe(row)?;
+                        qualifiers.observe(row, options);
                     }
                 }
                 RowKind::Units => unit_notes.add(units_note(row)),
@@ -67,6 +69,7 @@ impl FileSurvey {
         if fields.profiles.is_empty() {
             return Err(CsvError::NoRows);
         }
+        let zone_note = qualifiers.finish()?;
         if !reader.has_declared_tags {
             check_untyped_text(&fields)?;
         }
@@ -84,6 +87,7 @@ impl FileSurvey {
             .0
             .into_iter()
             .filter(|_| skips_units)
+            .chain(zone_note)
             .for_each(|note| notes.add(note));
         Ok(Self {
             rows,

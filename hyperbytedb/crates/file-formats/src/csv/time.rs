@@ -4,6 +4,7 @@ mod date;
 mod detection;
 mod pattern;
 mod period;
+mod qualifiers;
 mod repeated_hours;
 mod zone;
 
@@ -17,6 +18,7 @@ use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
 pub(super) use pattern::TimePattern;
 pub(super) use period::period_start;
+pub(super) use qualifiers::{QualifierCheck, TimeQualifier};
 pub(super) use repeated_hours::RepeatedHours;
 pub use repeated_hours::TimeOccurrence;
 pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};

@@ -71,3 +71,27 @@ proptest! {
         prop_assert_eq!(overwrites.conflicts.map_or(0, |conflicts| conflicts.rows), conflicting_rows);
     }
 }
+
+#[test]
+fn clock_change_is_blamed_only_if_the_hour_starts_again() {
+    for (minutes, is_clock_change) in [
+        ([0, 1, 0, 1], true),
+        ([1, 0, 1, 0], true),
+        ([0, 0, 1, 1], false),
+        ([0, 0, 0, 1], false),
+    ] {
+        let rows = minutes.iter().enumerate();
+        let rows: String = rows
+            .map(|(value, minute)| format!("2026-11-01 01:0{minute},{value}\n"))
+            .collect();
+        let conflicts = import(&format!("time,v\n{rows}"), &options(""))
+            .overwrites
+            .conflicts;
+        let message = conflicts.unwrap().to_string();
+        assert_eq!(
+            message.contains("--timezone"),
+            is_clock_change,
+            "{rows}{message}"
+        );
+    }
+}

@@ -35,6 +35,21 @@ fn suggested_options_import_common_files() {
         ("v,when\n1.5,2026-01-31T12:00:00Z\n", "m v=1.5"),
         ("ts\tv\n1769860800\t1.5\n", "m v=1.5"),
         ("date,time,v\n2026-01-31,12:00,1.5\n", "m v=1.5"),
+        ("Date,Time,AM/PM,v\n2026-01-31,12:00,PM,1.5\n", "m v=1.5"),
+        (
+            "Date,Time,Offset,v\n2026-01-31,14:00,+02:00,1.5\n",
+            "m v=1.5",
+        ),
+        ("z,half,time,v\n+03:00,pm,2026-01-31 3:00,1.5\n", "m v=1.5"),
+        (
+            "time,shift,v\n2026-01-31T12:00:00Z,AM,1.5\n",
+            "m,shift=AM v=1.5",
+        ),
+        (
+            "time,offset,v\n2026-01-31 12:00,-3,1.5\n",
+            "m offset=-3,v=1.5",
+        ),
+        ("time,x,v\n2026-01-31 12:00 PM,PM,1.5\n", "m,x=PM v=1.5"),
         ("year,month,day,hour,v\n2026,1,31,12,1.5\n", "m v=1.5"),
         ("Titel;;\nDatum;Zeit;v\n31.01.2026;12:00;1,5\n", "m v=1.5"),
         (

@@ -319,3 +319,71 @@ fn date_with_skipped_midnight_maps_to_day_start() {
         [1_757_217_600 * SECOND]
     );
 }
+
+#[test]
+fn column_that_changes_the_times_must_be_part_of_them() {
+    let text = "Date,Time,x,v\n2026-01-31,10:00,AM,1\n2026-01-31,3:00,PM,2\n";
+    let offsets = text.replace("AM", "+02:00").replace("PM", "+02:00");
+    for choice in [
+        "time Date+Time",
+        "time Date+Time; tags x",
+        "time Date+Time; tags",
+    ] {
+        for text in [text, &offsets] {
+            assert_rejected(text, &options(choice), "--time 'Date,Time,x'");
+        }
+    }
+    let lines = import_lines(text, &options("time Date+Time+x"));
+    assert!(
+        lines.ends_with(&format!("{}\n", NOON + 3 * HOUR)),
+        "{lines}"
+    );
+    let with_zone = "Date,Time,x,z,v\n2026-01-31,3:00,PM,+02:00,2\n";
+    assert_rejected(
+        with_zone,
+        &options("time Date+Time+z; tags x"),
+        "--time 'Date,Time,x,z'",
+    );
+
+    // In these cases, the column is only a label.
+    import_lines(
+        &text.replace("3:00", "15:00"),
+        &options("time Date+Time; tags x"),
+    );
+    import_lines(
+        text,
+        &options("time Date+Time; tags x; time-format %Y-%m-%d %H:%M"),
+    );
+    import_lines(&offsets, &options("time Date+Time; tags x; timezone UTC"));
+}
+
+#[test]
+fn unused_time_zone_gets_a_note() {
+    for (text, time, advice) in [
+        (
+            "\"at, GMT-05:00\",z,v\n2026-01-31 12:00,a,1\n",
+            "at, GMT-05:00",
+            "--timezone 'GMT-05:00'",
+        ),
+        (
+            "t (Europe/Oslo),z,v\n2026-01-31 12:00,a,1\n",
+            "t (Europe/Oslo)",
+            "--timezone 'Europe/Oslo'",
+        ),
+        (
+            "t,z,v\n2026-01-31 12:00,America/New_York,1\n",
+            "t",
+            "--time 't,z'",
+        ),
+    ] {
+        let notes = |text: &str, more: &str| {
+            import(text, &options(&format!("time {time}; tags z; {more}"))).notes
+        };
+        assert!(notes(text, "").concat().contains(advice), "{text}");
+        assert!(notes(text, "timezone UTC").is_empty(), "{text}");
+        assert!(
+            notes(&text.replace("12:00", "12:00Z"), "").is_empty(),
+            "{text}"
+        );
+    }
+}
