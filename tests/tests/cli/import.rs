@@ -646,3 +646,27 @@ fn resumed_import_requires_the_same_options_and_remembers_earlier_failures() {
     );
     assert_eq!(fixture.rows("SELECT count(v) FROM m")[0][1], 25_000);
 }
+
+#[test]
+fn upload_of_line_protocol_reports_overwrites_and_times() {
+    let fixture = ImportFixture::new();
+    let upload = |text: &str| -> Value {
+        let url = "/api/v1/import?db=d&precision=ms";
+        let reply = fixture.client().send("POST", url, &[], text.as_bytes());
+        serde_json::from_str(&reply.expect("a response").text()).expect("JSON")
+    };
+
+    let report =
+        upload("m,a=1,b=2 s=\"x\",v=1 7\nn w=1 1\nm,b=2,a=1 v=2 7\nm,a=1,b=2 u=1 7\nm v=1 5\n");
+    assert_eq!(report["overlap"], json!({"merged": 2, "conflicts": 1}));
+    assert_eq!(
+        report["first_measurement"],
+        json!({"name": "m", "numeric_field": "v", "start_ms": 5, "end_ms": 8})
+    );
+
+    // The invalid line makes the node send the other lines several times.
+    let report = upload("now v=1\nnow v=2\r\ninvalid\nnow v=3,s=\"a 1\"");
+    assert_eq!(report["overlap"], json!({"merged": 2, "conflicts": 2}));
+    let rows = fixture.rows("SELECT v FROM now");
+    assert_eq!((rows.len(), &rows[0][1]), (1, &json!(3)));
+}

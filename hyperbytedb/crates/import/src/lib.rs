@@ -13,6 +13,7 @@ mod statements;
 mod summary;
 mod table;
 mod upload;
+mod uploaded_points;
 
 use std::fs::OpenOptions;
 use std::io::{self, BufRead};

@@ -4,8 +4,8 @@ use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
 use client::output::CommandError;
 use client::retry::WriteResponse;
-use file_formats::csv::TablePreview;
-use points::DecodeOptions;
+use file_formats::csv::{BatchDuplicates, TablePreview};
+use points::{Batch, DecodeOptions};
 use serde::Serialize;
 
 use super::input::InputFile;
@@ -15,6 +15,7 @@ use super::rejected::RejectedLines;
 use super::send::{BatchLine, BatchSender, ImportState};
 use super::summary::{CsvSummary, dry_run_warnings};
 use super::table::TableResponse;
+use super::uploaded_points::{FirstMeasurement, LineOverlap, UploadClock};
 use super::{DetectedInput, ImportCommand};
 
 /// The options of `hyperbytedb import` that control how a file is read.
@@ -69,6 +70,12 @@ pub struct UploadResult {
     /// The row counts of a CSV file; absent in a dry run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub csv: Option<CsvSummary>,
+    /// Absent for CSV, in a dry run, and if the lines could not be compared.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overlap: Option<LineOverlap>,
+    /// Absent in a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first_measurement: Option<FirstMeasurement>,
     /// The columns and first rows of a CSV file, in a dry run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub table: Option<TableResponse>,
@@ -146,9 +153,30 @@ impl FileUpload {
     /// Like [`FileUpload::preview`], and when nothing can be written.
     pub fn write(&self, write: &mut WriteFn<'_>) -> Result<UploadResult, CommandError> {
         let (import, mut input) = self.open()?;
-        read(&import, &mut input, &mut |detected, result| {
+        let clock = UploadClock::new(import.precision());
+        let mut duplicates = BatchDuplicates::default();
+        let mut result = read(&import, &mut input, &mut |detected, result| {
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
-            write_all(detected, &shared, write, &mut result.warnings)?;
+            let is_csv = detected.plan.is_some();
+            let clock = if is_csv {
+                &UploadClock::new(detected.precision)
+            } else {
+                &clock
+            };
+            let mut observe = |batch: &Batch| {
+                FirstMeasurement::update(&mut result.first_measurement, batch);
+                if !is_csv {
+                    duplicates.observe(batch);
+                }
+            };
+            write_all(
+                detected,
+                clock,
+                &shared,
+                write,
+                &mut observe,
+                &mut result.warnings,
+            )?;
             let rejections = shared.rejections.into_inner();
             if let Some(counts) = detected.records.finish_csv()? {
                 result.csv = Some(CsvSummary::new(&counts, &rejections));
@@ -177,7 +205,43 @@ impl FileUpload {
             });
             result.reasons = reasons.collect();
             Ok(())
-        })
+        })?;
+        if result.csv.is_none() {
+            // The points are stored, so a failure to compare them must not fail the upload.
+            match self.count_overlap(duplicates, &clock) {
+                Ok(overlap) => result.overlap = Some(overlap),
+                Err(error) => result.warnings.push(error.to_string()),
+            }
+        }
+        Ok(result)
+    }
+
+    /// Reads line protocol a second time if some of its lines may overwrite each other.
+    fn count_overlap(
+        &self,
+        duplicates: BatchDuplicates,
+        clock: &UploadClock,
+    ) -> Result<LineOverlap, CommandError> {
+        let Some(mut overwrites) = duplicates.second_pass() else {
+            return Ok(LineOverlap::default());
+        };
+        let (import, mut input) = self.open()?;
+        import.read(&mut input, &mut |detected| {
+            let (mut text, mut start) = (Vec::new(), 0);
+            while let Some((_, record)) = detected.records.next(&mut text)? {
+                match record {
+                    Record::Point => clock.add_missing_time(&mut text, start),
+                    _ => text.truncate(start),
+                }
+                if text.len() >= BATCH_BYTES {
+                    overwrites.observe(&clock.decode(&text))?;
+                    text.clear();
+                }
+                start = text.len();
+            }
+            Ok(overwrites.observe(&clock.decode(&text))?)
+        })?;
+        Ok(overwrites.finish()?.into())
     }
 
     fn open(&self) -> Result<(ImportCommand, InputFile), CommandError> {
@@ -268,8 +332,10 @@ fn warn_ignored_directives(record: &Record, warnings: &mut Vec<String>) {
 
 fn write_all(
     detected: &mut DetectedInput<'_>,
+    clock: &UploadClock,
     shared: &ImportState,
     write: &mut WriteFn<'_>,
+    observe: &mut dyn FnMut(&Batch),
     warnings: &mut Vec<String>,
 ) -> Result<(), CommandError> {
     let (mut text, mut lines) = (Vec::new(), Vec::new());
@@ -284,10 +350,13 @@ fn write_all(
         let next = detected.records.next(&mut text)?;
         if let Some((number, record)) = &next {
             match record {
-                Record::Point => lines.push(BatchLine {
-                    end: text.len(),
-                    number: *number,
-                }),
+                Record::Point => {
+                    clock.add_missing_time(&mut text, start);
+                    lines.push(BatchLine {
+                        end: text.len(),
+                        number: *number,
+                    });
+                }
                 Record::Invalid(reason) => {
                     let line = text.split_off(start);
                     shared.reject(reason, *number, 1, &line)?;
@@ -300,6 +369,7 @@ fn write_all(
         if next.is_none() || text.len() >= BATCH_BYTES {
             let body = Bytes::from(std::mem::take(&mut text));
             sender.write_lines("", &body, &lines, 0)?;
+            observe(&clock.decode(&body));
             lines.clear();
         }
         if next.is_none() {

@@ -348,6 +348,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `csv.replaced` | The number of rows that overwrote a value from an earlier row of the file. |\n\
         | `csv.conflicts` | The number of rows that overwrote an earlier value with a different one, so that the \
         earlier value was lost. |\n\
+        | `overlap.merged`, `overlap.conflicts` | For line protocol, the number of lines with the series and time \
+        of an earlier line, and how many of them overwrote a value with a different one. Lines without a \
+        timestamp all get the time of the request. Omitted in a dry run. |\n\
+        | `first_measurement` | The `name` of the first point's measurement, its first `numeric_field`, and its \
+        time range in the file as `start_ms` and `end_ms` (exclusive). Omitted in a dry run. |\n\
         | `table` | In a dry run of a CSV file, [its columns and first rows](csv.md#preview). A response with status \
         400 has this member too, if the columns can be read. |",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
