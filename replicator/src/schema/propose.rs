@@ -107,8 +107,7 @@ async fn commit_with_retry(
         if last_error.is_empty() {
             last_error = no_leader_message(node);
         }
-        let message =
-            format!("outcome unknown: the change was sent, but no response arrived ({last_error})");
+        let message = format!("the change was sent, but no response arrived ({last_error})");
         return Err(ClusterError::new(ErrorCode::OutcomeUnknown, message));
     }
     Err(ClusterError::new(
