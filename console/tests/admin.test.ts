@@ -87,3 +87,10 @@ test('the last admin stays while authentication is on', () => {
     equal('problem' in planPrivileges(ann, demotion, context), isRefused)
   }
 })
+
+test('a name may not start or end with a space', () => {
+  for (const name of [' a', 'a ', 'a\u00a0']) {
+    ok('problem' in planDatabase(name, 'INF'))
+    ok('problem' in planUser(name, { password: 'x', repeated: 'x' }, false))
+  }
+})

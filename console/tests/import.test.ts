@@ -1,10 +1,11 @@
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseAdvice } from '../src/import/advice'
-import { summarize } from '../src/import/outcome'
-import { measurementName, utcTime } from '../src/import/point'
+import { chartParameters, summarize } from '../src/import/outcome'
+import { measurementName, timestampWarning, utcTime } from '../src/import/point'
 import { importParameters, NO_SETTINGS, type Settings, withOption, withRole, withRoles } from '../src/import/settings'
 import type { Report, Role, Table } from '../src/server/import'
+import { randomSource } from './random.mjs'
 
 function table(roles: Record<string, Role>, row: string[] = []): Table {
   return {
@@ -26,9 +27,27 @@ test('a new time column replaces the old one', () => {
   deepEqual(importParameters(detected, withRole(NO_SETTINGS, detected, 'at', 'time')), { time: 'at', ignore: 'time' })
 })
 
-test('the time of day follows the date', () => {
-  const detected = table({ clock: 'field', date: 'time' }, ['12:00', '2026-01-31'])
-  equal(importParameters(detected, withRoles(NO_SETTINGS, [['clock', 'time']])).time, 'date,clock')
+test('the parts of a time are joined in reading order, wherever their columns are', () => {
+  const { below, pick } = randomSource()
+  for (let round = 0; round < 200; round++) {
+    const parts = [
+      ['date', pick(['2026-01-31', '1/31/26', '31-OCT-2026'])],
+      ['clock', pick(['3:00', '12:00:01'])],
+      ['half', pick(['AM', 'pm', ''])],
+      ['zone', pick(['+02:00', '-0500', 'Z', 'CEST', 'GMT+1', 'America/New_York', ''])],
+    ].filter((part): part is [string, string] => Boolean(part[1]))
+    const columns: [string, string][] = []
+    for (const part of parts) columns.splice(below(columns.length + 1), 0, part)
+    const detected = table(
+      Object.fromEntries(columns.map(([name]) => [name, 'field'])),
+      columns.map(([, cell]) => cell),
+    )
+    const settings = withRoles(
+      NO_SETTINGS,
+      columns.map(([name]) => [name, 'time']),
+    )
+    equal(importParameters(detected, settings).time, parts.map(([name]) => name).join(), columns.join(' '))
+  }
 })
 
 test('a measurement column takes the place of a typed name', () => {
@@ -52,6 +71,7 @@ test('the fixes in a message become settings', () => {
   deepEqual(options('use --decimal . or --decimal , to name it'), [{ decimal: '.' }, { decimal: ',' }])
   deepEqual(options('with --precision us or --precision ns'), [{ precision: 'u' }, { precision: 'ns' }])
   deepEqual(options('skip them with --skip-rows 3'), [{ skip_rows: '3' }])
+  deepEqual([...(fixes("use --time 'a\\,b,c' to")[0]?.roles.keys() ?? [])], ['a,b', 'c'])
   deepEqual(options('--timezone Mars: use a name'), [])
 })
 
@@ -69,4 +89,33 @@ test('a point gives its measurement and time', () => {
   equal(measurementName('a\\ b\\,c\\d,t=1 v=1'), 'a b,c\\d')
   equal(utcTime('m v=1 1769860800000000000'), '2026-01-31 12:00:00 UTC')
   equal(utcTime('m v="a 1"'), undefined)
+})
+
+const LINES: Report = { points: [], written: 3, refused: 0, reasons: [], warnings: [] }
+
+test('lines that overwrite each other are not counted as points', () => {
+  const summary = (merged: number, conflicts: number, refused = 0): string =>
+    Object.values(summarize({ ...LINES, refused, overlap: { merged, conflicts } })).join(' ')
+  equal(summary(0, 0), 'good 3 points written.')
+  equal(summary(1, 0), 'good 2 points written, 1 line merged into earlier points.')
+  equal(summary(2, 2), 'doubtful Incomplete: 1 point written, 2 lines overwrote different values of earlier lines.')
+  match(summary(2, 0, 1), /at most 2 points/)
+  match(summarize(LINES).text, /at most 3 points/)
+})
+
+test('the chart shows the imported field and times', () => {
+  const first = { name: 'm', numeric_field: 'v', start_ms: -5000, end_ms: 1 }
+  deepEqual(chartParameters({ ...LINES, first_measurement: first }), { measurement: 'm', field: 'v', range: '-5000-1' })
+})
+
+test('a timestamp in 1970 gets a warning with its likely unit', () => {
+  for (const [zeros, unit] of [
+    ['', 's'],
+    ['000', 'ms'],
+    ['000000', 'u'],
+  ]) {
+    const points = ['m v=1', `m v=1 1769860800${zeros}`]
+    deepEqual(fixes(timestampWarning(points) ?? '')[0]?.options, { precision: unit })
+    equal(timestampWarning(points, unit), undefined)
+  }
 })

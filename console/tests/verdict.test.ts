@@ -113,9 +113,10 @@ test('problems of this node and of the Raft leader spoil the verdict', () => {
 test('a leader without a majority is reported', () => {
   const text = (...states: string[]): string =>
     verdict({ ...HEALTHY, nodes: states.map((state, index) => node(index + 1, state)) }).text
-  match(text('active', 'disconnected', 'disconnected'), /need a majority/)
-  match(text('active', 'disconnected'), /need a majority/)
+  match(text('active', 'disconnected', 'disconnected'), /^No leader.*no majority/)
+  match(text('active', 'disconnected'), /^No leader.*no majority/)
   equal(text('active', 'active', 'disconnected'), 'db3 is disconnected.')
+  match(text('disconnected', 'active', 'active'), /^No leader/)
 })
 
 test('nodes that have never sent a heartbeat are told apart by their addresses', () => {

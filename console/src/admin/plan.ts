@@ -11,3 +11,9 @@ export interface Change {
 
 /** A change, or the reason why the form's input does not make one. */
 export type Plan = Change | { problem: string }
+
+/** Spaces at the ends of a name would be invisible wherever the name is shown. */
+export function blankNameProblem(name: string): string | undefined {
+  if (!name.trim()) return 'Enter a name.'
+  return name === name.trim() ? undefined : 'Remove the space at the start or end of the name.'
+}

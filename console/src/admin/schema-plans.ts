@@ -1,7 +1,7 @@
 /** Turns the input of the database and retention policy forms into statements. */
 import { identifier } from '../influxql/quote'
 import { defaultShardDuration, describeDuration, durationLiteral, parseDuration } from './durations'
-import type { Plan } from './plan'
+import { blankNameProblem, type Plan } from './plan'
 
 export interface RetentionPolicy {
   name: string
@@ -19,11 +19,12 @@ export interface PolicyInput {
 
 const NEW_DEFAULT = 'Writes and queries that name no policy will use this one. No points are moved into it.'
 
-/** The node refuses the same names, but says only "invalid name". */
+/** The node refuses most of these names too, but says only "invalid name". */
 function nameProblem(name: string): string | undefined {
-  if (!name.trim()) return 'Enter a name.'
   if (name === '.' || name === '..') return 'A name cannot be "." or "..".'
-  return /[/\\\p{Cc}]/u.test(name) ? 'A name cannot contain slashes, backslashes or control characters.' : undefined
+  return /[/\\\p{Cc}]/u.test(name)
+    ? 'A name cannot contain slashes, backslashes or control characters.'
+    : blankNameProblem(name)
 }
 
 export function planDatabase(name: string, duration: string): Plan {

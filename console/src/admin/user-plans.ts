@@ -1,6 +1,6 @@
 /** Turns the input of the user forms into statements. */
 import { identifier, literal } from '../influxql/quote'
-import type { Plan } from './plan'
+import { blankNameProblem, type Plan } from './plan'
 
 export type Privilege = 'NONE' | 'READ' | 'WRITE' | 'ALL'
 
@@ -42,7 +42,8 @@ function planWithPassword({ password, repeated }: PasswordInput, build: (quoted:
 }
 
 export function planUser(name: string, password: PasswordInput, isAdmin: boolean): Plan {
-  if (!name.trim()) return { problem: 'Enter a name.' }
+  const problem = blankNameProblem(name)
+  if (problem) return { problem }
   if (name.includes(':')) return { problem: 'A user with a colon in the name could not sign in.' }
   const role = isAdmin ? ' WITH ALL PRIVILEGES' : ''
   return planWithPassword(password, (quoted) => `CREATE USER ${identifier(name)} WITH PASSWORD ${quoted}${role}`)

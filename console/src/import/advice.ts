@@ -1,5 +1,5 @@
 /** The node's messages name command-line options. This turns them into the labels and buttons of the page. */
-import type { FieldType } from '../server/import'
+import type { FieldType, Role } from '../server/import'
 import { ADVANCED_CSV_OPTIONS, MEASUREMENT, TIME_ZONE } from './options'
 import { type Settings, withOption, withRoles, withType } from './settings'
 
@@ -40,6 +40,11 @@ function proposal(name: string, label: string, value: string): AdvicePart {
     case 'tags':
       if (!item) return { text: 'the role Field', isControl: true }
       return { text: 'Role: Tag', apply: (settings) => withRoles(settings, [[item, 'tag']]) }
+    case 'time': {
+      const columns = value.split(/(?<!\\),/).map(unescapeItem)
+      const roles = columns.map((column): [string, Role] => [column, 'time'])
+      return { text: `Time: ${columns.join(' + ')}`, apply: (settings) => withRoles(settings, roles) }
+    }
     case 'types': {
       const separator = item.lastIndexOf('=')
       const type = item.slice(separator + 1) as FieldType

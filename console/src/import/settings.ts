@@ -60,13 +60,22 @@ function effectiveRoles({ columns, suggested }: Table, settings: Settings): Map<
   )
 }
 
-/** The node joins the time columns in the given order, and expects the time of day after the date. */
-function dateFirst({ columns, rows }: Table, names: string[]): string[] {
-  const isTimeOfDay = (name: string): boolean => {
+/** What follows the date, in the order that the node expects: the time of day, AM or PM, and the zone. */
+const LATER_TIME_PARTS = [
+  /^\d\d?:\d\d/,
+  /^[ap]m$/i,
+  /^([+-]\d|Z$|UTC|GMT|(?!OCT|SEPT)[A-Z]{2,4}T$|[A-Z][A-Za-z]+\/[A-Z])/,
+]
+
+/** The node joins the time columns in the given order. The parts of the date keep the order of the file. */
+function inTimeOrder({ columns, rows }: Table, names: string[]): string[] {
+  const rank = (name: string): number => {
     const index = columns.findIndex((column) => column.name === name)
-    return rows.some((row) => /^\d\d?:\d\d/.test(row[index] ?? ''))
+    const cells = rows.map((row) => row[index]?.trim() ?? '').filter(Boolean)
+    // The other cells may be units or totals.
+    return LATER_TIME_PARTS.findIndex((pattern) => 2 * cells.filter((cell) => pattern.test(cell)).length > cells.length)
   }
-  return [...names.filter((name) => !isTimeOfDay(name)), ...names.filter(isTimeOfDay)]
+  return [...names].sort((first, second) => rank(first) - rank(second))
 }
 
 /** The parameters under which the node describes a file before any choice about its columns. */
@@ -88,7 +97,7 @@ export function importParameters(detected: Table, settings: Settings): ImportPar
   }
   setList('columns', suggested.columns)
   if (suggested.skip_rows) parameters.skip_rows = String(suggested.skip_rows)
-  if (changedTo('time').length) setList('time', dateFirst(detected, having('time')))
+  if (changedTo('time').length) setList('time', inTimeOrder(detected, having('time')))
   // An empty list tells the node that text columns are fields.
   if (suggested.tags || changedTo('tag').length) parameters.tags = list(changedTo('tag'))
   setList('fields', changedTo('field'))

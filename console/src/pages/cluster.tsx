@@ -13,6 +13,7 @@ import {
   type Membership,
   membership,
 } from '../server/cluster'
+import { leadership } from '../server/leadership'
 import { type NodeReport, type NodeStatus, nodeReports, nodeStatus } from '../server/node-status'
 import { verdict } from '../server/verdict'
 
@@ -81,7 +82,7 @@ function Nodes({ state }: { state: ClusterState }): JSX.Element {
     },
   })
   const columns: Column<NodeReport>[] = [
-    { name: 'Node', cell: (node) => <NodeName node={node} leader={state.leader} /> },
+    { name: 'Node', cell: (node) => <NodeName node={node} leader={leadership(state).leader} /> },
     column('State', 'state'),
     column('Data', 'data'),
     column('Replication lag', 'lag'),
@@ -94,7 +95,7 @@ function Nodes({ state }: { state: ClusterState }): JSX.Element {
       <Rows label="Nodes" items={nodeReports(state)} id={({ addr }): string => addr} columns={columns} />
       <p class="note below">
         All values are relative to this node. Replication lag and hinted handoff cover the writes that this node
-        accepted.
+        accepted. Hinted handoff is the writes that this node keeps on disk for a peer until the peer is back.
       </p>
     </>
   )

@@ -6,7 +6,7 @@ declare const LICENCES: Record<string, string>
 export function Licences() {
   return (
     <Page title="Licences">
-      <p>HyperbyteDB is under the Apache Licence 2.0. This page has code of others:</p>
+      <p>HyperbyteDB is under the Apache Licence 2.0. The console includes these third-party packages:</p>
       {Object.entries(LICENCES).map(([name, text]) => (
         <section key={name}>
           <h2>{name}</h2>

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact'
-import { useEffect, useRef } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
+import { assertDatabaseCreated } from '../admin/created'
 import { useDraft } from '../drafts'
-import { measurementName } from '../import/point'
+import { describeDestination, isSameDestination } from '../import/destination'
 import type { Preview } from '../import/preview'
 import { NO_SETTINGS, type Settings } from '../import/settings'
 import { identifier } from '../influxql/quote'
-import { askToChange } from '../parts/change'
+import { askFirst } from '../parts/change'
 import { ImportPreview } from '../parts/import'
 import { type Attempt, ImportOutcome } from '../parts/import-report'
 import { SourcePicker } from '../parts/import-source'
@@ -14,17 +15,41 @@ import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import { go, route } from '../route'
 import { useAccess } from '../server/access'
 import { type Destination, importFile, type Source } from '../server/import'
+import { execute } from '../server/query'
 
-export function Write({ parameters }: { parameters: { db?: string; rp?: string } }): JSX.Element {
+interface Props {
+  parameters: { db?: string; rp?: string }
+}
+
+const INTERNAL = '_internal'
+
+/** The destination in the address, or else the one of the draft, or else the database that was chosen last. */
+function useDestination({ db: linked, rp: linkedPolicy = '' }: Props['parameters']): Destination {
+  const [source] = useDraft<Source | undefined>('write.source', undefined)
+  const [kept, keep] = useDraft<Destination | undefined>('write.destination', undefined)
+  const chosen = linked || (source && kept?.db)
+  const { database: latest, databases } = useDatabase(chosen, 'write')
+  const db = chosen || (latest === INTERNAL ? (databases.find((name) => name !== INTERNAL) ?? '') : latest)
+  const keptPolicy = kept?.db === db ? kept.rp : ''
+  const rp = linked ? linkedPolicy : keptPolicy
+  useLayoutEffect(() => keep({ db, rp }), [db, rp])
+  return { db, rp }
+}
+
+export function Write({ parameters }: Props): JSX.Element {
   const access = useAccess()
-  const { database: preferred, databases } = useDatabase(parameters.db, 'write')
+  const { db, rp } = useDestination(parameters)
   const [wantsNewDatabase, setWantsNewDatabase] = useDraft('write.wantsNewDatabase', false)
-  const writable = databases.filter((name) => name !== '_internal')
-  const db = preferred && preferred !== '_internal' && access.canWrite(preferred) ? preferred : (writable[0] ?? '')
-  const rp = (db === parameters.db && parameters.rp) || ''
+  useLayoutEffect(() => {
+    if (parameters.db) setWantsNewDatabase(false)
+  }, [parameters.db])
+  const databases = access.databases.flatMap(({ name, write }) => (write ? [name] : []))
+  const writable = databases.filter((name) => name !== INTERNAL)
   const isNew = access.isAdmin && (wantsNewDatabase || !db)
+  const [, keep] = useDraft<Destination | undefined>('write.destination', undefined)
   const onCreated = (name: string): void => {
     setWantsNewDatabase(false)
+    keep({ db: name, rp: '' })
     if (route.value.page === 'write') go('write', { db: name })
   }
   const tools = (
@@ -42,10 +67,14 @@ export function Write({ parameters }: { parameters: { db?: string; rp?: string }
   )
   return (
     <Page title="Write" tools={tools}>
-      {db || isNew ? (
+      {isNew || (db && db !== INTERNAL && access.canWrite(db)) ? (
         <Importer destination={isNew ? undefined : { db, rp }} existing={databases} onCreated={onCreated} />
       ) : (
-        <p class="empty">You may not write to any database. An admin can grant you that privilege.</p>
+        <p class="problem" role="alert">
+          {db
+            ? `You may not write to ${db}. Choose another database.`
+            : 'You may not write to any database. An admin can grant you that privilege.'}
+        </p>
       )}
     </Page>
   )
@@ -70,6 +99,9 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
   }, [attempt])
   // An outcome is only shown beside what it was written from. A running write stays visible until it ends.
   const forgetOutcome = (): void => setAttempt(isWriting ? attempt : undefined)
+  useLayoutEffect(() => {
+    if (attempt && !isSameDestination(attempt, destination)) forgetOutcome()
+  }, [destination?.db, destination?.rp])
   const changeSource = (next: Source | undefined): void => {
     if (next?.fileName || source?.fileName) setSettings(NO_SETTINGS)
     forgetOutcome()
@@ -83,7 +115,6 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
     const started = {
       ...target,
       sourceId: from.id,
-      measurement: measurementName(report?.points[0] ?? ''),
       knownWarnings: report?.warnings ?? [],
     }
     setAttempt(started)
@@ -101,6 +132,7 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
           key={source.fileName && source.id}
           source={source}
           database={isAdmin ? undefined : destination?.db}
+          destination={destination}
           settings={settings}
           onChange={changeSettings}
           footer={(preview) => (
@@ -134,8 +166,12 @@ function WriteForm({ destination, existing, onCreated, onWrite }: FormProps): JS
     event.preventDefault()
     if (!onWrite) return
     if (destination) return onWrite(destination)
-    if (!(await askToChange('Create database and write', `CREATE DATABASE ${identifier(name)}`, { database: name })))
-      return
+    const statement = `CREATE DATABASE ${identifier(name)}`
+    const create = async (): Promise<void> => {
+      await execute({ text: statement, target: { database: name }, isConfirmed: true })
+      await assertDatabaseCreated(name)
+    }
+    if (!(await askFirst('Create database and write', statement, create, { database: name }))) return
     setTypedName('')
     onCreated(name)
     await onWrite({ db: name, rp: '' })
@@ -157,7 +193,7 @@ function WriteForm({ destination, existing, onCreated, onWrite }: FormProps): JS
         </label>
       )}
       <button type="submit" class="primary" disabled={!onWrite || isTaken}>
-        {destination ? `Write to ${destination.db}` : 'Create database and write'}
+        {destination ? `Write to ${describeDestination(destination)}` : 'Create database and write'}
       </button>
       {isTaken && <span role="alert">This database already exists.</span>}
     </form>

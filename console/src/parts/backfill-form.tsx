@@ -30,7 +30,10 @@ export function BackfillForm({ query, onClose }: Props): JSX.Element {
       <h2>
         Backfill {name} on {database}
       </h2>
-      <p class="faint">Runs the query over past time ranges. Leave the period empty to start at the oldest point.</p>
+      <p class="faint">
+        Runs the query over past time ranges. The period needs a unit, for example 12h, 30d or 52w. Leave it empty to
+        start at the oldest point.
+      </p>
       <div class="tools">
         <label class="choose">
           <span>Period before now</span>

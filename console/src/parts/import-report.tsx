@@ -1,16 +1,15 @@
 import type { JSX } from 'preact'
 import { count, counted } from '../format'
-import { summarize } from '../import/outcome'
+import { describeDestination } from '../import/destination'
+import { chartParameters, summarize } from '../import/outcome'
 import { link } from '../route'
 import { useAccess } from '../server/access'
-import type { Destination, Report } from '../server/import'
+import { type Destination, type Report, wroteNothing } from '../server/import'
 import { Rows } from './list'
 
 /** An import that has started. It is still running if it has neither a report nor an error. */
 export interface Attempt extends Destination {
   sourceId: number
-  /** The measurement of the first point. */
-  measurement: string
   /** The warnings that the preview has already shown. */
   knownWarnings: string[]
   report?: Report
@@ -24,26 +23,35 @@ interface OutcomeProps {
 }
 
 export function ImportOutcome({ attempt, isOfEarlierSource }: OutcomeProps): JSX.Element {
-  const { db, rp, measurement, knownWarnings, report, error } = attempt
+  const { db, rp, knownWarnings, report, error } = attempt
   const access = useAccess()
+  const destination = describeDestination(attempt)
   if (error)
     return (
       <div class="problem" role="alert">
         <p>
-          The write to {db} failed: {error.message}
+          The write to {destination} failed: {error.message}
         </p>
-        <p>Some points may have been written before it stopped.</p>
+        <p>{wroteNothing(error) ? 'Nothing was written.' : 'Some points may have been written before it stopped.'}</p>
       </div>
     )
-  if (!report) return <p role="status">Writing to {db}…</p>
+  if (!report) return <p role="status">Writing to {destination}…</p>
   const { level, text } = summarize(report)
   return (
     <div role={level === 'good' ? 'status' : 'alert'}>
       <p class={`verdict ${level}`}>
         {isOfEarlierSource && 'The previous write: '}
-        {text}{' '}
-        {report.written > 0 && access.canRead(db) && <a href={link('query', { db, rp, measurement })}>Show chart</a>}
+        {text} Destination: {destination}.{' '}
+        {report.written > 0 && access.canRead(db) && (
+          <a href={link('query', { db, rp, ...chartParameters(report) })}>Show chart</a>
+        )}
       </p>
+      {Boolean(report.overlap?.conflicts) && (
+        <p class="verdict import-warning">
+          Lines with the same measurement, tags and timestamp are one point, and the last value of a field wins. Lines
+          without a timestamp all get the same time. Give them different timestamps or tags.
+        </p>
+      )}
       {report.warnings
         .filter((warning) => !knownWarnings.includes(warning))
         .map((warning) => (

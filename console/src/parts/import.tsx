@@ -1,10 +1,11 @@
 import type { JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { measurementName, utcTime } from '../import/point'
+import { measurementName, timestampWarning, utcTime } from '../import/point'
 import { loadPreview, type Preview } from '../import/preview'
 import type { Settings } from '../import/settings'
 import { typingRests, useLast, useLoaded } from '../loaded'
-import type { Source, Table } from '../server/import'
+import type { Destination, Source, Table } from '../server/import'
+import { RoleClashes } from './import-clashes'
 import { AdvancedOptions, Advice, MainOptions } from './import-options'
 import { RejectedLines } from './import-report'
 import { ImportTable } from './import-table'
@@ -20,6 +21,8 @@ interface Props extends SettingsProps {
   source: Source
   /** A database that the user may write to. An admin needs none. */
   database: string | undefined
+  /** Undefined for a new database. */
+  destination: Destination | undefined
   /** Renders what follows the preview. `preview` is undefined unless it is current and has points to write. */
   footer(preview: Preview | undefined): JSX.Element
 }
@@ -31,7 +34,7 @@ const isIncompletePoint = (source: Source, preview: Preview | undefined): boolea
   !source.fileName && preview?.table?.rows.length === 0
 
 /** Shows how the node reads a source, and lets the user change that. */
-export function ImportPreview({ source, database, footer, ...props }: Props): JSX.Element {
+export function ImportPreview({ source, database, destination, footer, ...props }: Props): JSX.Element {
   const { settings } = props
   const key = JSON.stringify([source.id, database, settings.options, [...settings.roles], [...settings.types]])
   const loaded = useLoaded(key, async (signal) => {
@@ -61,6 +64,7 @@ export function ImportPreview({ source, database, footer, ...props }: Props): JS
           <Advice {...props} message={isIncomplete ? INCOMPLETE_POINT : problemText(preview.problem, table)} />
         </p>
       )}
+      {table && destination && <RoleClashes {...props} destination={destination} table={table} />}
       {preview && <FirstPoints {...props} preview={preview} />}
       <AdvancedOptions {...props} isCsv={isCsv} />
       {footer(!isLoading && preview?.report?.points.length ? preview : undefined)}
@@ -82,9 +86,11 @@ function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }
   const [first] = report.points
   // The node converts the times of a CSV file to nanoseconds.
   const time = first && utcTime(first, table ? 'ns' : parameters.precision)
+  const unitWarning = table ? undefined : timestampWarning(report.points, parameters.precision)
+  const warnings = unitWarning ? [unitWarning, ...report.warnings] : report.warnings
   return (
     <>
-      {report.warnings.map((warning) => (
+      {warnings.map((warning) => (
         <p key={warning} class="verdict advice import-warning">
           <Advice {...props} message={warning.replace(/^[a-z]/, (letter) => letter.toUpperCase())} />
         </p>

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { assertDatabaseCreated } from '../admin/created'
 import { planDatabase } from '../admin/schema-plans'
 import { useDraft } from '../drafts'
 import { go } from '../route'
@@ -28,6 +29,7 @@ function NewDatabaseDialog({ onClose }: { onClose(): void }): JSX.Element {
       action="Create database"
       plan={planDatabase(name, duration)}
       check={check}
+      verify={() => assertDatabaseCreated(name)}
       onDone={finish}
       onClose={onClose}
     >

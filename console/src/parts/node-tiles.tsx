@@ -53,24 +53,31 @@ function RateTiles(): JSX.Element {
   )
 }
 
-function LeaderTile(): JSX.Element {
-  const loaded = useCurrent('leader', loadLeader, STATUS_INTERVAL_MS)
-  return <Tile name="Leader" loaded={loaded} describe={(status) => status} />
+/** `/health` covers only this node, which can store writes without a leader. */
+function describeHealth(health: Status, leader: Status | undefined): Status {
+  if (health.tone === 'bad' || leader?.tone !== 'bad') return health
+  const warnings = health.tone === 'good' ? [] : (health.details ?? [])
+  return { text: 'degraded', tone: 'bad', details: [leader.details?.[0], ...warnings] }
 }
 
 /** The state of the node. Each value is loaded separately, so that one failure does not hide the others. */
 export function NodeTiles(): JSX.Element {
   const { isAdmin } = useAccess()
   const health = useCurrent('health', loadHealth, STATUS_INTERVAL_MS)
+  const leader = useCurrent(
+    `leader ${isAdmin}`,
+    async (signal) => (isAdmin ? loadLeader(signal) : undefined),
+    STATUS_INTERVAL_MS,
+  )
   const version = useCurrent('version', loadVersion, STATUS_INTERVAL_MS)
   const uptime = useCurrent('uptime', loadUptimeMs, STATUS_INTERVAL_MS)
   return (
     <dl class="tiles">
-      <Tile name="Health" loaded={health} describe={(status) => status} />
+      <Tile name="Health" loaded={health} describe={(status) => describeHealth(status, leader.value)} />
       <RateTiles />
       <Tile name="Version" loaded={version} describe={(status) => status} />
       <Tile name="Uptime" loaded={uptime} describe={(ms) => ({ text: duration(Math.max(ms, 1000)) })} />
-      {isAdmin && <LeaderTile />}
+      {isAdmin && <Tile name="Leader" loaded={leader} describe={(status) => status ?? UNKNOWN} />}
     </dl>
   )
 }

@@ -129,6 +129,10 @@ export function Policies({ database, onChange }: { database: string; onChange():
         empty="This database has no retention policy, so it cannot store points."
         columns={isAdmin ? [...COLUMNS, actions] : COLUMNS}
       />
+      <p class="note below">
+        The shard duration is the span of time that one shard (a unit of storage) covers. It does not affect when points
+        expire.
+      </p>
       {dialog?.kind === 'new' && <NewPolicyDialog database={database} onClose={close} />}
       {dialog?.kind === 'alter' && <AlterPolicyDialog database={database} policy={dialog.policy} onClose={close} />}
       {dialog?.kind === 'drop' && (

@@ -13,6 +13,8 @@ interface FormProps {
   database?: string
   /** Runs just before the statement, and throws if the node's current state rules it out. */
   check?(): Promise<void>
+  /** Runs after the statement, and throws if it had no effect. */
+  verify?(): Promise<void>
   onDone(): void
   onCancel?(): void
   children?: ComponentChildren
@@ -33,7 +35,16 @@ function Preview({ plan }: { plan: Plan }): JSX.Element {
 }
 
 /** A form that shows the statement for its input while the user types, and runs it on submission. */
-export function StatementForm({ action, plan, database, check, onDone, onCancel, children }: FormProps): JSX.Element {
+export function StatementForm({
+  action,
+  plan,
+  database,
+  check,
+  verify,
+  onDone,
+  onCancel,
+  children,
+}: FormProps): JSX.Element {
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
   const change = 'problem' in plan ? undefined : plan
@@ -45,6 +56,7 @@ export function StatementForm({ action, plan, database, check, onDone, onCancel,
     try {
       await check?.()
       await execute({ text: change.statement, target: { database }, isConfirmed: true })
+      await verify?.()
       onDone()
     } catch (error) {
       setError(error as Error)

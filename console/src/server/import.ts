@@ -33,6 +33,9 @@ export interface Report {
   warnings: string[]
   /** In a conflict, a row replaced a value of an earlier row with a different one. */
   csv?: { points: number; replaced: number; conflicts: number; empty_rows: number; exact: boolean }
+  /** For line protocol: the lines with the series and time of an earlier line, and the conflicts among them. */
+  overlap?: { merged: number; conflicts: number }
+  first_measurement?: { name: string; numeric_field: string | null; start_ms: number; end_ms: number }
 }
 
 /** Has a report if the file can be imported, and a problem otherwise. */
@@ -76,7 +79,10 @@ async function upload<T>(
     })
   } catch (error) {
     if (!(error instanceof RequestError) || error.status !== 413) throw error
-    throw new Error('The file is larger than the node accepts in one request. Use `hyperbytedb import` for it.')
+    throw new RequestError(
+      413,
+      'The file is larger than the node accepts in one request. Use `hyperbytedb import` for it.',
+    )
   }
 }
 
@@ -100,3 +106,11 @@ export async function dryRun(
 export function importFile(source: Source, parameters: ImportParameters, destination: Destination): Promise<Report> {
   return upload<Report>(source, { ...parameters, ...destination })
 }
+
+/**
+ * The node gives these statuses before it reads the file. It reports a failure during the write with status 400, but a
+ * retention policy that does not exist cannot hold any of the points.
+ */
+export const wroteNothing = (error: Error): boolean =>
+  error instanceof RequestError &&
+  ((error.status > 400 && error.status < 500) || error.message.includes('retention policy not found'))

@@ -4,6 +4,7 @@ import type { CounterSample } from '../admin/rates'
 import { counted } from '../format'
 import type { Status } from '../status'
 import type { Node } from './cluster'
+import { leadership } from './leadership'
 import { json, RequestError } from './request'
 import { metricSamples } from './samples'
 import { usage } from './storage'
@@ -70,11 +71,12 @@ export async function loadLeader(signal: AbortSignal): Promise<Status> {
   if (!members) return { text: 'single node', details: ['not part of a cluster'] }
   if (members.replicator === 'down')
     return { text: 'unknown', tone: 'bad', details: ["This node's replicator is down."] }
-  const { leader_addr: leader } = await json<{ leader_addr: string | null }>('cluster/leader', { signal })
+  const { leader_addr: reported } = await json<{ leader_addr: string | null }>('cluster/leader', { signal })
   const { nodes } = members
   const active = nodes.filter(({ state }) => state === 'active').length
   const details = [`${active} of ${counted(nodes.length, 'node')} active`]
-  if (!leader) return { text: 'none', tone: 'bad', details }
+  const { leader, problem } = leadership({ nodes, leader: reported })
+  if (!leader) return { text: 'none', tone: 'bad', details: [problem, ...details] }
   return { text: leader, tone: active < nodes.length ? 'doubtful' : undefined, details }
 }
 

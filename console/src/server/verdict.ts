@@ -1,5 +1,6 @@
 import { moment } from '../format'
 import type { Cluster } from './cluster'
+import { leadership } from './leadership'
 import { isLagging, type NodeReport, nodeReports } from './node-status'
 
 export interface Verdict {
@@ -30,17 +31,11 @@ function findings(cluster: Cluster): Verdict[] {
   if (dataCheck.state === 'pending') warn('The comparison of the data has not finished yet.')
   else if (dataCheck.state === 'failed') warn(`The data could not be compared: ${dataCheck.error}.`)
   else if (addresses) warn(`The data on ${addresses} could not be compared.`)
-  const voters = nodes.filter(({ raft }) => raft === 'voter')
-  const lostVoters = voters.filter(({ state }) => state === 'disconnected')
-  if (cluster.leader === null) {
-    all.push({ tone: 'bad', text: 'The cluster has no leader, so schema changes fail.' })
-  } else if (lostVoters.length > 0 && 2 * lostVoters.length >= voters.length) {
-    // A leader that has lost its majority still reports itself as the leader.
-    all.push({ tone: 'bad', text: 'Schema changes need a majority of the nodes, and may fail.' })
-  }
-  if (cluster.leader === undefined) warn('The leader is unknown.')
+  const { leader, problem } = leadership(cluster)
+  if (problem) all.unshift({ tone: 'bad', text: problem })
+  else if (!leader) warn('The leader is unknown.')
   if (nodes.length === 1) warn('This node is the only member of its cluster.')
-  for (const problem of cluster.problems) warn(`This node reports: ${problem}.`)
+  for (const report of cluster.problems) warn(`This node reports: ${report}.`)
   return all
 }
 

@@ -50,6 +50,12 @@ export const cluster_shows_a_dead_node_as_unknown = (browser, node) =>
     await cell(page, 3, 'Replication lag').getByText('at least 42 s').waitFor()
     await cell(page, 3, 'Hinted handoff').getByText('2.10 MB').waitFor()
 
+    responses.nodes = { nodes: [member(1, 'active'), member(2, 'disconnected'), member(3, 'disconnected')] }
+    responses.leader = { leader_addr: member(1).addr }
+    await reload(page)
+    await page.locator('.verdict.bad', { hasText: /^No leader.*no majority/ }).waitFor()
+    equal(await row(page, 1).getByText('leader').count(), 0)
+
     responses.nodes = { replicator: 'down', nodes: [member(1, 'disconnected')] }
     await reload(page)
     await page.locator('.verdict.bad', { hasText: 'The replicator of this node does not respond' }).waitFor()

@@ -2,6 +2,7 @@
 import { doesNotMatch, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { tile } from '../admin.mjs'
+import { member } from '../cluster.mjs'
 import { DATABASE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
 
@@ -32,7 +33,7 @@ export const overview_shows_state_rates_and_sizes = (browser, node) =>
 
 export const overview_does_not_show_failures_as_zero_or_healthy = (browser, node) =>
   withConsole(browser, node, async (page) => {
-    const nodes = ['active', 'disconnected', 'disconnected'].map((state) => ({ state }))
+    const nodes = ['active', 'disconnected', 'disconnected'].map((state, index) => member(index + 1, state))
     const diskFull = { status: 503, json: { message: 'read-only: the disk is full' } }
     const responses = {
       metrics: { status: 404, body: '404 page not found' },
@@ -54,4 +55,11 @@ export const overview_does_not_show_failures_as_zero_or_healthy = (browser, node
     doesNotMatch(cells.join(), /\d/)
     equal(await page.getByText('No points yet').count(), 0)
     await assertAccessible(page, 'overview-failing')
+
+    // A leader that has lost its majority still names itself, and passes its own health check.
+    await page.unroute(`${node.url}/health`)
+    await page.route(`${node.url}/cluster/leader`, (route) => route.fulfill({ json: { leader_addr: nodes[0].addr } }))
+    await page.reload()
+    await tile(page, 'Leader', /^none.*no majority/).waitFor()
+    await tile(page, 'Health', /^degraded.*no majority/).waitFor()
   })

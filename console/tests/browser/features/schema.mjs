@@ -28,6 +28,11 @@ export const schema_forms_create_and_alter_databases_and_policies = (browser, no
     await button(page, 'New database…').click()
     await field(dialog, 'Name').fill(DATABASE)
     await assertRefusedAsExisting(dialog, 'Create database')
+    await node.query('CREATE DATABASE former; ALTER DATABASE former RENAME TO renamed')
+    await field(dialog, 'Name').fill('former')
+    await button(dialog, 'Create database').click()
+    await dialog.getByRole('alert').getByText('No database was created').waitFor()
+    await node.query('DROP DATABASE former; DROP DATABASE renamed')
     await field(dialog, 'Name').fill(NAME)
     await field(dialog, 'Retention duration').fill('0d')
     await dialog.getByText('must be at least 1h').waitFor()
@@ -81,7 +86,10 @@ export async function schema_shows_measurements_of_every_policy(browser, node) {
   await node.query(`CREATE RETENTION POLICY ${quote(POLICY)} ON ${quote(NAME)} DURATION INF REPLICATION 1`)
   // The default policy has more measurements than are listed.
   await write('autogen', ['cpu,host=raw usage=1', ...Array.from({ length: 200 }, (_, n) => `m${n} v=1`)].join('\n'))
-  await write(POLICY, 'cpu,host=rolled mean_usage=1 1000000000\nhourly,site=oslo peak=2i 1000000000')
+  await write(
+    POLICY,
+    'cpu,host=rolled mean_usage=1 1000000000\nhourly,site=oslo peak_power_of_the_second_inverter_in_watts=2i 1000000000',
+  )
   await withConsole(browser, node, async (page) => {
     const fieldNames = () => page.getByRole('list', { name: 'Fields' }).getByRole('listitem').allTextContents()
     const rollUps = page.getByRole('list', { name: `Measurements in ${POLICY}` })
@@ -96,6 +104,8 @@ export async function schema_shows_measurements_of_every_policy(browser, node) {
     await go(page, 'schema', { db: NAME, measurement: 'hourly' })
     await page.getByRole('link', { name: 'oslo' }).waitFor()
     await page.getByText('peak').waitFor()
+    const type = await page.getByRole('link', { name: 'integer' }).boundingBox()
+    ok(type.height < 30, 'the type is wrapped')
     await assertAccessible(page, 'schema-roll-up')
     const explore = await page.getByRole('link', { name: 'Explore', exact: true }).getAttribute('href')
     equal(explore, `#/query?${new URLSearchParams({ db: NAME, rp: POLICY, measurement: 'hourly' })}`)

@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib'
 import { assertAccessible } from '../accessibility.mjs'
 import { go } from '../browser.mjs'
 import { choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
-import { HOSTILE } from '../node.mjs'
+import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
 
 const DB = 'write-tests'
@@ -20,7 +20,7 @@ export const typed_points_are_kept_and_a_partial_write_says_so = (browser, node)
   withWritePage(browser, node, DB, async (page, write) => {
     const text = 'typed,city=Oslo temperature=3.5 1769860800\nno fields\n'
     await page.getByLabel('Line protocol').fill(text)
-    await page.getByLabel('Timestamp unit').selectOption('s')
+    await page.getByRole('button', { name: 'Timestamp unit: Seconds' }).click()
     await go(page, 'schema')
     await page.locator('.drop').waitFor({ state: 'detached' })
     await go(page, 'write', { db: DB })
@@ -32,12 +32,47 @@ export const typed_points_are_kept_and_a_partial_write_says_so = (browser, node)
     const { results } = await node.query(`SELECT * FROM "${DB}"..typed`)
     deepEqual(results[0].series[0].values, [['2026-01-31T12:00:00Z', 'Oslo', 3.5]])
 
+    await page.getByLabel('Line protocol').fill('same v=1\nsame v=2\nsame v=3')
+    await write()
+    await page.getByText('Incomplete: 1 point written, 2 lines overwrote').waitFor()
+
     // Only the write can find that the field has another type.
     await page.getByLabel('Line protocol').fill('typed temperature="warm" 1769860801')
     await write()
     await page.getByRole('alert').getByText('Nothing was written, 1 line rejected').waitFor()
     equal(await page.getByRole('link', { name: 'Show chart' }).count(), 0)
   })
+
+export const the_destination_stays_with_the_draft = (browser, node) =>
+  withWritePage(browser, node, DB, async (page) => {
+    await node.query(`CREATE RETENTION POLICY long ON "${DB}" DURATION INF REPLICATION 1`)
+    await go(page, 'write', { db: DB, rp: 'long' })
+    await page.getByLabel('Line protocol').fill(`kept s="x",v=1 ${NOON}`)
+    await go(page, 'schema', { db: DATABASE })
+    await page.getByRole('heading', { name: 'Retention policies' }).waitFor()
+    await go(page, 'write')
+    await page.getByRole('button', { name: `Write to ${DB}, retention policy long` }).click()
+    const result = page.getByText(`1 point written. Destination: ${DB}, retention policy long.`)
+    const chart = { db: DB, rp: 'long', measurement: 'kept', field: 'v', range: '1769860799000-1769860801001' }
+    equal(await result.getByRole('link').getAttribute('href'), `#/query?${new URLSearchParams(chart)}`)
+    await go(page, 'write', { db: DB, rp: 'missing' })
+    await result.waitFor({ state: 'detached' })
+    await page.getByRole('button', { name: 'retention policy missing' }).click()
+    await page.getByText('Nothing was written.').waitFor()
+
+    await node.query(`ALTER DATABASE "${DB}" RENAME TO "${DB}-renamed"`)
+    // The new address also makes the page reload its list of databases.
+    await page.getByLabel('Retention policy').selectOption('')
+    await page.getByRole('button', { name: `Write to ${DB}`, exact: true }).click()
+    const failure = page.getByRole('alert').filter({ hasText: /was renamed.*Nothing was written/ })
+    await failure.waitFor()
+    await page.getByRole('button', { name: 'New database' }).click()
+    await failure.waitFor({ state: 'detached' })
+    await page.getByRole('textbox', { name: 'New database' }).fill(DB)
+    await page.getByRole('button', { name: 'Create database and write' }).click()
+    await page.getByRole('dialog').getByRole('button', { name: 'Create database and write' }).click()
+    await page.getByRole('dialog').getByText('No database was created').waitFor()
+  }).finally(() => node.query(`DROP DATABASE "${DB}-renamed"`))
 
 export const roles_and_types_are_detected_and_changed_by_a_click = (browser, node) =>
   withWritePage(browser, node, DB, async (page, write) => {
@@ -65,6 +100,11 @@ export const roles_and_types_are_detected_and_changed_by_a_click = (browser, nod
     const { results } = await node.query(`SELECT * FROM "${DB}"..wetter LIMIT 1`)
     deepEqual(results[0].series[0].columns, ['time', HOSTILE, 'a,"b"', 'v'])
     deepEqual(results[0].series[0].values, [['2026-01-31T12:00:00Z', 'Köln', 7.5, 1]])
+
+    await dropFile(page, 'wetter.csv', 'time,v,w\n2026-01-31,1,2\n')
+    await choose(page, 'Role of v', 'tag')
+    await page.getByRole('button', { name: 'Make it a field' }).click()
+    deepEqual(await previewColumns(page), ['time: time', 'v: field float', 'w: field float'])
   })
 
 export const files_of_every_kind_get_a_preview = (browser, node) =>
@@ -78,6 +118,17 @@ export const files_of_every_kind_get_a_preview = (browser, node) =>
     equal(await page.getByRole('button', { name: `Write to ${DB}` }).isDisabled(), true)
     await choose(page, 'Role of at', 'time')
     equal(await firstPoint(page), `no-time v=1.5 ${NOON}`)
+
+    await dropFile(page, 'parts.csv', 'Offset,Date,AM/PM,Time,v\n+03:00,2026-01-31,PM,3:00,1\n')
+    equal(await firstPoint(page), `parts v=1 ${NOON}`)
+
+    await dropFile(page, 'header.csv', '"Date Time, GMT-05:00",v\n2026-01-31 07:00,1\n')
+    await page.getByRole('button', { name: 'Time zone: GMT-05:00' }).click()
+    await page.getByText('at 2026-01-31 12:00:00 UTC').waitFor()
+
+    await dropFile(page, 'zones.csv', 'time,zone,v\n2026-01-31 13:00,Europe/Oslo,1\n')
+    await page.getByRole('button', { name: 'Time: time + zone' }).click()
+    await page.getByText('at 2026-01-31 12:00:00 UTC').waitFor()
 
     await dropFile(page, 'annotated.csv', 'm|measurement,site|tag,n|long,t|dateTime\nheat,a,1,2026-01-31T12:00:00Z\n')
     deepEqual(await previewColumns(page), ['m: measurement', 'site: tag', 'n: field integer', 't: time'])
@@ -106,6 +157,9 @@ export async function only_writable_databases_are_offered(browser, node) {
     await page.getByText('1 point written.').waitFor()
     deepEqual(await page.getByLabel('Database').locator('option').allTextContents(), [DB])
     equal(await page.getByText(/New database|Show chart/).count(), 0)
+    await go(page, 'write', { db: 'a-readable' })
+    await page.getByText('You may not write to a-readable').waitFor()
+    equal(await page.getByRole('button', { name: 'Write to' }).count(), 0)
   }
   try {
     return await withConsole(browser, node, test, { account })
