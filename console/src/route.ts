@@ -26,3 +26,9 @@ export function link(page: string, parameters: Record<string, string | undefined
 export function go(page: string, parameters?: Record<string, string | undefined>) {
   location.hash = link(page, parameters)
 }
+
+/** Like `go`, but the route changes at once. `state` marks the entry of the browser's history. */
+export function setRoute(next: Route, method: 'pushState' | 'replaceState', state: unknown = null): void {
+  history[method](state, '', link(next.page, next.parameters))
+  route.value = next
+}

@@ -1,22 +1,22 @@
 /** Durations of retention policies, in milliseconds. As in InfluxQL, 0 means forever. */
 import { counted } from '../format'
+import { UNIT_SECONDS } from '../influxql/range'
+import { DAY_MS, MINUTE_MS } from '../time/zone'
 
-const HOUR_MS = 3_600_000
-const DAY_MS = 24 * HOUR_MS
-const UNIT_MS: Record<string, number> = { w: 7 * DAY_MS, d: DAY_MS, h: HOUR_MS, m: 60_000, s: 1000 }
+const HOUR_MS = 60 * MINUTE_MS
 /** The node stores nanoseconds in a signed 64-bit integer. */
 const MAX_DAYS = 106_751
 const DISPLAY_UNITS = [
   ['day', DAY_MS],
   ['hour', HOUR_MS],
-  ['minute', 60_000],
+  ['minute', MINUTE_MS],
   ['second', 1000],
 ] as const
 
 /** Adds up the parts of a duration such as `1w2d`, or `720h0m0.5s` as the node prints it. */
 export function sumDuration(text: string): number {
   const parts = [...text.matchAll(/([\d.]+)([wdhms])/g)]
-  return parts.reduce((sum, [, amount, unit = '']) => sum + Number(amount) * (UNIT_MS[unit] ?? 0), 0)
+  return parts.reduce((sum, [, amount, unit = '']) => sum + Number(amount) * (1000 * (UNIT_SECONDS[unit] ?? 0)), 0)
 }
 
 /** Parses a duration that a user has typed. */

@@ -19,9 +19,10 @@ interface Findings {
 }
 
 async function locatePoints(source: Source, range: Range | undefined, signal: AbortSignal): Promise<Findings> {
+  const wholeExtent = loadExtent(source, ALL_TIME, signal)
   const [whole, inRange, all] = await Promise.all([
-    loadExtent(source, ALL_TIME, signal),
-    loadExtent(source, range ?? ALL_TIME, signal),
+    wholeExtent,
+    range ? loadExtent(source, range, signal) : wholeExtent,
     findInPolicies(source, signal),
   ])
   // Even over all time, a grouping by time ends now.

@@ -3,9 +3,8 @@
  * received, in which `$time` and `$interval` were replaced.
  */
 import { type Range, withRange } from '../influxql/range'
-import { type Token, tokens } from '../influxql/tokens'
+import { isSignificant, type Token, tokens, unquote } from '../influxql/tokens'
 import type { Language } from '../language'
-import { unquote } from './statement-source'
 
 const POSITIONS: Record<Language, RegExp> = {
   influxql: /.*at line (\d+), char (\d+)/s,
@@ -39,15 +38,14 @@ function tokenAtPosition(all: Token[], message: string, range: Range, language: 
     language === 'influxql' &&
     token?.kind === 'string' &&
     (message.includes(`found ${unquote(token)}`) || !/^'.*'$/s.test(token.text))
-  const isVisible = ({ kind }: Token): boolean => kind !== 'space' && kind !== 'comment'
   for (const [number, text] of sent.entries()) {
     if (index < text.length) {
       const first = index === text.length - 1 && isEarly(all[number + 1]) ? number + 1 : number
-      return all.slice(first).find(isVisible) ?? all.findLast(isVisible)
+      return all.slice(first).find(isSignificant) ?? all.findLast(isSignificant)
     }
     index -= text.length
   }
-  return all.findLast(isVisible)
+  return all.findLast(isSignificant)
 }
 
 export function errorToken(message: string, text: string, range: Range, language: Language): Token | undefined {

@@ -29,7 +29,7 @@ export function LibraryButtons({ current, onChoose }: LibraryProps): JSX.Element
       <button type="button" onClick={(): void => setOpen('saved')}>
         Saved
       </button>
-      {open === 'history' && <HistoryDialog current={current} onChoose={choose} onClose={onClose} />}
+      {open === 'history' && <HistoryDialog onChoose={choose} onClose={onClose} />}
       {open === 'saved' && <SavedDialog current={current} onChoose={choose} onClose={onClose} />}
     </>
   )
@@ -66,7 +66,7 @@ function EntryButton({
   )
 }
 
-function HistoryDialog({ onChoose, onClose }: DialogProps): JSX.Element {
+function HistoryDialog({ onChoose, onClose }: Omit<DialogProps, 'current'>): JSX.Element {
   const { entries, error, change } = useSection('history')
   return (
     <Modal title="History" onClose={onClose}>

@@ -3,17 +3,16 @@ import { useEffect, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
 import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
-import { tokens } from '../influxql/tokens'
+import { isSignificant, tokens, unquote } from '../influxql/tokens'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
-import { RequestError } from '../server/request'
+import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
 import { type QuerySpec, timeRange } from './query-spec'
 import type { Execution, QuerySession } from './session'
-import { unquote } from './statement-source'
 import { REFRESH_INTERVALS } from './time-controls'
 
 interface Props {
@@ -75,7 +74,7 @@ function timeAxis({ spec, startedAt }: Execution, session: QuerySession): TimeAx
 /** In SQL, an alias replaces the column of the same name even in `WHERE`. */
 function hasTimeAlias({ q = '', lang }: QuerySpec): boolean {
   if (lang !== 'sql' || !usesVariable(q, '$time', 'sql')) return false
-  const words = tokens(q, 'sql').filter(({ kind }) => kind !== 'space' && kind !== 'comment')
+  const words = tokens(q, 'sql').filter(isSignificant)
   return words.some((token, index) => unquote(token) === 'time' && words[index - 1]?.text.toUpperCase() === 'AS')
 }
 
@@ -86,7 +85,7 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
   useShared(zone)
   const { state, error, rows } = progress
   // After a declined sign-in, each refresh would open the form again.
-  const isSignedOut = error instanceof RequestError && error.status === 401
+  const isSignedOut = hasStatus(error, 401)
   const canRefresh = !run.isConfirmed && (state === 'done' || state === 'failed') && !isSignedOut
   const isWanted = REFRESH_INTERVALS.has(refresh)
   const isSlow = useAutoRefresh(isWanted && canRefresh ? Number(refresh) : undefined, session)

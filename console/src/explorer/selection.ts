@@ -134,6 +134,7 @@ const isText = (value: unknown): boolean => typeof value === 'string'
 export function readSelection(spec: QuerySpec): Selection | undefined {
   try {
     const selection: Selection = JSON.parse(spec.selection ?? '')
+    // `map` and `flatMap` throw if a member is not a list.
     const texts = [
       selection.measurement,
       selection.timeZone,

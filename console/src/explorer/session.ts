@@ -10,7 +10,7 @@ import { hasPassword } from '../influxql/statements'
 import { languageOf } from '../language'
 import { askToRun } from '../parts/change'
 import { Run } from '../result/run'
-import { link, route } from '../route'
+import { link, setRoute } from '../route'
 import { needsConfirmation } from '../server/query'
 import { credentials } from '../server/session'
 import { Shared } from '../shared'
@@ -119,9 +119,8 @@ export class QuerySession {
 
   private navigate(parameters: Record<string, string>, replaces: boolean): void {
     this.address = link('query', parameters)
-    if (replaces || this.address === location.hash) history.replaceState(VISITED, '', this.address)
-    else history.pushState(VISITED, '', this.address)
-    route.value = { page: 'query', parameters }
+    const method = replaces || this.address === location.hash ? 'replaceState' : 'pushState'
+    setRoute({ page: 'query', parameters }, method, VISITED)
   }
 
   private clearResults(): void {

@@ -1,13 +1,7 @@
-import { type Token, tokens } from '../influxql/tokens'
+import { isSignificant, type Token, tokens, unquote } from '../influxql/tokens'
 import { languageOf } from '../language'
 import type { Source } from './lookup'
 import type { QuerySpec } from './query-spec'
-
-/** A name or string without its quotes and escapes. */
-export function unquote({ kind, text }: Token): string {
-  if (kind !== 'name' && kind !== 'string') return text
-  return text.slice(1, -1).replace(/\\(.)/gs, (_, escaped) => (escaped === 'n' ? '\n' : escaped))
-}
 
 /** The parts of the dotted name at the start of the tokens. `db..m` has an empty part. */
 function dottedName(following: Token[]): string[] {
@@ -24,7 +18,7 @@ function dottedName(following: Token[]): string[] {
 /** The measurement after the last `FROM` of a `SELECT`, and whether the statement names its retention policy. */
 export function statementSource(spec: QuerySpec): (Source & { namesPolicy: boolean }) | undefined {
   const language = languageOf(spec)
-  const all = tokens(spec.q ?? '', language).filter(({ kind }) => kind !== 'space' && kind !== 'comment')
+  const all = tokens(spec.q ?? '', language).filter(isSignificant)
   const index = all.findLastIndex(({ kind, text }) => kind === 'keyword' && text.toUpperCase() === 'FROM')
   const [measurement, ...qualifiers] = index < 0 ? [] : dottedName(all.slice(index + 1)).reverse()
   if (!measurement || all[0]?.text.toUpperCase() !== 'SELECT') return undefined

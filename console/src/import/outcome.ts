@@ -1,5 +1,6 @@
 /** What an import did, in one sentence and as a chart. */
 import { counted } from '../format'
+import { rangeText } from '../influxql/range'
 import type { Report } from '../server/import'
 
 export interface Summary {
@@ -34,6 +35,6 @@ const MIN_RANGE_MS = 1000
 export function chartParameters({ first_measurement: first }: Report): Record<string, string | undefined> {
   if (!first) return {}
   const margin = first.end_ms - first.start_ms < MIN_RANGE_MS ? MIN_RANGE_MS : 0
-  const range = `${first.start_ms - margin}-${first.end_ms + margin}`
+  const range = rangeText({ from: first.start_ms - margin, to: first.end_ms + margin })
   return { measurement: first.name, field: first.numeric_field ?? undefined, range }
 }

@@ -1,4 +1,4 @@
-import { type Token, tokens } from './tokens'
+import { isSignificant, type Token, tokens } from './tokens'
 import { FUNCTIONS, SHOWN, STATEMENTS } from './words'
 
 /** Names that only the server knows. */
@@ -107,9 +107,7 @@ export function completionAt(text: string, at: number): Completion | undefined {
   const from = typed?.from ?? at
   const begin = all.findLast((token) => token.text === ';' && token.to <= from)?.to ?? 0
   const end = all.find((token) => token.text === ';' && token.from >= from)?.from ?? text.length
-  const statement = all.filter(
-    ({ kind, from, to }) => from >= begin && to <= end && kind !== 'space' && kind !== 'comment',
-  )
+  const statement = all.filter((token) => token.from >= begin && token.to <= end && isSignificant(token))
   const before = statement.filter((token) => token.to <= from)
   const place = placeAfter(before)
   if (typed?.kind === 'string' && !place.names.includes('values')) return undefined

@@ -1,12 +1,12 @@
 import { withoutCredentials } from '../credentials'
-import { type Token, tokens } from './tokens'
+import { isSignificant, type Token, tokens } from './tokens'
 
 /** The statements of a text, without comments around them. */
 export function statements(text: string): Token[][] {
   const found: Token[][] = [[]]
   for (const token of tokens(text)) {
     if (token.text === ';') found.push([])
-    else if (token.kind !== 'space' && token.kind !== 'comment') found.at(-1)!.push(token)
+    else if (isSignificant(token)) found.at(-1)!.push(token)
   }
   return found.filter((statement) => statement.length > 0)
 }

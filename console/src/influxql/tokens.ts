@@ -12,6 +12,15 @@ export interface Token {
   to: number
 }
 
+/** False for white space and comments. */
+export const isSignificant = ({ kind }: Token): boolean => kind !== 'space' && kind !== 'comment'
+
+/** A name or string without its quotes and escapes. */
+export function unquote({ kind, text }: Token): string {
+  if (kind !== 'name' && kind !== 'string') return text
+  return text.slice(1, -1).replace(/\\(.)/gs, (_, escaped) => (escaped === 'n' ? '\n' : escaped))
+}
+
 const PATTERNS: [Kind, RegExp][] = [
   ['space', /\s+/y],
   ['comment', /--[^\n]*|\/\*[^]*?(?:\*\/|$)/y],
@@ -53,7 +62,7 @@ export function tokens(text: string, language: Language = 'influxql'): Token[] {
       token = { kind: 'regex', text: part, from: at, to: at + part.length }
     }
     found.push(token)
-    if (token.kind !== 'space' && token.kind !== 'comment') before = token
+    if (isSignificant(token)) before = token
     at = token.to
   }
   return found

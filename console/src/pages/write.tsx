@@ -23,8 +23,14 @@ interface Props {
 
 const INTERNAL = '_internal'
 
-/** The destination in the address, or else the one of the draft, or else the database that was chosen last. */
-function useDestination({ db: linked, rp: linkedPolicy = '' }: Props['parameters']): Destination {
+/**
+ * The destination in the address, or else the one of the draft, or else the database that was chosen last. `databases`
+ * are the writable ones.
+ */
+function useDestination({
+  db: linked,
+  rp: linkedPolicy = '',
+}: Props['parameters']): Destination & { databases: string[] } {
   const [source] = useDraft<Source | undefined>('write.source', undefined)
   const [kept, keep] = useDraft<Destination | undefined>('write.destination', undefined)
   const chosen = linked || (source && kept?.db)
@@ -33,17 +39,16 @@ function useDestination({ db: linked, rp: linkedPolicy = '' }: Props['parameters
   const keptPolicy = kept?.db === db ? kept.rp : ''
   const rp = linked ? linkedPolicy : keptPolicy
   useLayoutEffect(() => keep({ db, rp }), [db, rp])
-  return { db, rp }
+  return { db, rp, databases }
 }
 
 export function Write({ parameters }: Props): JSX.Element {
   const access = useAccess()
-  const { db, rp } = useDestination(parameters)
+  const { db, rp, databases } = useDestination(parameters)
   const [wantsNewDatabase, setWantsNewDatabase] = useDraft('write.wantsNewDatabase', false)
   useLayoutEffect(() => {
     if (parameters.db) setWantsNewDatabase(false)
   }, [parameters.db])
-  const databases = access.databases.flatMap(({ name, write }) => (write ? [name] : []))
   const writable = databases.filter((name) => name !== INTERNAL)
   const isNew = access.isAdmin && (wantsNewDatabase || !db)
   const [, keep] = useDraft<Destination | undefined>('write.destination', undefined)

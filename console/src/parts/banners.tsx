@@ -1,6 +1,6 @@
 import { useLoaded } from '../loaded'
 import { useSession } from '../server/access'
-import { json, nodeUrl, RequestError } from '../server/request'
+import { hasStatus, json, nodeUrl } from '../server/request'
 
 const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
 
@@ -19,7 +19,7 @@ export function OpenToAll() {
 export function Health() {
   const { error } = useLoaded('health', (signal) => json('health', { signal }), 30_000)
   if (!error) return null
-  const isIll = error instanceof RequestError && error.status === 503
+  const isIll = hasStatus(error, 503)
   return (
     <p class="banner bad" role="alert">
       {isIll ? `This node is unhealthy: ${error.message}` : error.message}

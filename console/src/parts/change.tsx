@@ -28,7 +28,7 @@ export function askFirst(
   run: () => Promise<unknown>,
   target: Target = {},
 ): Promise<boolean> {
-  const lead = target.database ? `This changes ${targetName(target)}:` : 'This makes the following change:'
+  const lead = target.database ? `This changes the database “${target.database}”:` : 'This makes the following change:'
   return ask({ action, statement, run, lead })
 }
 
@@ -41,9 +41,6 @@ export function askToRun(statement: string, target: Target): Promise<boolean> {
   const reach = deletes ? ' Points are deleted in all retention policies, not only the selected one.' : ''
   return ask({ action: 'Run', statement, run: async () => {}, lead: `These statements make changes.${scope}${reach}` })
 }
-
-const targetName = ({ database, policy }: Target): string =>
-  `the database “${database}”${policy ? `, retention policy “${policy}”` : ''}`
 
 function ask(request: Omit<Change, 'end'>): Promise<boolean> {
   return new Promise((resolve) => {

@@ -72,12 +72,14 @@ export function ImportPreview({ source, database, destination, footer, ...props 
   )
 }
 
+const capitalize = (text: string): string => text.replace(/^[a-z]/, (letter) => letter.toUpperCase())
+
 function problemText(problem: string, table: Table | undefined): string {
   const lacksTime = table?.rows.length && !table.columns.some(({ role }) => role === 'time')
   // Other problems, such as the encoding, have to be solved first.
   if (lacksTime && /^use --time |that column is the time$/.test(problem))
     return 'Every point needs a time. Give --time to the column that holds it.'
-  return problem.replace(/^[a-z]/, (letter) => letter.toUpperCase())
+  return capitalize(problem)
 }
 
 function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }): JSX.Element | null {
@@ -92,7 +94,7 @@ function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }
     <>
       {warnings.map((warning) => (
         <p key={warning} class="verdict advice import-warning">
-          <Advice {...props} message={warning.replace(/^[a-z]/, (letter) => letter.toUpperCase())} />
+          <Advice {...props} message={capitalize(warning)} />
         </p>
       ))}
       <RejectedLines label="Invalid lines" reasons={report.reasons} />

@@ -1,14 +1,13 @@
 import { useState } from 'preact/hooks'
 import { meets } from '../admin/requirements'
 import { PAGES } from '../pages'
-import { link, route } from '../route'
+import { link, setRoute } from '../route'
 import { useSession } from '../server/access'
 import { leave } from '../server/session'
 
 /** Also leaves the current address, because it may hold a statement that the next user must not run. */
 function signOut(): void {
-  history.replaceState(null, '', link('overview'))
-  route.value = { page: 'overview', parameters: {} }
+  setRoute({ page: 'overview', parameters: {} }, 'replaceState')
   leave()
 }
 

@@ -1,7 +1,7 @@
 /** What the current user may do. The node enforces it; the page only hides what would fail. */
 import { route } from '../route'
 import { Shared, useShared } from '../shared'
-import { json, RequestError } from './request'
+import { hasStatus, json } from './request'
 import { accessRevision, credentials } from './session'
 
 const POLL_INTERVAL_MS = 10_000
@@ -38,7 +38,7 @@ export interface Access {
 
 const state = new Shared<SessionState>({})
 
-export const isSignedOut = ({ error }: SessionState): boolean => error instanceof RequestError && error.status === 401
+export const isSignedOut = ({ error }: SessionState): boolean => hasStatus(error, 401)
 
 export const useSession = (): SessionState => useShared(state)
 

@@ -1,4 +1,4 @@
-import { RequestError, json } from './request'
+import { hasStatus, json } from './request'
 
 export interface Node {
   node_id: number
@@ -83,7 +83,7 @@ export async function membership(signal?: AbortSignal): Promise<Membership | und
       problems: metrics.degraded,
     }
   } catch (error) {
-    if (error instanceof RequestError && error.status === 404) return undefined
+    if (hasStatus(error, 404)) return undefined
     throw error
   }
 }

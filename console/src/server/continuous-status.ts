@@ -1,5 +1,6 @@
 /** What the Continuous queries page says about runs and backfills. */
 import { count, counted, distance, duration, moment } from '../format'
+import { isSignificant, tokens, unquote } from '../influxql/tokens'
 import { type Status, UNKNOWN } from '../status'
 import type { Backfill, ContinuousQuery, Runs } from './continuous'
 
@@ -86,10 +87,7 @@ export function definition({ text }: ContinuousQuery): string {
 
 /** The database that a query writes to. The node stores the target with its database and retention policy. */
 export function targetDatabase({ database, text }: ContinuousQuery): string {
-  const tokens: string[] = text.match(/"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|\w+/g) ?? []
-  const index = tokens.indexOf('INTO')
-  const name = index < 0 ? undefined : tokens[index + 1]
-  if (name === undefined) return database
-  if (!name.startsWith('"')) return name
-  return name.slice(1, -1).replace(/\\(.)/g, (_, escaped: string) => (escaped === 'n' ? '\n' : escaped))
+  const words = tokens(text).filter(isSignificant)
+  const name = words.find((_, index) => words[index - 1]?.text === 'INTO')
+  return name ? unquote(name) : database
 }

@@ -1,5 +1,5 @@
 /** The route that imports line protocol and CSV. */
-import { json, RequestError } from './request'
+import { hasStatus, json, RequestError } from './request'
 
 export type ImportParameters = Record<string, string>
 export type Role = 'time' | 'tag' | 'field' | 'measurement' | 'ignored' | 'tag_set' | 'field_name' | 'field_value'
@@ -78,7 +78,7 @@ async function upload<T>(
       signal,
     })
   } catch (error) {
-    if (!(error instanceof RequestError) || error.status !== 413) throw error
+    if (!hasStatus(error, 413)) throw error
     throw new RequestError(
       413,
       'The file is larger than the node accepts in one request. Use `hyperbytedb import` for it.',
@@ -96,7 +96,7 @@ export async function dryRun(
     const report = await upload<Report & { table?: Table }>(source, { ...parameters, db, dry_run: 'true' }, signal)
     return { report, table: report.table }
   } catch (error) {
-    if (!(error instanceof RequestError) || error.status !== 400) throw error
+    if (!hasStatus(error, 400)) throw error
     const prefix = `${source.fileName || 'the file'}: `
     const problem = error.message.startsWith(prefix) ? error.message.slice(prefix.length) : error.message
     return { problem, table: (error.body as { table?: Table } | undefined)?.table }

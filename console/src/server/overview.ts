@@ -5,12 +5,9 @@ import { counted } from '../format'
 import type { Status } from '../status'
 import type { Node } from './cluster'
 import { leadership } from './leadership'
-import { json, RequestError } from './request'
+import { hasStatus, json } from './request'
 import { metricSamples } from './samples'
 import { usage } from './storage'
-
-const hasStatus = (error: unknown, status: number): error is RequestError =>
-  error instanceof RequestError && error.status === status
 
 const sum = (values: number[]): number => values.reduce((total, value) => total + value, 0)
 

@@ -1,5 +1,5 @@
 import type { Language } from '../language'
-import { type Call, request, RequestError } from './request'
+import { type Call, hasStatus, request } from './request'
 
 export type Cell = string | number | bigint | boolean | null | Cell[]
 
@@ -47,7 +47,7 @@ export function callOf({ text, target, isConfirmed }: Statements, parameters: Ca
 
 /** Whether the node has executed nothing because the statements would change something. */
 export const needsConfirmation = (error: unknown): boolean =>
-  error instanceof RequestError && error.status === 403 && error.message.startsWith('read-only request')
+  hasStatus(error, 403) && error.message.startsWith('read-only request')
 
 /** Integers beyond 2^53 keep their digits. */
 export function parse(text: string): { results?: Part[]; error?: string } {

@@ -12,6 +12,9 @@ export class RequestError extends Error {
   }
 }
 
+export const hasStatus = (error: unknown, status: number): error is RequestError =>
+  error instanceof RequestError && error.status === status
+
 export interface Call {
   method?: 'GET' | 'POST' | 'DELETE'
   parameters?: Record<string, string | undefined>
@@ -47,15 +50,15 @@ async function send(path: string, call: Call, as: Credentials | undefined): Prom
 }
 
 /** The text of an error, which the node has as JSON, but for paths that it does not know. */
-async function reasonOf(response: Response, path: string): Promise<string> {
+async function reasonOf(response: Response, path: string): Promise<{ reason: string; body?: unknown }> {
   const text = await response.text()
   try {
-    const { error, message } = JSON.parse(text)
-    return error ?? message ?? text
+    const body = JSON.parse(text)
+    return { reason: body.error ?? body.message ?? text, body }
   } catch {
     if (response.status === 404)
-      return `This server does not have /${path}: it is older than this page, or a proxy hides the path.`
-    return text.trim() || response.statusText || `status ${response.status}`
+      return { reason: `This server does not have /${path}: it is older than this page, or a proxy hides the path.` }
+    return { reason: text.trim() || response.statusText || `status ${response.status}` }
   }
 }
 
@@ -67,9 +70,7 @@ export async function request(path: string, call: Call = {}): Promise<Response> 
     const isRefused = [401, 403].includes(response.status) && path !== 'api/v1/session'
     if (isRefused || call.parameters?.read_only === 'false') accessRevision.value++
     if (response.ok) return response
-    const copy = response.clone()
-    const reason = await reasonOf(response, path)
-    const body: unknown = await copy.json().catch(() => undefined)
+    const { reason, body } = await reasonOf(response, path)
     if (response.status !== 401) throw new RequestError(response.status, reason, body)
     // Somebody may have signed in meanwhile.
     if (credentials.value === as) await askForCredentials(as ? reason : '')

@@ -1,6 +1,6 @@
 import { CsvReader, columnNames } from '../sql/csv'
 import type { Part, Statements } from './query'
-import { RequestError, request } from './request'
+import { hasStatus, request, RequestError } from './request'
 import { texts } from './stream'
 
 const INCOMPLETE = "The result is incomplete: the connection broke. The node's log may give the cause."
@@ -11,7 +11,7 @@ export async function requestSql({ text, target }: Statements, format: string, s
   try {
     return await request('api/v1/sql', { method: 'POST', parameters, body: new URLSearchParams({ q: text }), signal })
   } catch (error) {
-    if (!(error instanceof RequestError) || error.status !== 501) throw error
+    if (!hasStatus(error, 501)) throw error
     throw new RequestError(501, `This node cannot run SQL, only InfluxQL: ${error.message}`)
   }
 }

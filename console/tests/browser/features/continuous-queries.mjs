@@ -1,6 +1,7 @@
 // The Continuous queries page: outcomes of real backfills, and what each user is offered.
 import { doesNotMatch, equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
+import { button } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { withConsole } from '../session.mjs'
 
@@ -28,7 +29,6 @@ async function withDatabase(node, test) {
 }
 
 const row = (page, name) => page.getByRole('row', { name: new RegExp(`^${name} SELECT`) })
-const button = (scope, name) => scope.getByRole('button', { name, exact: true })
 
 async function backfillOutcome(page, name) {
   const cell = row(page, name).locator('[data-label="Backfill"]')

@@ -190,6 +190,20 @@ export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, 
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
 }
 
+export const history_keeps_only_the_latest_hundred_statements = (browser, node) => {
+  const test = async (page) => {
+    // Without results, the page has no chart to draw for each statement.
+    const statements = Array.from({ length: 101 }, (_, index) => `SHOW TAG KEYS LIMIT ${index + 1};`)
+    for (const q of statements) {
+      await go(page, 'query', { db: DB, q })
+      await page.waitForFunction((q) => JSON.stringify(localStorage).includes(q), q)
+    }
+    await button(page, 'History').click()
+    await eventually(() => dialog(page).locator('code').allTextContents(), statements.slice(1).reverse())
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
 export const history_and_saved_queries_outlive_the_tab_without_passwords = (browser, node) => {
   const test = async (first) => {
     await run(first, "CREATE USER x WITH PASWORD 'hunter2'")

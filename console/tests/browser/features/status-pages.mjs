@@ -1,11 +1,10 @@
 // The pages Storage, Running, Statements, Subscriptions and Iceberg.
 import { doesNotMatch, equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
+import { button } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
-
-const button = (scope, name) => scope.getByRole('button', { name, exact: true })
 
 /** Checks that the open confirmation names the database outside its statement, and cancels it. */
 async function assertConfirmationNames(page, database) {
