@@ -36,8 +36,14 @@ pub(super) fn excerpt(text: &str) -> String {
 }
 
 /// Quotes an item of a list option, so that the suggestion in an error message can be pasted into a shell.
-pub(super) fn shell_quote_item(item: &str) -> String {
-    format!("'{}'", item.replace(',', "\\,").replace('\'', "'\\''"))
+fn shell_quote_item(item: &str) -> String {
+    shell_quote_list(&[item])
+}
+
+/// Like [`shell_quote_item`], for several items.
+pub(super) fn shell_quote_list(items: &[&str]) -> String {
+    let escaped: Vec<String> = items.iter().map(|item| item.replace(',', "\\,")).collect();
+    format!("'{}'", escaped.join(",").replace('\'', "'\\''"))
 }
 
 fn types_option(column: &str, field_type: &str) -> String {

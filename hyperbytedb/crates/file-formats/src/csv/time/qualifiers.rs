@@ -6,7 +6,7 @@ use chrono::Timelike;
 
 use super::date::{DateOrder, parse_date_time};
 use super::zone::{LocalTime, TimeZoneSpec};
-use crate::csv::error::shell_quote_item;
+use crate::csv::error::shell_quote_list;
 use crate::csv::row_buffer::RowBuffer;
 use crate::csv::table::ColumnRole;
 use crate::csv::{CsvError, CsvOptions};
@@ -186,16 +186,10 @@ impl QualifierCheck {
         let mut candidates = self.candidates.iter();
         let found =
             candidates.find(|found| found.changes_time && found.qualifier == Some(qualifier))?;
-        let mut names: Vec<&String> = self.time_columns.iter().collect();
+        let mut names: Vec<&str> = self.time_columns.iter().map(String::as_str).collect();
         names.insert(names.len() - usize::from(self.ends_with_zone), &found.name);
         Some((found.name.clone(), shell_quote_list(&names)))
     }
-}
-
-fn shell_quote_list(items: &[&String]) -> String {
-    let quoted: Vec<String> = items.iter().map(|item| shell_quote_item(item)).collect();
-    let unquoted: Vec<&str> = quoted.iter().map(|item| &item[1..item.len() - 1]).collect();
-    format!("'{}'", unquoted.join(","))
 }
 
 /// A note for a header such as `Date Time, GMT-05:00` or `time (Europe/Berlin)`.
