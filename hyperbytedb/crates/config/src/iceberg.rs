@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::keys::Config;
 
 section! {
-    /// [Iceberg tables](outgrow.md) for other query engines. Give every node of a cluster the same values.
+    /// [Iceberg tables](iceberg.md) for other query engines. Give every node of a cluster the same values.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Iceberg {
         /// Where the tables are stored: a directory or `s3://BUCKET/PREFIX`. The endpoint and credentials of a bucket

@@ -175,7 +175,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `db` | The database of tables that the statement does not qualify: `database` or `database/policy`. |\n\
         | `format` | `json` (the default), `jsonl`, `csv`, `arrow` or `parquet`. |\n\
         | `param_NAME` | The value of the placeholder `{NAME:Type}`. |\n\
-        | `pushdown=false` | Sends every row to the engine, whatever the conditions are. The result is the same. |\n\n\
+        | `pushdown=false` | Sends every row to the SQL engine, whatever the conditions are. The result is the same. |\n\n\
         See [sql.md](sql.md#errors) for the status codes.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/sql?db=home&format=csv&param_city=Oslo" \
     --data-urlencode 'q=SELECT max(temperature) FROM weather WHERE city = {city:String}'"#,
@@ -255,7 +255,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
     },
     Route {
-        description: "`GET` returns the status of the [Iceberg tables](outgrow.md) that the node keeps current. If \
+        description: "`GET` returns the status of the [Iceberg tables](iceberg.md) that the node keeps current. If \
         `iceberg.location` is empty, it is `{\"enabled\":false}`. Times are RFC 3339 timestamps.\n\n\
         | Member | Meaning |\n\
         |---|---|\n\
@@ -275,7 +275,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/iceberg", "GET, POST", RouteAction::Iceberg)
     },
     Route {
-        description: "Serves the read-only [Iceberg REST catalog](outgrow.md#the-catalog); the URL for clients ends \
+        description: "Serves the read-only [Iceberg REST catalog](iceberg.md#the-catalog); the URL for clients ends \
         in `/iceberg`. Users see only the tables of databases that they may read.\n\n\
         | `{id}` | Response |\n\
         |---|---|\n\
