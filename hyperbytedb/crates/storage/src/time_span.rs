@@ -42,11 +42,11 @@ impl TimeSpan {
         self.first <= other.first && other.last <= self.last
     }
 
-    /// Returns true if neither span ends before the other starts, which can also hold for an empty span.
+    /// Returns true if some time is in both spans, so never for an empty span.
     #[inline]
     #[must_use]
     pub fn overlaps(self, other: Self) -> bool {
-        self.first <= other.last && other.first <= self.last
+        !self.intersect(other).is_empty()
     }
 
     /// The times that are in both spans; may be empty.
@@ -60,7 +60,7 @@ impl TimeSpan {
     #[must_use]
     pub fn subtract(self, holes: &[Self]) -> Vec<Self> {
         let mut rest = Vec::new();
-        let mut from = Some(self.first).filter(|_| !self.is_empty());
+        let mut from = Some(self.first);
         for hole in holes.iter().filter(|hole| hole.overlaps(self)) {
             let Some(start) = from else {
                 break;
@@ -106,6 +106,48 @@ impl fmt::Debug for TimeSpan {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// A few times around zero and at both extremes.
+    const TIMES: [i64; 7] = [i64::MIN, i64::MIN + 1, -1, 0, 1, i64::MAX - 1, i64::MAX];
+
+    /// All spans between these times, including the empty ones.
+    fn spans() -> impl Iterator<Item = TimeSpan> {
+        TIMES
+            .into_iter()
+            .flat_map(|first| TIMES.map(|last| TimeSpan::new(first, last)))
+    }
+
+    #[test]
+    fn spans_overlap_if_they_share_a_time() {
+        for a in spans() {
+            for b in spans() {
+                let is_shared = |time| a.contains(time) && b.contains(time);
+                assert_eq!(
+                    a.overlaps(b),
+                    TIMES.into_iter().any(is_shared),
+                    "{a:?} {b:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn subtraction_keeps_the_times_outside_a_hole() {
+        for span in spans() {
+            for hole in spans() {
+                let rest = span.subtract(&[hole]);
+                assert!(
+                    rest.iter().all(|part| !part.is_empty()),
+                    "{span:?} {hole:?}"
+                );
+                for time in TIMES {
+                    let count = rest.iter().filter(|part| part.contains(time)).count();
+                    let is_kept = span.contains(time) && !hole.contains(time);
+                    assert_eq!(count, usize::from(is_kept), "{span:?} {hole:?} {time}");
+                }
+            }
+        }
+    }
 
     #[test]
     fn span_is_serialized_as_pair() {

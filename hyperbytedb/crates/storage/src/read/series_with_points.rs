@@ -114,7 +114,7 @@ impl PointSources<'_> {
             if result.len() == series.len() {
                 break;
             }
-            if self.overlaps(run.min_time, run.max_time) {
+            if self.time.overlaps(run.time_span()) {
                 let candidates = series - &result;
                 let rows = run.rows.len() as u64;
                 let steps = (candidates.len() * LOOKUP_RATIO).min(rows.min(series_count));
@@ -128,7 +128,7 @@ impl PointSources<'_> {
             if result.len() == series.len() {
                 break;
             }
-            if self.overlaps(file.min_time, file.max_time) {
+            if self.time.overlaps(file.time_span()) {
                 let candidates = series - &result;
                 let steps = (candidates.len() * LOOKUP_RATIO).min(file.series);
                 if !budget.spend(self.footer_steps(file))
@@ -151,10 +151,6 @@ impl PointSources<'_> {
         } else {
             OPEN_FILE_STEPS + file.series * PARSE_SERIES_STEPS
         }
-    }
-
-    fn overlaps(&self, min: i64, max: i64) -> bool {
-        !self.time.is_empty() && self.time.overlaps(TimeSpan::new(min, max))
     }
 
     /// Adds the candidate series that have a row in the time range.
@@ -191,8 +187,7 @@ impl PointSources<'_> {
     /// Like [`PointSources::has_visible_row`], but also requires a value whose field was not dropped. `rows` must hold
     /// all columns.
     fn has_visible_value(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
-        let mut candidates =
-            (from..to).filter(|row| self.overlaps(rows.times[*row], rows.times[*row]));
+        let mut candidates = (from..to).filter(|row| self.time.contains(rows.times[*row]));
         candidates.any(|row| {
             let time = rows.times[row];
             rows.columns.iter().any(|column| {
@@ -318,13 +313,15 @@ impl PointSources<'_> {
         let (mut present, mut undecided) = (Vec::new(), Vec::new());
         let inner = self.table.read();
         footer.visit_spans(&inner.series, selection, &mut |span, id| {
-            if !self.overlaps(span.min_time, span.max_time)
+            if !self
+                .time
+                .overlaps(TimeSpan::new(span.min_time, span.max_time))
                 || checks_time_first && !candidates.contains(id)
             {
                 return;
             }
             let is_visible_at = |time: i64| {
-                self.overlaps(time, time)
+                self.time.contains(time)
                     && !(has_tombstones && self.tombstones.hides(id, time, version))
             };
             if is_visible_at(span.min_time) || is_visible_at(span.max_time) {
