@@ -136,16 +136,19 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
     let (mut file_count, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
     let mut evicted_count = 0_u64;
     inspector.verify(&mut |verification: FileVerification| {
-        if verification.verdict == FileVerdict::Evicted {
-            evicted_count += 1;
-            return true;
-        }
+        let problem = match &verification.verdict {
+            FileVerdict::Evicted => {
+                evicted_count += 1;
+                return true;
+            }
+            FileVerdict::Good | FileVerdict::Readable => None,
+            FileVerdict::Corrupt { message } => Some(message.as_str()),
+            FileVerdict::Missing => Some("missing"),
+        };
         file_count += 1;
         bytes_read += verification.bytes;
-        let problem = match &verification.verdict {
-            FileVerdict::Good | FileVerdict::Readable | FileVerdict::Evicted => return true,
-            FileVerdict::Corrupt { message } => message.as_str(),
-            FileVerdict::Missing => "missing",
+        let Some(problem) = problem else {
+            return true;
         };
         if !command.json {
             // Printed immediately, because reading everything may take hours.
