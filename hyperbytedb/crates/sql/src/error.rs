@@ -24,7 +24,7 @@ pub enum SqlError {
         .0.display()
     )]
     LibraryMissing(PathBuf),
-    /// The engine cannot work on this machine, for example because there is no sandbox.
+    /// The engine cannot work on this machine, for example because there is no sandbox or the processor is too old.
     #[error("SQL is unavailable: {0}")]
     Unsupported(String),
     #[error("cannot start the SQL engine: {0}")]

@@ -13,6 +13,7 @@ mod execute;
 pub mod metrics;
 mod pool;
 mod process;
+mod processor;
 mod program;
 mod scan;
 mod table;

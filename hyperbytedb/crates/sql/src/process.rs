@@ -18,6 +18,7 @@ use sql_protocol::{EngineMessage, Event, NodeMessage, PROTOCOL_VERSION, Request,
 
 use crate::error::SqlError;
 use crate::metrics::{ENGINE_STARTS, PROCESSES};
+use crate::processor::{check_processor, illegal_instruction};
 use crate::program::EngineProgram;
 
 /// Long enough to load the library from a slow disk.
@@ -49,9 +50,18 @@ pub(crate) struct EngineProcess {
 impl EngineProcess {
     /// Starts an engine in a new `directory` and waits until it is ready.
     pub fn start(directory: PathBuf, limits: EngineLimits) -> Result<Self, SqlError> {
-        let program = EngineProgram::find()?;
-        let process = Self::spawn(&program, &directory).map_err(|error| {
-            remove_directory(&directory);
+        // This comes first, so that nobody is told to install an engine that cannot run.
+        check_processor()?;
+        Self::start_program(&EngineProgram::find()?, &directory, limits)
+    }
+
+    fn start_program(
+        program: &EngineProgram,
+        directory: &Path,
+        limits: EngineLimits,
+    ) -> Result<Self, SqlError> {
+        let process = Self::spawn(program, directory).map_err(|error| {
+            remove_directory(directory);
             let (program, directory) = (program.path.display(), directory.display());
             SqlError::Start(format!("cannot run {program} in {directory}: {error}"))
         })?;
@@ -64,15 +74,19 @@ impl EngineProcess {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Err(SqlError::Start(
                 format!("it did not respond within {START_TIMEOUT:?}"),
             )),
-            Err(_) => {
-                let exit = process.kill_and_describe_exit();
-                let last_line = process.last_log_line.lock().recv_timeout(LOG_END_TIMEOUT);
-                let last_line = last_line.unwrap_or_default();
-                Err(SqlError::Start(
-                    format!("it {exit}. {last_line}").trim_end().to_string(),
-                ))
-            }
+            Err(_) => Err(process.kill_and_explain_failed_start()),
         }
+    }
+
+    fn kill_and_explain_failed_start(&self) -> SqlError {
+        let exit = self.kill_and_describe_exit();
+        let status = self.status(WaitIdOptions::EXITED);
+        if status.and_then(|status| status.terminating_signal()) == Some(Signal::ILL.as_raw()) {
+            return illegal_instruction();
+        }
+        let last_line = self.last_log_line.lock().recv_timeout(LOG_END_TIMEOUT);
+        let last_line = last_line.unwrap_or_default();
+        SqlError::Start(format!("it {exit}. {last_line}").trim_end().to_string())
     }
 
     fn spawn(program: &EngineProgram, directory: &Path) -> io::Result<Self> {
@@ -219,4 +233,42 @@ fn forward_log(log: ChildStderr) -> String {
         bytes.clear();
     }
     line
+}
+
+#[cfg(test)]
+mod tests {
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    /// Starts an engine that sends itself a signal.
+    fn start_and_die_of(signal: &str) -> SqlError {
+        let directory = tempfile::tempdir().unwrap();
+        let program = EngineProgram {
+            path: directory.path().join("engine"),
+            library_dir: directory.path().to_path_buf(),
+        };
+        let script = format!("#!/bin/sh\nulimit -c 0\nkill -s {signal} $$\n");
+        fs::write(&program.path, script).unwrap();
+        fs::set_permissions(&program.path, fs::Permissions::from_mode(0o700)).unwrap();
+        let limits = EngineLimits {
+            sandbox: false,
+            memory_bytes_max: 0,
+            spill_bytes_max: 0,
+            threads: 1,
+        };
+        match EngineProcess::start_program(&program, &directory.path().join("1"), limits) {
+            Ok(_) => panic!("the engine started"),
+            Err(error) => error,
+        }
+    }
+
+    #[test]
+    fn only_an_illegal_instruction_at_the_start_makes_sql_unsupported() {
+        let error = start_and_die_of("ILL");
+        assert!(matches!(error, SqlError::Unsupported(_)), "{error}");
+        assert!(error.to_string().contains("processor"), "{error}");
+        let error = start_and_die_of("SEGV");
+        assert!(matches!(error, SqlError::Start(_)), "{error}");
+    }
 }
