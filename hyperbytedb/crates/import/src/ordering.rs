@@ -12,6 +12,7 @@ use std::io;
 use foldhash::fast::RandomState;
 use memchr::{memchr_iter, memchr2, memrchr};
 use parking_lot::{Condvar, Mutex};
+use points::TimeSpan;
 
 use super::progress::{Checkpoint, ProgressFile};
 
@@ -22,27 +23,9 @@ const MULTIPLE_FIELDS: u64 = 0;
 /// A wildcard field hash that matches every line with a single field.
 const ANY_SINGLE_FIELD: u64 = 1;
 
-/// The time range of some points.
-#[derive(Clone, Copy)]
-struct TimeExtent {
-    first: i64,
-    last: i64,
-}
-
-impl TimeExtent {
-    fn extend(&mut self, other: TimeExtent) {
-        self.first = self.first.min(other.first);
-        self.last = self.last.max(other.last);
-    }
-
-    fn overlaps(self, other: TimeExtent) -> bool {
-        self.first <= other.last && other.first <= self.last
-    }
-}
-
 /// For each series and field, the number of the latest pending batch that writes it, and the time range that the
 /// pending batches cover.
-type PendingRanges = HashMap<SeriesField, (u64, TimeExtent), RandomState>;
+type PendingRanges = HashMap<SeriesField, (u64, TimeSpan), RandomState>;
 
 /// Remembers the time ranges of the latest batches.
 pub struct BatchDependencies {
@@ -54,9 +37,9 @@ pub struct BatchDependencies {
     current: PendingRanges,
     previous: PendingRanges,
     /// The time ranges of the current batch.
-    batch_ranges: HashMap<SeriesField, TimeExtent, RandomState>,
+    batch_ranges: HashMap<SeriesField, TimeSpan, RandomState>,
     /// The time range of the latest run of lines with the same series and field. It is not in `batch_ranges` yet.
-    latest: Option<(SeriesField, TimeExtent)>,
+    latest: Option<(SeriesField, TimeSpan)>,
     /// The last line's series key and its hash, cached because the next line often repeats it. `last_field` does the
     /// same for the field name.
     last_series: (Vec<u8>, u64),
@@ -88,12 +71,9 @@ impl BatchDependencies {
             self.hash_field(rest.trim_ascii_start()),
         );
         let time = line_timestamp(rest);
-        let span = TimeExtent {
-            first: time,
-            last: time,
-        };
+        let span = TimeSpan::new(time, time);
         match &mut self.latest {
-            Some((latest, existing)) if *latest == series_field => existing.extend(span),
+            Some((latest, existing)) if *latest == series_field => *existing = existing.hull(span),
             _ => {
                 self.commit_latest();
                 self.latest = Some((series_field, span));
@@ -104,7 +84,7 @@ impl BatchDependencies {
     fn commit_latest(&mut self) {
         if let Some((series_field, span)) = self.latest.take() {
             let existing = self.batch_ranges.entry(series_field).or_insert(span);
-            existing.extend(span);
+            *existing = existing.hull(span);
         }
     }
 
@@ -136,8 +116,7 @@ impl BatchDependencies {
             let wildcard = (field != MULTIPLE_FIELDS).then_some(ANY_SINGLE_FIELD);
             for field in wildcard.into_iter().chain([field]) {
                 let existing = self.current.entry((series, field)).or_insert((batch, span));
-                existing.0 = batch;
-                existing.1.extend(span);
+                *existing = (batch, existing.1.hull(span));
             }
         }
         dependency

@@ -1,5 +1,5 @@
-//! Batches of points: the columnar form of a write, line protocol, the WAL encoding, series keys, and calendar
-//! arithmetic.
+//! Batches of points: the columnar form of a write, line protocol, the WAL encoding, series keys, time spans,
+//! and calendar arithmetic.
 //!
 //! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic: sizes and counts
 //! are bounded, and the decoders are fuzzed. Line protocol is decoded once, straight into columns, and nothing
@@ -14,9 +14,11 @@ pub mod duration;
 pub mod line_protocol;
 pub mod series_key;
 mod split;
+mod time_span;
 pub mod varint;
 
 pub use batch::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
 pub use codec::CodecError;
 pub use line_protocol::{DecodeOptions, DecodeResult, LineError, LineErrorKind, Precision, decode};
 pub use series_key::series_key;
+pub use time_span::TimeSpan;

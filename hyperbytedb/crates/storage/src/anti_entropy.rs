@@ -33,6 +33,7 @@ pub(crate) use rows::{chunk_to_batch, visit_points, visit_rows};
 
 use std::sync::Arc;
 
+use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
 use crate::catalog::record::ColumnDef;
@@ -44,7 +45,6 @@ use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 /// The limits of one read: the approximate number of rows, and their memory in bytes.
 pub(crate) const CHUNK_LIMITS: (u64, u64) = (1 << 16, 16 << 20);

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
+use points::TimeSpan;
 use tokio::sync::watch;
 
 use crate::catalog::applied::AppliedState;
@@ -60,7 +61,6 @@ use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
-use crate::time_span::TimeSpan;
 use crate::wal::Wal;
 use crate::worker::{PanickedWorkers, Worker, WorkerSignal};
 use crate::write::group_commit::{CommitRequest, write_loop};

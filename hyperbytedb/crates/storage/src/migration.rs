@@ -11,6 +11,7 @@ mod digests;
 
 use std::sync::Arc;
 
+use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
 pub use crate::catalog::migration::{
@@ -32,7 +33,6 @@ use crate::read::series_merge::{
 };
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::time_span::TimeSpan;
 
 /// The points that are verified together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,11 +7,10 @@ use std::ops::Range;
 use arrow_array::{Array, ArrayRef, UInt32Array};
 use arrow_schema::DataType;
 use arrow_select::take::take;
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::clock::Version;
 use crate::series::SeriesId;
-use crate::time_span::TimeSpan;
 
 pub mod cast;
 pub mod convert;

@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use points::TimeSpan;
 
 use crate::catalog::database::Database;
 use crate::catalog::record::{ColumnDef, DeclaredType, TableName};
@@ -19,7 +20,6 @@ use crate::series::{SeriesId, SeriesIndex};
 use crate::table::overlaps::OverlapCache;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries, Tombstones};
 use crate::table::watch::WriteWatch;
-use crate::time_span::TimeSpan;
 
 mod accessors;
 mod columns;

@@ -13,7 +13,6 @@ use layer_rules::LayerRules;
 
 /// The layers, lowest first. A module may use only modules of lower layers.
 const LEVELS: &[&[&str]] = &[
-    &["time_span"],
     &[
         "clock",
         "config",

@@ -7,7 +7,7 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use bytes::Bytes;
-use points::{Batch, FieldColumn, Strings, Table as PointTable, Values};
+use points::{Batch, FieldColumn, Strings, Table as PointTable, TimeSpan, Values};
 
 use super::{TableSnapshot, hours_to_time_range};
 use crate::catalog::record::{ColumnDef, TableName};
@@ -16,7 +16,6 @@ use crate::error::Result;
 use crate::read::series_merge::MergedBatch;
 use crate::rows::Column;
 use crate::series::decode_key;
-use crate::time_span::TimeSpan;
 use crate::wal::{RowVersions, encode_rows};
 use crate::write::admit::policy_creation_version;
 use crate::write::dropped_fields::remove_empty_rows;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use points::TimeSpan;
 use points::calendar::{DAY_NS, HOUR_NS};
 use serde::{Deserialize, Serialize};
 
@@ -9,7 +10,6 @@ use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{Backfill, ContinuousQuery, DeclaredType, Subscription, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
-use crate::time_span::TimeSpan;
 
 /// The name of the policy that a new database gets.
 pub const DEFAULT_POLICY: &str = "autogen";

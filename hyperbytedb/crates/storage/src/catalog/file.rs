@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
-use crate::time_span::TimeSpan;
 
 /// A Parquet file of one measurement and one time partition.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ mod changes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
 use super::change::SchemaChange;
@@ -20,7 +21,6 @@ use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, 
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::error::{MigrationError, Result};
-use crate::time_span::TimeSpan;
 
 pub(crate) use changes::ChangeAuthor;
 

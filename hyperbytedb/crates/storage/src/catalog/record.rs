@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::series::filter::{SeriesFilter, ValuePattern};
-use crate::time_span::TimeSpan;
 
 /// Names a measurement in a retention policy of a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

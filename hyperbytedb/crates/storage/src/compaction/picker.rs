@@ -47,10 +47,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use files::FileInfo;
 use files::{SlotFiles, time_span, total_bytes, total_rows};
 pub(crate) use job::{CompactionJob, CompactionKind, OutputLayout};
+use points::TimeSpan;
 
 use crate::compaction::CompactionLimits;
 use crate::files::TimeSlot;
-use crate::time_span::TimeSpan;
 
 /// The maximum number of files that one compaction reads.
 const MAX_INPUT_FILES: usize = 64;
@@ -117,7 +117,7 @@ impl CompactionPicker<'_> {
             .iter()
             .map(|file| {
                 (
-                    TimeSlot::containing(file.time_range(), self.limits.partition_ns),
+                    TimeSlot::containing(file.time_span(), self.limits.partition_ns),
                     *file,
                 )
             })
@@ -155,7 +155,7 @@ impl CompactionPicker<'_> {
 
     /// Returns true if a file is much larger than the largest that compaction writes, and can be split.
     fn is_too_large(&self, file: &FileInfo) -> bool {
-        file.bytes > 2 * self.target_bytes() && self.can_split(file.time_range())
+        file.bytes > 2 * self.target_bytes() && self.can_split(file.time_span())
     }
 
     /// Returns true if a time range is longer than 1/100,000 of a partition (about a second for a one-day partition).
@@ -207,7 +207,7 @@ impl CompactionPicker<'_> {
         let mut files = files.to_vec();
         files.sort_unstable_by_key(FileInfo::sort_key);
         let has_overlap = |count: &usize| {
-            let last = files[*count - 1].time_range();
+            let last = files[*count - 1].time_span();
             files[..*count - 1].iter().any(|file| file.overlaps(last))
         };
         let min_count = (2..=files.len()).find(has_overlap).unwrap_or(2);
@@ -389,7 +389,7 @@ impl CompactionPicker<'_> {
         let mut files = group.files.iter();
         let file = files.find(|file| self.is_too_large(file))?;
         let layout = match group.slot.level {
-            0 => OutputLayout::even(file.time_range(), self.output_file_count(file.bytes)),
+            0 => OutputLayout::even(file.time_span(), self.output_file_count(file.bytes)),
             _ => OutputLayout::by_child_slots(group.slot, self.limits.partition_ns),
         };
         Self::split(file, layout)
@@ -404,13 +404,13 @@ impl CompactionPicker<'_> {
         wide.rev().find_map(|group| {
             let partition_ns = self.limits.partition_ns;
             let span = TimeSpan::new(group.slot.start(partition_ns), group.slot.end(partition_ns));
-            let is_within = |file: &FileInfo| span.covers(file.time_range());
+            let is_within = |file: &FileInfo| span.covers(file.time_span());
             let is_wide = |file: &FileInfo| group.files.iter().any(|other| other.id == file.id);
             let is_late = |file: &&FileInfo| {
                 let mut wide_files = group.files.iter();
                 !is_wide(file)
                     && is_within(file)
-                    && wide_files.any(|wide| file.overlaps(wide.time_range()))
+                    && wide_files.any(|wide| file.overlaps(wide.time_span()))
             };
             let late_files: Vec<FileInfo> = self.files.iter().filter(is_late).copied().collect();
             let mut inputs = group.files.clone();
@@ -421,7 +421,7 @@ impl CompactionPicker<'_> {
                 inputs.retain(|wide| {
                     late_files
                         .iter()
-                        .any(|file| file.overlaps(wide.time_range()))
+                        .any(|file| file.overlaps(wide.time_span()))
                 });
             }
             inputs.extend(late_files);

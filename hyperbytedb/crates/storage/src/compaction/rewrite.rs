@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use points::TimeSpan;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
@@ -24,7 +26,6 @@ use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, ResolvedTombstone};
-use crate::time_span::TimeSpan;
 
 /// The maximum number of rows that are read at once.
 const CHUNK_ROWS: u64 = 1 << 18;

@@ -6,6 +6,8 @@
 //! Tasks that wait for an index (`AppliedState::watch`) are notified only after the change is in the in-memory schema.
 //! If they were notified earlier, a replicated entry could find its database missing and be discarded for good.
 
+use points::TimeSpan;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
@@ -19,7 +21,6 @@ use crate::ddl::{
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
-use crate::time_span::TimeSpan;
 
 /// Applies a change, and records it in the open migration, if any.
 pub(crate) fn perform(

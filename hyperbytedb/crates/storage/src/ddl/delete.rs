@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crossbeam_channel::Receiver;
+use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Database;
@@ -23,7 +24,6 @@ use crate::error::Result;
 use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
-use crate::time_span::TimeSpan;
 
 /// The minimum interval between flushes requested by deletes. A delete requests a flush because reads must otherwise
 /// keep merging the points in memory.

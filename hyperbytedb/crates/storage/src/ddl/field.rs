@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::change::FieldChange;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate};
 use crate::ddl::delete::{DeleteRequest, delete};
@@ -15,7 +17,6 @@ use crate::rows::ColumnId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 /// The number of rows that are read at once when checking whether a column still has values.
 const CHUNK_ROWS: u64 = 1 << 16;

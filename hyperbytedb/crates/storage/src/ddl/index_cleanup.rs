@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::TableName;
 use crate::ddl::{discard_tables, mark_files_as_garbage};
@@ -14,7 +16,6 @@ use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::watch::WriteWatch;
-use crate::time_span::TimeSpan;
 
 /// The number of series removed per acquisition of the `positions` lock, which blocks writes.
 const SERIES_BATCH_SIZE: usize = 1_000;

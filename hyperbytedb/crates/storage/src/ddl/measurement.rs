@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
 use crate::ddl::delete::{
@@ -11,7 +13,6 @@ use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_data
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::time_span::TimeSpan;
 
 /// Drops a measurement in all policies of a database, if it exists. If `measurement` is the old name of a renamed
 /// measurement, writes to it are no longer forwarded.

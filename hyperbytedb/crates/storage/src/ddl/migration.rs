@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::change::SchemaChange;
 use crate::catalog::migration::{ChangeAuthor, MigratedUser, Migration, MigrationStep, Ownership};
@@ -17,7 +19,6 @@ use crate::error::{MigrationError, Result};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 pub(crate) fn apply_step(
     state: &EngineState,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
+use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
@@ -20,7 +21,6 @@ use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::time_span::TimeSpan;
 use crate::wal::{WalGap, WalPosition, decode_entry};
 use crate::worker::run_isolated;
 use crate::write::admit::admit_rows;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use points::TimeSpan;
 use points::calendar::DAY_NS;
 
 use crate::catalog::file::FileEntry;
@@ -11,7 +12,6 @@ use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::TableInner;
-use crate::time_span::TimeSpan;
 
 /// The files of one measurement at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use points::Batch;
+use points::{Batch, TimeSpan};
 
 use crate::catalog::CatalogTransaction;
 use crate::clock::Version;
@@ -11,7 +11,6 @@ use crate::error::Result;
 use crate::migration::{
     self, BatchComparison, FieldFinding, OriginDigests, VerifiedRange, VerifyScope,
 };
-use crate::time_span::TimeSpan;
 
 impl Engine {
     /// The digests of the values in a scope, by measurement.

@@ -140,7 +140,7 @@ mod tests {
     use crate::catalog::change::{MeasurementRename, NameChange, SchemaChange};
     use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName};
     use crate::config::EngineConfig;
-    use crate::time_span::TimeSpan;
+    use points::TimeSpan;
     use points::line_protocol::{DecodeOptions, decode};
 
     fn create_database(engine: &Engine) {

@@ -1,6 +1,6 @@
 //! The time spans by which files are split: partitions, and wider slots of 8, 64 or more partitions for sparse data.
 
-use crate::time_span::TimeSpan;
+use points::TimeSpan;
 
 /// The number of slots that make up one slot of the next wider level.
 pub const FAN_OUT: i64 = 8;

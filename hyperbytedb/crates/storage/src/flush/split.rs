@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
+use points::TimeSpan;
+
 use crate::files::TimeSlot;
-use crate::time_span::TimeSpan;
 
 /// The approximate maximum number of files that a flush writes for the sparse partitions of one measurement. Years of
 /// history would otherwise produce thousands of small files.

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::atomic::Ordering;
 
+use points::TimeSpan;
+
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
@@ -24,7 +26,6 @@ use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
-use crate::time_span::TimeSpan;
 
 /// Partitions within this distance of the current time are still expected to receive points. Future ones are included
 /// because client clocks may run fast.

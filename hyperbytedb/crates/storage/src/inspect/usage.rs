@@ -1,12 +1,12 @@
 //! The disk usage of databases, and the space that is about to be freed. Does no I/O.
 
+use points::TimeSpan;
 use points::calendar::DAY_NS;
 use serde::Serialize;
 
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::files::TimeSlot;
-use crate::time_span::TimeSpan;
 
 /// The disk usage of a database by policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow_array::Array;
+use points::TimeSpan;
 
 use crate::clock::Version;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
-use crate::time_span::TimeSpan;
 
 /// A run stores the offset of each series if it averages at least this many rows per series. Searching for the offsets
 /// on every read would touch memory all over the run.

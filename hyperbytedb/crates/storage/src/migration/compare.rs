@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef};
-use points::{Batch, FieldColumn, Values};
+use points::{Batch, FieldColumn, TimeSpan, Values};
 use serde::{Deserialize, Serialize};
 
 use super::{OriginClassifier, ValueOrigin, VerifyScope, visit_batches};
@@ -21,7 +21,6 @@ use crate::series::{decode_key, encode_key};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 /// The maximum number of reported fields with surplus values.
 const MAX_SURPLUS_FINDINGS: usize = 100;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use points::TimeSpan;
 use points::digest::{ValueDigest, visit_digests};
 
 use super::{OriginClassifier, ValueOrigin, VerifyScope, scope_tables, visit_batches};
@@ -10,7 +11,6 @@ use crate::clock::Version;
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
-use crate::time_span::TimeSpan;
 
 /// The digests of a measurement's values, as [`visit_digests`] computes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
+use points::TimeSpan;
 
 use super::corrupt_files::CorruptFiles;
 use super::footer::{Footer, FooterCache, corruption_error};
@@ -18,7 +19,6 @@ use crate::files::{
     LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore, first_corrupt_offset,
 };
 use crate::rows::{ColumnId, Rows};
-use crate::time_span::TimeSpan;
 
 /// The data files of the engine.
 pub struct DataFiles {

@@ -11,10 +11,10 @@ use std::ops::Range;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use points::TimeSpan;
 use points::varint::{push_varint, take_varint};
 
 use super::series_ranges::{SeriesSpan, decompress_text};
-use crate::time_span::TimeSpan;
 
 /// Shorter series are not stored as progressions: they fit into one page anyway, and there may be very many of them.
 const MIN_SERIES_ROWS: usize = 8;

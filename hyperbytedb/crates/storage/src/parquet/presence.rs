@@ -6,9 +6,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use arrow_array::Array;
+use points::TimeSpan;
 
 use crate::rows::{ColumnId, Rows};
-use crate::time_span::TimeSpan;
 
 /// The maximum number of time spans recorded for a file's rows, or for one column. Beyond that, spans are merged.
 const MAX_SPANS: usize = 32;

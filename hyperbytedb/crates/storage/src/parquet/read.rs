@@ -10,6 +10,7 @@ use arrow_array::{Array, ArrayRef, RecordBatch, TimestampNanosecondArray};
 use arrow_select::concat::concat;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReaderBuilder, RowSelection, RowSelector};
+use points::TimeSpan;
 
 use super::chunk_reader::FileChunkReader;
 use super::footer::{Footer, corruption_error, read_error};
@@ -23,7 +24,6 @@ use crate::files::ReadAt;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
-use crate::time_span::TimeSpan;
 
 /// The maximum number of rows for which memory is reserved before they are read.
 const MAX_RESERVED_ROWS: u64 = 1 << 20;

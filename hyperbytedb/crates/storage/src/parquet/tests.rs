@@ -15,7 +15,7 @@ use parquet::basic::Encoding;
 use parquet::file::metadata::KeyValue;
 use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersion};
 use parquet::schema::types::ColumnPath;
-use points::{FieldType, TagSet};
+use points::{FieldType, TagSet, TimeSpan};
 use proptest::prelude::*;
 use test_support::random::SeededRng;
 
@@ -33,7 +33,6 @@ use crate::parquet::read::ReadMode;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
-use crate::time_span::TimeSpan;
 
 /// The properties of a test's values.
 #[derive(Debug, Clone, Copy)]

@@ -10,6 +10,7 @@ use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::KeyValue;
 use parquet::file::writer::SerializedFileWriter;
+use points::TimeSpan;
 use serde::Serialize;
 
 use super::intervals::IntervalsEncoder;
@@ -28,7 +29,6 @@ use crate::error::{Result, StorageError};
 use crate::files::{ChecksumWriter, LocalStore, PendingFile};
 use crate::rows::{ColumnId, Rows, arrow_type};
 use crate::series::{SeriesId, tag_pairs};
-use crate::time_span::TimeSpan;
 
 /// The description of a new file.
 pub struct FileSpec {

@@ -4,13 +4,14 @@
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
+use points::TimeSpan;
+
 use crate::error::{Result, StorageError};
 use crate::long_work;
 use crate::parquet::read::ReadMode;
 use crate::read::view::ReadView;
 use crate::series::SeriesId;
 use crate::table::overlaps::{Overlap, SourceId};
-use crate::time_span::TimeSpan;
 
 /// The maximum number of rows that one reader checks for duplicates. The check of an overlap cannot be cancelled.
 const MAX_EXAMINED_ROWS: u64 = 32_000_000;

@@ -3,6 +3,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::files::FileHandle;
@@ -12,7 +14,6 @@ use crate::read::view::ReadView;
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
-use crate::time_span::TimeSpan;
 
 /// Whether none, some or all rows of a file have a value in a column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,6 +5,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::memtable::run::iter_series_rows;
@@ -16,7 +18,6 @@ use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
-use crate::time_span::TimeSpan;
 
 /// The maximum number of rows that one series may have in a merge part. A series is never split across parts.
 const MAX_SERIES_ROWS: u64 = 1 << 20;

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::table::tombstone::ResolvedTombstone;
-use crate::time_span::TimeSpan;
 
 /// The maximum number of windows. Beyond that, the closest ones are joined.
 const MAX_WINDOWS: usize = 16;

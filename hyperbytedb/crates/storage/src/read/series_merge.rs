@@ -4,6 +4,8 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
@@ -19,7 +21,6 @@ use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 #[cfg(test)]
 mod tests;

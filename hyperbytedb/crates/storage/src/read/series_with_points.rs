@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use arrow_array::Array;
+use points::TimeSpan;
 
 use crate::catalog::record::ColumnDef;
 use crate::error::Result;
@@ -22,7 +23,6 @@ use crate::series::budget::{IndexBudget, set_steps};
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, Tombstones};
-use crate::time_span::TimeSpan;
 
 /// The number of rows, and their approximate size in bytes, that are read at once from files with dropped fields.
 const BATCH_ROWS: u64 = 1 << 16;

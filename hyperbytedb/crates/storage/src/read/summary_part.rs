@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
 use arrow_buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::files::FileHandle;
 use crate::read::summary_plan::SummaryCall;
@@ -15,7 +15,6 @@ use crate::rows::push_range;
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::summary::{BlockColumn, ChunkReader, FieldStatistic, Statistic, SummaryIndex};
-use crate::time_span::TimeSpan;
 
 /// A file whose summary answers a part of an aggregate.
 pub(super) struct SummarizedFile {

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::files::{FileHandle, SummaryStatus};
 use crate::parquet::PAGE_ROWS;
@@ -14,7 +14,6 @@ use crate::read::summary_part::{SummarizedFile, SummaryPart};
 use crate::read::view::ReadView;
 use crate::rows::ColumnId;
 use crate::summary::{BLOCK_LENGTHS, Statistic, SummaryIndex};
-use crate::time_span::TimeSpan;
 
 /// One statistic of one field.
 #[derive(Debug, Clone, Copy)]

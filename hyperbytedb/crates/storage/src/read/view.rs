@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
@@ -26,7 +26,6 @@ use crate::series::tag_index::SeriesSet;
 use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
-use crate::time_span::TimeSpan;
 
 /// The approximate number of rows that one merge of a window reads at once.
 const MERGE_ROWS: u64 = 500_000;

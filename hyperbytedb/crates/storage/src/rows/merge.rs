@@ -15,12 +15,12 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{ArrayRef, ArrowPrimitiveType, new_null_array};
 use arrow_schema::DataType;
 use arrow_select::interleave::interleave;
+use points::TimeSpan;
 
 use crate::clock::Version;
 use crate::long_work;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
-use crate::time_span::TimeSpan;
 
 /// The tombstones of one measurement, resolved against its series.
 pub trait TombstoneFilter {

@@ -5,6 +5,7 @@ use std::io::{self, BufWriter, Write};
 use std::ops::Range;
 use std::path::Path;
 
+use points::TimeSpan;
 use zstd::bulk::Compressor;
 
 use super::format::{FieldInfo, StoredIndex, Trailer, fingerprint};
@@ -19,7 +20,6 @@ use crate::parquet::read::{ReadMode, RowRange};
 use crate::parquet::series_ranges::{SeriesEncoder, SeriesRange, SeriesSpan};
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
-use crate::time_span::TimeSpan;
 
 /// The number of blocks at which a segment ends. A query of one series decodes whole chunks, while each chunk has a
 /// fixed cost in space.

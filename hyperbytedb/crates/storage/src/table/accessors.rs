@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::catalog::database::shard_group;
 use crate::error::Result;
@@ -14,7 +14,6 @@ use crate::series::tag_index::SeriesSet;
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::Table;
-use crate::time_span::TimeSpan;
 
 /// The maximum number of shard groups listed for one contiguous time span of a file; most files cover about a day.
 const MAX_GROUPS_PER_SPAN: usize = 10_000;

@@ -6,7 +6,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::catalog::file::VERSION_COLUMN;
 use crate::catalog::record::{ColumnDef, DeclaredType};
@@ -16,7 +16,6 @@ use crate::rows::ColumnId;
 use crate::rows::retyped::{MixedField, MultiTypeFields, RetypedField};
 use crate::table::TableInner;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::time_span::TimeSpan;
 
 impl TableInner {
     /// The columns of a field, one for each type in which it was written.

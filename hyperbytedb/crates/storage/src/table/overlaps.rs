@@ -4,8 +4,7 @@
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
-
-use crate::time_span::TimeSpan;
+use points::TimeSpan;
 
 /// The number of results cached per table: enough for a few read views.
 const MAX_ENTRIES: usize = 64;

@@ -29,6 +29,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use points::TimeSpan;
 use regex::Regex;
 
 use crate::catalog::file::FileEntry;
@@ -43,7 +44,6 @@ use crate::rows::merge::TombstoneFilter;
 use crate::series::filter::SeriesFilter;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
-use crate::time_span::TimeSpan;
 
 /// A tombstone of a database, with compiled conditions on tables and series.
 #[derive(Debug)]

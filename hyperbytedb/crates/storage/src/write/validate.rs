@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use points::duration::format_go_duration;
-use points::{Batch, FieldColumn, FieldType, Strings, Table as PointTable, Values};
+use points::{Batch, FieldColumn, FieldType, Strings, Table as PointTable, TimeSpan, Values};
 
 use crate::catalog::database::{Policy, shard_group};
 use crate::table::TableInner;
-use crate::time_span::TimeSpan;
 use crate::write::widen::widen;
 
 /// The reasons why some points of a write were not stored.

@@ -1,8 +1,9 @@
 //! What the picker knows about a table's files.
 
+use points::TimeSpan;
+
 use crate::clock::Version;
 use crate::files::{FileHandle, TimeSlot};
-use crate::time_span::TimeSpan;
 
 /// The properties of a file that the picker needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,12 +42,12 @@ impl FileInfo {
         (self.max_version, self.id)
     }
 
-    pub(super) fn time_range(&self) -> TimeSpan {
+    pub(super) fn time_span(&self) -> TimeSpan {
         TimeSpan::new(self.min_time, self.max_time)
     }
 
-    pub(super) fn overlaps(&self, time_range: TimeSpan) -> bool {
-        self.time_range().overlaps(time_range)
+    pub(super) fn overlaps(&self, span: TimeSpan) -> bool {
+        self.time_span().overlaps(span)
     }
 }
 
@@ -84,7 +85,7 @@ impl SlotFiles {
     /// The files in time order, grouped by overlap.
     pub(super) fn overlap_groups(&self) -> Vec<Vec<FileInfo>> {
         let mut by_time = self.files.clone();
-        by_time.sort_unstable_by_key(|file| (file.time_range(), file.id));
+        by_time.sort_unstable_by_key(|file| (file.time_span(), file.id));
         let mut overlap_groups: Vec<Vec<FileInfo>> = Vec::new();
         let mut max_time = i64::MIN;
         for file in by_time {

@@ -1,8 +1,9 @@
 //! What the picker decides: the input files of a compaction, and the time spans of its output files.
 
+use points::TimeSpan;
+
 use crate::files::{FAN_OUT, TimeSlot};
 use crate::metrics::COMPACTION_KINDS;
-use crate::time_span::TimeSpan;
 
 /// The reason for a compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

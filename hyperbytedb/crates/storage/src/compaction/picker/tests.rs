@@ -207,7 +207,7 @@ proptest! {
     ) {
         let (model, is_correct) = run_history(&writes, target_bytes);
         prop_assert!(is_correct && model.is_correct());
-        let mut times: Vec<TimeSpan> = model.file_infos().iter().map(FileInfo::time_range).collect();
+        let mut times: Vec<TimeSpan> = model.file_infos().iter().map(FileInfo::time_span).collect();
         times.sort_unstable();
         prop_assert!(times.windows(2).all(|pair| pair[0].last < pair[1].first), "{:?}", times);
         let limits = limits(false, target_bytes);

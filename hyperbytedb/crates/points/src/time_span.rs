@@ -1,4 +1,4 @@
-//! The time range type that describes files, reads and deletes.
+//! The time range type that describes files, queries and deletes.
 
 use std::fmt;
 
