@@ -50,7 +50,7 @@ const INTRODUCTION: &str = "\
 Settings come from four sources. Later ones take precedence:
 
 1. the built-in defaults
-2. [InfluxDB's settings](install.md#in-place-of-influxdb): first the file named by `INFLUXDB_CONFIG_PATH`, then
+2. [InfluxDB's settings](drop-in.md): first the file named by `INFLUXDB_CONFIG_PATH`, then
    InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`
 3. the TOML file given with `--config`
 4. the environment variables listed on this page
