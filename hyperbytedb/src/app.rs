@@ -28,6 +28,7 @@ use services::bootstrap::FirstStartError;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::subscriber::{self, DeliveryWorker, Subscriber};
 use storage::{Engine, RemoteStore, StorageError};
+use storage_settings::mirror_settings;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tower::Layer;
@@ -96,7 +97,7 @@ impl App {
     pub async fn start(config: Config) -> Result<Self, AppError> {
         preflight::check_iceberg_location(&config)?;
         let servers = HttpServers::bind(&config)?;
-        let remote = match config.mirror() {
+        let remote = match mirror_settings(&config) {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
             None => None,
         };
@@ -244,7 +245,7 @@ async fn start_mirror(
     engine: &Arc<Engine>,
     workers: &mut Workers,
 ) -> Result<MirrorStatus, AppError> {
-    let Some(settings) = config.mirror() else {
+    let Some(settings) = mirror_settings(config) else {
         return Ok(MirrorStatus::default());
     };
     let (mirror, status) = MirrorWorker::open(engine.clone(), &settings).await?;

@@ -6,6 +6,7 @@
 
 mod layer_rules;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -84,6 +85,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("http-client", &[]),
     ("influxdb-files", &[]),
     ("influxql", &[]),
+    ("origins", &[]),
     ("points", &[]),
     ("s3", &[]),
     ("file-store", &["s3"]),
@@ -92,13 +94,15 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("listener-formats", &["points"]),
     ("storage", &["points"]),
     ("query", &["influxql", "points", "storage"]),
-    ("config", &["influxql", "listener-formats", "points", "s3", "storage"]),
-    ("export-formats", &["influxql", "points", "storage"]),
+    ("config", &["influxql", "listener-formats", "origins", "points"]),
+    ("storage-settings", &["config", "s3", "storage"]),
+    ("export-protocol", &["points"]),
+    ("export-formats", &["export-protocol", "influxql", "points", "storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
-    ("iceberg", &["export-formats", "file-store"]),
-    ("mirror", &["config", "s3", "storage"]),
-    ("http-server", &["config"]),
-    ("auth", &["http-server", "influxql", "query", "storage"]),
+    ("iceberg", &["export-protocol", "file-store"]),
+    ("mirror", &["s3", "storage", "storage-settings"]),
+    ("http-server", &["origins"]),
+    ("auth", &["influxql", "query", "storage"]),
     ("replication", &["http-server", "points", "query", "storage"]),
     ("sql", &["auth", "export-formats", "points", "query", "storage"]),
     ("clickhouse-http", &[]),
@@ -110,14 +114,14 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "points", "query", "replication", "services",
-        "sql", "storage",
+        "sql", "storage", "storage-settings",
     ]),
     ("client", &["config", "http-client", "influxql"]),
     ("import", &["client", "file-formats", "influxql", "points"]),
     ("migrate", &["client", "influxdb-files", "influxql", "migration-protocol", "points", "storage"]),
     ("commands", &[
         "client", "compare", "config", "export-formats", "file-formats", "file-store", "iceberg", "import",
-        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "s3", "storage",
+        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "s3", "storage", "storage-settings",
     ]),
 ];
 
@@ -151,6 +155,64 @@ fn crates_use_only_allowed_dependencies() {
                 "{name} uses {dependency}"
             );
         }
+    }
+}
+
+/// The library crates that a crate needs, directly or through others.
+fn transitive_dependencies(name: &str) -> BTreeSet<String> {
+    let is_library = |name: &String| {
+        ALLOWED_DEPENDENCIES
+            .iter()
+            .any(|(library, _)| *library == name.as_str())
+    };
+    let mut found = BTreeSet::new();
+    let mut pending = dependencies(name);
+    while let Some(dependency) = pending.pop() {
+        if is_library(&dependency) && found.insert(dependency.clone()) {
+            pending.extend(dependencies(&dependency));
+        }
+    }
+    found
+}
+
+/// Each crate in this list lengthens the time from an edit in `storage` to the result of a test.
+#[test]
+fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
+    let libraries = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name);
+    let rebuilt: BTreeSet<&str> = libraries
+        .filter(|name| transitive_dependencies(name).contains("storage"))
+        .collect();
+    let expected = BTreeSet::from([
+        "auth",
+        "commands",
+        "continuous-queries",
+        "export-formats",
+        "iceberg-node",
+        "listeners",
+        "migrate",
+        "migration-protocol",
+        "mirror",
+        "query",
+        "replication",
+        "services",
+        "sql",
+        "storage-settings",
+    ]);
+    assert_eq!(rebuilt, expected);
+}
+
+#[test]
+fn configuration_http_server_and_authentication_are_built_independently() {
+    for (name, unwanted) in [
+        ("config", "s3"),
+        ("config", "storage"),
+        ("http-server", "config"),
+        ("auth", "http-server"),
+    ] {
+        assert!(
+            !transitive_dependencies(name).contains(unwanted),
+            "{name} needs {unwanted}"
+        );
     }
 }
 

@@ -24,6 +24,7 @@ use services::subscriber::Subscriber;
 use services::write::WriteService;
 use sql::EnginePool;
 use storage::{Engine, Environment, RemoteStore, SchemaChange};
+use storage_settings::engine_config;
 use tower::Layer;
 
 use super::{AppError, settings};
@@ -86,7 +87,7 @@ impl NodeServices {
             remote,
             ..Environment::default()
         };
-        let engine = Arc::new(Engine::open_with(config.engine(), environment)?);
+        let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
         remove_old_scratch_dir(&meta_dir.join("chdb"));
         let cluster = &config.cluster;

@@ -5,10 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use auth::{AuthSettings, PublicRoutes};
-use config::origins::AllowedOrigins;
 use config::{Config, Server};
 use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
+use origins::AllowedOrigins;
 use services::statement_summary::StatementRecorder;
 use services::subscriber;
 use sql::{EngineLimits, PoolSettings};

@@ -2,7 +2,6 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use http_server::layers::query_string;
 use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 
@@ -31,15 +30,16 @@ impl std::fmt::Debug for Credentials {
 impl Credentials {
     /// Looks for credentials in the same places and order as InfluxDB 1.8: the URL parameters `u` and `p`, then the
     /// header `Authorization` with the scheme Bearer, Token or Basic. Credentials in the request's extensions come first;
-    /// the listener of another protocol puts them there.
+    /// the listener of another protocol puts them there. `query` is the query string, which the URI lacks if it is very
+    /// long.
     ///
     /// # Errors
     /// When there are no credentials in a known format ([`AuthError::Missing`]).
-    pub fn from_request(request: &Parts) -> Result<Self, AuthError> {
+    pub fn from_request(request: &Parts, query: &str) -> Result<Self, AuthError> {
         if let Some(credentials) = request.extensions.get::<Self>() {
             return Ok(credentials.clone());
         }
-        parse_query_string(query_string(&request.uri, &request.extensions))
+        parse_query_string(query)
             .or_else(|| parse_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))
             .ok_or(AuthError::Missing)
     }
@@ -91,7 +91,8 @@ mod tests {
         if let Some(header) = header {
             request = request.header(AUTHORIZATION, header);
         }
-        Credentials::from_request(&request.body(()).unwrap().into_parts().0)
+        let (request, ()) = request.body(()).unwrap().into_parts();
+        Credentials::from_request(&request, request.uri.query().unwrap_or_default())
     }
 
     fn password(user: &str, password: &str) -> Result<Credentials, AuthError> {

@@ -68,11 +68,12 @@ impl Authenticator {
     }
 
     /// Identifies the user of a request. Without authentication, every request has the identity of the server. Without
-    /// an admin, nobody can authenticate, and the only permitted statement creates an admin.
+    /// an admin, nobody can authenticate, and the only permitted statement creates an admin. `query` is the
+    /// request's query string.
     ///
     /// # Errors
     /// When the credentials are missing or wrong.
-    pub async fn identify(&self, request: &Parts) -> Result<Identity, AuthError> {
+    pub async fn identify(&self, request: &Parts, query: &str) -> Result<Identity, AuthError> {
         if !self.settings.enabled {
             return Ok(Identity::Server);
         }
@@ -84,7 +85,7 @@ impl Authenticator {
             }
             return Ok(Identity::Anonymous);
         }
-        match Credentials::from_request(request)? {
+        match Credentials::from_request(request, query)? {
             // Boxed, because this future is part of every request, even if authentication is off.
             Credentials::Password { user, password } => {
                 Box::pin(self.log_in(&user, &password)).await

@@ -11,6 +11,7 @@ use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
 use s3::{Bucket, BucketError};
+use storage_settings::mirror_settings;
 
 /// The key of a test object that is written to the bucket and removed again.
 const PROBE_KEY: &str = "tried-by-config-check";
@@ -39,7 +40,7 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
             }
         }
     }
-    if !offline && let Some(mirror) = config.mirror() {
+    if !offline && let Some(mirror) = mirror_settings(config) {
         let runtime = tokio::runtime::Runtime::new();
         let result = runtime.map(|runtime| {
             runtime.block_on(async {

@@ -18,6 +18,7 @@ use storage::inspect::{
     OrphanReport, PolicyReport, WalReport, inspect_file,
 };
 use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
+use storage_settings::engine_config;
 
 /// The number of series of a file that are printed as text.
 const MAX_PRINTED_SERIES: usize = 20;
@@ -79,7 +80,7 @@ pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
                 exit_code(report.is_intact())
             })
         }
-        _ => inspect_local(command, &config.engine(), &scratch.0).map_err(CommandError::from),
+        _ => inspect_local(command, &engine_config(config), &scratch.0).map_err(CommandError::from),
     };
     result.unwrap_or_else(|error| fail(&error))
 }

@@ -15,7 +15,6 @@ use client::output::{
 };
 use client::progress::ProgressDisplay;
 use config::Config;
-use config::MirrorSettings;
 use export_formats::{ExportRequest, write_lines};
 use hyper::{Method, StatusCode};
 use import::import_lines;
@@ -26,6 +25,7 @@ use storage::backup::{self, Manifest, verify_copy};
 use storage::{
     DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError, TimeSpan,
 };
+use storage_settings::{MirrorSettings, engine_config, mirror_settings};
 use tempfile::TempDir;
 
 use super::backup::{file_key, list_backup_names, read_manifest};
@@ -169,7 +169,7 @@ fn select_backup(
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
     let (name, manifest) = select_backup(command, &store, |manifest| manifest.database.is_none())?;
-    let (bucket, config) = (config.mirror(), config.engine());
+    let (bucket, config) = (mirror_settings(config), engine_config(config));
     let _lock = DirectoryLock::acquire(&config)?;
     check_empty(&config, command.force)?;
     let predecessors = match &bucket {
@@ -484,14 +484,14 @@ impl Read for ChunkReader {
 pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
     report_outcome(match recover.from.as_str() {
         "s3" => recover_from_bucket(config, recover.force),
-        _ => recover_from_files(&config.engine(), config.mirror().is_some()),
+        _ => recover_from_files(&engine_config(config), mirror_settings(config).is_some()),
     })
 }
 
 fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
-    let settings = config.mirror();
+    let settings = mirror_settings(config);
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
-    let engine_config = config.engine();
+    let engine_config = engine_config(config);
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     // No local data is removed until the bucket is known to contain a mirrored node.

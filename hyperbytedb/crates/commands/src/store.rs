@@ -5,6 +5,7 @@ use std::path::Path;
 use client::output::CommandError;
 use config::Config;
 pub use file_store::FileStore;
+use storage_settings::bucket_settings;
 
 /// Opens a directory, which need not exist, or a bucket. The endpoint and credentials of a bucket come from
 /// `storage.s3` in the configuration, or from the environment.
@@ -24,6 +25,6 @@ pub fn open_store(location: &str, config: Option<&Path>) -> Result<FileStore, Co
 /// # Errors
 /// When the location or the TLS settings are invalid.
 pub fn open_store_with_config(location: &str, config: &Config) -> Result<FileStore, CommandError> {
-    let settings = |bucket: &str, prefix: &str| config.bucket(bucket, prefix);
+    let settings = |bucket: &str, prefix: &str| bucket_settings(config, bucket, prefix);
     Ok(FileStore::open(location, settings, None)?)
 }

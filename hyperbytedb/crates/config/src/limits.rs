@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use certificates::ServerTlsFiles;
+use origins::AllowedOrigins;
 
 use super::keys::Server;
-use super::origins::AllowedOrigins;
 use super::{Config, RateLimit};
 
 /// The default limit on how much a body may grow when it is decompressed. Line protocol from agents compresses to

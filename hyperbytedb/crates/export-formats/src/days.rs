@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use chrono::DateTime;
+use export_protocol::{ExportColumn, FileContext, name_columns};
 use serde::{Deserialize, Serialize};
 use storage::{Engine, StorageError};
 
-use super::columns::{ExportColumn, FileContext, name_columns};
 use super::{ExportRequest, is_measurement_unknown, selected_tables};
 
 /// A day (in UTC) of a measurement.

@@ -1,6 +1,5 @@
 //! Exports points for other programs: as line protocol in the format of `influx -import`, and as Parquet.
 
-mod columns;
 mod days;
 mod digest;
 mod parquet;
@@ -14,18 +13,10 @@ use influxql::quote_ident;
 use points::Table;
 use storage::{Database, Engine, Policy, StorageError, TableName, TimeSpan};
 
-pub use columns::{
-    COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
-    UsedNames, arrow_schema, name_columns,
-};
 pub use days::{MeasurementColumns, PolicyLifetime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
-pub use parquet::{NO_POINTS, TimeUnit, write_parquet, writer_properties};
-
-/// The prefix of the last line of an incomplete export.
-pub const INCOMPLETE_MARKER: &str = "# BROKEN OFF";
-/// The prefix of the last line of an export that left out some points.
-pub const SKIPPED_MARKER: &str = "# LEFT OUT";
+pub use export_protocol::*;
+pub use parquet::{NO_POINTS, write_parquet};
 
 /// The number of bytes that are buffered before they are sent.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -10,18 +10,13 @@ use arrow_buffer::{Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::take::take;
 use bytes::Bytes;
+use export_protocol::{
+    ExportColumn, FileContext, TimeUnit, arrow_schema, name_columns, writer_properties,
+};
 use parquet::arrow::ArrowWriter;
-use parquet::basic::{Compression, ZstdLevel};
-use parquet::file::properties::WriterProperties;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
 use storage::{Engine, StorageError, TableName, TimeSpan, arrow_type, coalesce, convert};
 
-use super::columns::{ExportColumn, FileContext, arrow_schema, name_columns};
-
-pub use arrow_schema::TimeUnit;
-
-/// The number of rows that are buffered before they are sent.
-const ROWS_PER_GROUP: usize = 1 << 18;
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
 
@@ -74,15 +69,6 @@ pub fn write_parquet(
             "cannot write the Parquet file: {error}"
         ))),
     }
-}
-
-/// The settings with which every exported file is written.
-#[must_use]
-pub fn writer_properties() -> WriterProperties {
-    WriterProperties::builder()
-        .set_compression(Compression::ZSTD(ZstdLevel::default()))
-        .set_max_row_group_row_count(Some(ROWS_PER_GROUP))
-        .build()
 }
 
 fn write_points(

@@ -5,6 +5,7 @@ use std::sync::OnceLock;
 
 use config::Config;
 use file_store::{FileStore, StoreError};
+use storage_settings::bucket_settings;
 
 /// The directory for files that are being uploaded.
 pub(crate) fn scratch_dir(config: &Config) -> PathBuf {
@@ -36,7 +37,7 @@ impl LazyStore {
         }
         let store = FileStore::open(
             &config.iceberg.location,
-            |bucket, prefix| config.bucket(bucket, prefix),
+            |bucket, prefix| bucket_settings(config, bucket, prefix),
             Some(&path),
         )?;
         Ok(self.store.get_or_init(|| store))

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use export_formats::{ColumnSource, ColumnType, ExportColumn};
+use export_protocol::{ColumnSource, ColumnType, ExportColumn};
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
@@ -184,7 +184,7 @@ mod tests {
             source: ColumnSource::Field(name.to_string()),
             column_type: *column_type,
         });
-        let time = ExportColumn::time(export_formats::TimeUnit::Nanosecond);
+        let time = ExportColumn::time(export_protocol::TimeUnit::Nanosecond);
         columns.set_current(&[time].into_iter().chain(fields).collect::<Vec<_>>());
         let list = columns.list.iter();
         let list = list.map(|column| format!("{}:{}", column.id, column.name));

@@ -10,7 +10,7 @@ use std::fs::File;
 
 use arrow_array::{BooleanArray, RecordBatch};
 use arrow_select::filter::filter_record_batch;
-use export_formats::ExportColumn;
+use export_protocol::ExportColumn;
 use file_store::{FileStore, StagedFile};
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use arrow_array::RecordBatch;
-use export_formats::ExportColumn;
+use export_protocol::ExportColumn;
 use serde::{Deserialize, Serialize};
 
 use crate::Result;

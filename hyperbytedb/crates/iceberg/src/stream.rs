@@ -11,7 +11,7 @@ use arrow_buffer::Buffer;
 use arrow_ipc::reader::StreamDecoder;
 use arrow_ipc::writer::StreamWriter;
 use arrow_schema::{ArrowError, Schema};
-use export_formats::INCOMPLETE_MARKER;
+use export_protocol::INCOMPLETE_MARKER;
 
 use crate::source::{DayHeader, DaySink};
 use crate::{IcebergError, Result};

@@ -9,9 +9,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use config::MirrorSettings;
 use s3::Bucket;
 use storage::StorageError;
+use storage_settings::MirrorSettings;
 
 use super::MirrorError;
 

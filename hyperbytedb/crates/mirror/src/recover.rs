@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use config::MirrorSettings;
 use s3::Bucket;
 use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
+use storage_settings::MirrorSettings;
 
 use super::owner::{Predecessors, read_owner};
 use super::{BucketFiles, FILES_PREFIX, MirrorError, object_key, read_manifest};

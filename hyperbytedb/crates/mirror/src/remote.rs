@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use config::MirrorSettings;
 use metrics::counter;
 use s3::Bucket;
 use storage::{PendingBytes, RemoteStore};
+use storage_settings::MirrorSettings;
 use tokio::runtime::{Builder, Runtime};
 
 use super::{MirrorError, object_key};

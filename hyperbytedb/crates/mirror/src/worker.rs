@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use config::MirrorSettings;
 use daemon::worker::Worker;
 use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use s3::{Bucket, MAX_SINGLE_PUT_BYTES};
 use storage::backup::{Backup, Manifest};
 use storage::{Engine, FileEntry};
+use storage_settings::MirrorSettings;
 use tokio::task::JoinSet;
 
 use super::contents::BucketContents;

@@ -146,7 +146,7 @@ mod tests {
         assert_eq!(request.uri, "http://example.test:8123/api/v1/sql");
         let (user, password) = ("a".to_string(), "b".to_string());
         assert_eq!(
-            Credentials::from_request(&request),
+            Credentials::from_request(&request, query_string(&request.uri, &request.extensions)),
             Ok(Credentials::Password { user, password })
         );
     }

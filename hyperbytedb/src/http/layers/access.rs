@@ -5,7 +5,7 @@ use std::sync::Arc;
 use auth::{
     AuthError, AuthenticatedUser, Authenticator, Credentials, Forbidden, Identity, PublicRoutes,
 };
-use http_server::layers::{AuthGate, HeadError, PeerAuth, PeerCertificate};
+use http_server::layers::{AuthGate, HeadError, PeerAuth, PeerCertificate, query_string};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
@@ -98,7 +98,8 @@ impl HttpGate {
             // The user may have been dropped while this node was down.
             Box::pin(cluster.wait_for_first_catch_up()).await;
         }
-        let identity = self.authenticator.identify(request).await?;
+        let query = query_string(&request.uri, &request.extensions);
+        let identity = self.authenticator.identify(request, query).await?;
         if identity == Identity::Server && is_copy_user(request) {
             return Ok(Identity::User(Arc::new(AuthenticatedUser::unprivileged(
                 COPY_USER,
@@ -113,15 +114,16 @@ impl HttpGate {
         };
         let result = Box::pin(cluster.catch_up()).await;
         result.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
-        Ok(self.authenticator.identify(request).await?)
+        Ok(self.authenticator.identify(request, query).await?)
     }
 }
 
 /// Returns true if the request is sent as `COPY_USER`, the user that marks writes forwarded during a migration. This
 /// works even if authentication is off.
 fn is_copy_user(request: &Parts) -> bool {
+    let query = || query_string(&request.uri, &request.extensions);
     request.headers.contains_key(AUTHORIZATION)
-        && matches!(Credentials::from_request(request), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
+        && matches!(Credentials::from_request(request, query()), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
 }
 
 fn reject(request: &Parts, error: &HttpError, pretty: bool) -> Response<ResponseBody> {

@@ -6,6 +6,7 @@ use client::output::{CommandError, format_bytes, format_count, format_time};
 use config::Config;
 use s3::Bucket;
 use serde::Serialize;
+use storage_settings::mirror_settings;
 
 use crate::backup::find_corruption_in_store;
 use crate::store::open_store_with_config;
@@ -72,7 +73,7 @@ pub fn inspect_bucket(
     config: &Config,
     verify_checksums: bool,
 ) -> Result<BucketReport, CommandError> {
-    let settings = config.mirror();
+    let settings = mirror_settings(config);
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;

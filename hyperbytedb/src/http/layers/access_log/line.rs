@@ -100,13 +100,13 @@ fn hosts(head: &Parts) -> Vec<u8> {
 
 /// The user that the request claims to be, whether or not its password is right.
 fn user(head: &Parts) -> Option<String> {
-    if let Ok(Credentials::Password { user, .. }) = Credentials::from_request(head) {
+    let query = query_string(&head.uri, &head.extensions);
+    if let Ok(Credentials::Password { user, .. }) = Credentials::from_request(head, query) {
         return Some(user);
     }
     if let Some(user) = head.headers.get("x-clickhouse-user") {
         return Some(String::from_utf8_lossy(user.as_bytes()).into_owned());
     }
-    let query = query_string(&head.uri, &head.extensions);
     let mut parameters = url::form_urlencoded::parse(query.as_bytes());
     let (_, user) = parameters.find(|(name, _)| name == "u" || name == "user")?;
     Some(user.into_owned())
