@@ -4,12 +4,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use tokio::time::Instant;
 
 use crate::node::{DataIdentity, Node};
 use crate::raft::identity::RaftIdentity;
 use crate::status;
-use crate::throttle::WarningThrottle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time that a database may take to start.

@@ -28,5 +28,4 @@ pub mod schema;
 pub mod server;
 pub mod sockets;
 pub mod status;
-pub mod throttle;
 pub mod wal_reader;

@@ -20,7 +20,6 @@ const LEVELS: &[&[&str]] = &[
         "config",
         "last_runs",
         "random",
-        "throttle",
         "rocks",
         "sockets",
     ],

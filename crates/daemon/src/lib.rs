@@ -1,6 +1,8 @@
-//! The life cycle of a server process: file modes, readiness for systemd, background workers and shutdown signals.
+//! The life cycle of a server process: file modes, readiness for systemd, background workers, repeated errors and
+//! shutdown signals.
 
 pub mod private_files;
 pub mod shutdown;
 pub mod supervisor;
+pub mod throttle;
 pub mod worker;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use proto::ClusterError;
 use proto::v1::{Gap, Introduction, Member, StateResponse, Watermark};
 use tokio::time::Instant;
@@ -14,7 +15,6 @@ use super::session::RepairSession;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::introduction::sender_address;
 use crate::node::Node;
-use crate::throttle::WarningThrottle;
 
 /// Interval between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use proto::config::PeerAddress;
 use proto::frame::{self, FrameError};
 use tokio::sync::watch;
@@ -127,7 +128,7 @@ impl PeerPipeline {
     pub async fn run(mut self) {
         let mut changes = self.queue.subscribe();
         let mut flow = FlowControl::new(self.max_bytes);
-        let mut last_warning_at = tokio::time::Instant::now() - WARNING_INTERVAL;
+        let mut warnings = WarningThrottle::new(WARNING_INTERVAL);
         // Ask the peer for its watermark first, because the saved cursors may be stale and the peer's disk may have
         // been replaced. No entry is dropped until the peer has answered.
         let mut probed_ids: Option<(u64, u64)> = None;
@@ -140,8 +141,7 @@ impl PeerPipeline {
                         probed_ids = Some(storage_ids);
                     }
                     outcome => {
-                        self.back_off(outcome, &mut flow, &mut last_warning_at)
-                            .await;
+                        self.back_off(outcome, &mut flow, &mut warnings).await;
                         continue;
                     }
                 }
@@ -157,8 +157,7 @@ impl PeerPipeline {
                     continue;
                 }
                 Err(error) => {
-                    self.back_off(Err(error), &mut flow, &mut last_warning_at)
-                        .await;
+                    self.back_off(Err(error), &mut flow, &mut warnings).await;
                     continue;
                 }
             };
@@ -178,13 +177,11 @@ impl PeerPipeline {
                     self.resume_from(watermark).await;
                     if watermark == batch.after {
                         // The peer rejected a batch that starts at its own watermark, so resending at once is futile.
-                        self.back_off(outcome, &mut flow, &mut last_warning_at)
-                            .await;
+                        self.back_off(outcome, &mut flow, &mut warnings).await;
                     }
                 }
                 _ => {
-                    self.back_off(outcome, &mut flow, &mut last_warning_at)
-                        .await;
+                    self.back_off(outcome, &mut flow, &mut warnings).await;
                 }
             }
         }
@@ -270,7 +267,7 @@ impl PeerPipeline {
         &self,
         outcome: Result<PeerResponse, PipelineError>,
         flow: &mut FlowControl,
-        last_warning_at: &mut tokio::time::Instant,
+        warnings: &mut WarningThrottle,
     ) {
         self.state.failures.fetch_add(1, Ordering::Relaxed);
         let (delay, message) = match outcome {
@@ -292,9 +289,7 @@ impl PeerPipeline {
                 error.to_string(),
             ),
         };
-        let elapsed = last_warning_at.elapsed();
-        if elapsed >= WARNING_INTERVAL {
-            *last_warning_at = tokio::time::Instant::now();
+        if warnings.is_due() {
             let peer = &self.peer.address;
             tracing::warn!(
                 peer,

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use listener_formats::{BatchBuilder, Parser};
 use points::Batch;
 use services::monitor::ListenerStatistics;
@@ -17,7 +18,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 
 use crate::ListenerSettings;
-use crate::throttle::WarningThrottle;
 use crate::writer::WriteJob;
 
 /// A batch is full once it takes this much memory, even if it has few points.
@@ -157,7 +157,7 @@ impl Batcher {
         let points = self.parse(input, &mut BatchBuilder::default());
         let listener = &self.statistics;
         listener.points_dropped.add(points);
-        if points > 0 && self.overflow_warnings.allows() {
+        if points > 0 && self.overflow_warnings.is_due() {
             tracing::warn!(%listener, "dropping points, because storage is behind; raise batch_pending to absorb bursts");
         }
     }
@@ -173,7 +173,7 @@ impl Batcher {
         listener.points_dropped.add(invalid_points);
         listener.parse_failed.add(report.rejected as u64);
         if let Some(reason) = report.first_error
-            && self.rejection_warnings.allows()
+            && self.rejection_warnings.is_due()
         {
             tracing::warn!(%listener, reason, "input skipped; SHOW STATS counts it");
         }

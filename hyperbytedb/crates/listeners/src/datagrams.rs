@@ -3,13 +3,13 @@
 use std::io;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use services::monitor::ListenerStatistics;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
 use tokio::sync::watch;
 
 use crate::batcher::Batcher;
-use crate::throttle::WarningThrottle;
 
 /// The largest possible UDP datagram.
 const MAX_DATAGRAM_BYTES: usize = 64 << 10;
@@ -40,7 +40,7 @@ pub async fn receive(
                 }
                 Err(error) => {
                     listener.read_failed.add(1);
-                    if warnings.allows() {
+                    if warnings.is_due() {
                         tracing::warn!(%listener, %error, "cannot receive a datagram");
                     }
                     tokio::time::sleep(ERROR_PAUSE).await;

@@ -14,7 +14,6 @@ mod batcher;
 mod datagrams;
 mod lines;
 mod tcp;
-mod throttle;
 mod writer;
 
 use std::io;

@@ -8,6 +8,7 @@ mod connection;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use daemon::throttle::WarningThrottle;
 use services::monitor::ListenerStatistics;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -16,7 +17,6 @@ use tokio::task::{self, JoinError, JoinSet};
 use self::connection::{Connection, ConnectionHandle};
 use crate::batcher::Batcher;
 use crate::datagrams::ERROR_PAUSE;
-use crate::throttle::WarningThrottle;
 
 /// The number of reads that may wait for the batcher, over all connections.
 const MAX_PENDING_READS: usize = 4;
@@ -82,7 +82,7 @@ impl ConnectionSet {
                     Ok((stream, _)) => self.add(stream).await,
                     Err(error) => {
                         self.statistics.read_failed.add(1);
-                        if self.warnings.allows() {
+                        if self.warnings.is_due() {
                             tracing::warn!(listener = %self.statistics, %error, "cannot accept a connection");
                         }
                         tokio::time::sleep(ERROR_PAUSE).await;
@@ -137,7 +137,7 @@ impl ConnectionSet {
         };
         self.handles.remove(&id);
         self.statistics.connections_evicted.add(1);
-        if self.warnings.allows() {
+        if self.warnings.is_due() {
             tracing::warn!(
                 listener = %self.statistics,
                 "too many connections; closing the one that has been silent the longest (graphite.max_connections)"

@@ -4,14 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Identity;
+use daemon::throttle::WarningThrottle;
 use points::Batch;
 use replication::{ReplicationError, SchemaChanger};
 use services::monitor::ListenerStatistics;
 use services::write::{WriteDestination, WriteError, WriteService};
 use storage::{Engine, OldNamePolicy, PolicyChange, SchemaChange, StorageError};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
-
-use crate::throttle::WarningThrottle;
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The number of attempts for a batch whose database or policy is being changed by someone else.
@@ -113,7 +112,7 @@ impl BatchWriter {
                 return Ok(());
             };
             match Recovery::after(&error) {
-                Recovery::Wait if self.retry_warnings.allows() => {
+                Recovery::Wait if self.retry_warnings.is_due() => {
                     tracing::warn!(listener = %self.statistics, %error, "cannot store a batch yet; retrying");
                 }
                 Recovery::Wait => {}
@@ -179,7 +178,7 @@ impl BatchWriter {
         listener.points_written.add(points - dropped);
         listener.points_dropped.add(dropped);
         if let Err(error) = result
-            && self.loss_warnings.allows()
+            && self.loss_warnings.is_due()
         {
             tracing::warn!(%listener, %error, dropped, "a batch was not stored completely");
         }

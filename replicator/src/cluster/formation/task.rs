@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use proto::config::fingerprint;
 use proto::v1::RaftPhase;
 use tokio::time::Instant;
@@ -21,7 +22,6 @@ use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
 use crate::raft::types::RaftNode;
-use crate::throttle::WarningThrottle;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3);

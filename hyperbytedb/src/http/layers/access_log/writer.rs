@@ -5,15 +5,14 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use daemon::throttle::WarningThrottle;
 use http_server::layers::names::ACCESS_LOG_DROPPED;
 use parking_lot::{Condvar, Mutex};
 
 /// The buffer takes no more lines beyond this size, which is about 20,000 typical ones.
 const MAX_BUFFER_BYTES: usize = 4 << 20;
-/// The minimum time between two warnings about lost lines.
-const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// The longest that a shutdown waits for the last lines.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -25,7 +24,7 @@ struct SharedBuffer {
     state: Mutex<BufferState>,
     /// Signals new lines, a request to close, and the end of the thread.
     changed: Condvar,
-    last_warning: Mutex<Option<Instant>>,
+    loss_warnings: Mutex<WarningThrottle>,
 }
 
 #[derive(Default)]
@@ -104,12 +103,7 @@ impl SharedBuffer {
     /// Returns true if a warning is due.
     fn count_lost(&self, lines: usize) -> bool {
         metrics::counter!(ACCESS_LOG_DROPPED).increment(lines as u64);
-        let mut last_warning = self.last_warning.lock();
-        let is_due = last_warning.is_none_or(|last| last.elapsed() >= WARNING_INTERVAL);
-        if is_due {
-            *last_warning = Some(Instant::now());
-        }
-        is_due
+        self.loss_warnings.lock().is_due()
     }
 }
 
