@@ -1,8 +1,12 @@
-//! Keeps an error that repeats from filling the log.
+//! Keeps an error that repeats from filling the log or occupying a core.
 
 use std::time::Duration;
 
 use tokio::time::Instant;
+
+/// The pause after a socket fails to accept or receive. It avoids a busy loop if the error persists, as it does while
+/// the process is out of file descriptors.
+pub const SOCKET_ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Limits how often one kind of warning is logged, by default to once a minute.
 #[derive(Debug)]

@@ -8,9 +8,9 @@ mod peer_process;
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
-use std::time::Duration;
 
 use config::Config;
+use daemon::throttle::SOCKET_ERROR_PAUSE;
 use http_server::server::{Listeners, Server, listen, raise_open_file_limit};
 use services::bootstrap::{FirstStart, FirstStartError};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,7 +24,6 @@ use crate::http::HttpService;
 const DEFAULT_SCRIPT_PORT: u16 = 8086;
 /// The variable that names another port; 0 picks a free one.
 const SCRIPT_PORT_VARIABLE: &str = "HYPERBYTEDB_INIT_PORT";
-const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Sets up a new node, and does nothing on any other. No listener but `servers` may be open yet. Returns the servers,
 /// which are bound again if they had to make way for scripts.
@@ -105,8 +104,7 @@ async fn forward_children(listener: TcpListener, server: SocketAddr) {
             Ok((client, _)) => drop(connections.spawn(forward_if_child(client, server))),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection from an init script");
-                // The process may be out of file descriptors.
-                tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
+                tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
             }
         }
     }

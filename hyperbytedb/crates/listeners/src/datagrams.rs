@@ -1,9 +1,8 @@
 //! Receives datagrams.
 
 use std::io;
-use std::time::Duration;
 
-use daemon::throttle::WarningThrottle;
+use daemon::throttle::{SOCKET_ERROR_PAUSE, WarningThrottle};
 use services::monitor::ListenerStatistics;
 use socket2::SockRef;
 use tokio::net::UdpSocket;
@@ -15,8 +14,6 @@ use crate::batcher::Batcher;
 const MAX_DATAGRAM_BYTES: usize = 64 << 10;
 /// A lower bound of what the kernel charges to a socket's buffer for each datagram, besides its content.
 const DATAGRAM_OVERHEAD_BYTES: usize = 256;
-/// The pause after a failed system call, which avoids a busy loop if the error persists.
-pub const ERROR_PAUSE: Duration = Duration::from_millis(50);
 
 /// Passes datagrams to the batcher until `stop` is closed. Reading never waits for storage: the kernel would drop
 /// datagrams instead, and nobody would count them.
@@ -43,7 +40,7 @@ pub async fn receive(
                     if warnings.is_due() {
                         tracing::warn!(%listener, %error, "cannot receive a datagram");
                     }
-                    tokio::time::sleep(ERROR_PAUSE).await;
+                    tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
                 }
             },
         }

@@ -8,7 +8,7 @@ mod connection;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use daemon::throttle::WarningThrottle;
+use daemon::throttle::{SOCKET_ERROR_PAUSE, WarningThrottle};
 use services::monitor::ListenerStatistics;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
@@ -16,7 +16,6 @@ use tokio::task::{self, JoinError, JoinSet};
 
 use self::connection::{Connection, ConnectionHandle};
 use crate::batcher::Batcher;
-use crate::datagrams::ERROR_PAUSE;
 
 /// The number of reads that may wait for the batcher, over all connections.
 const MAX_PENDING_READS: usize = 4;
@@ -85,7 +84,7 @@ impl ConnectionSet {
                         if self.warnings.is_due() {
                             tracing::warn!(listener = %self.statistics, %error, "cannot accept a connection");
                         }
-                        tokio::time::sleep(ERROR_PAUSE).await;
+                        tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
                     }
                 },
             }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use ::metrics::gauge;
 use bytes::Bytes;
 use certificates::{ServerTlsFiles, TlsError};
+use daemon::throttle::SOCKET_ERROR_PAUSE;
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -182,7 +183,7 @@ impl Server {
                 // This happens, for example, when the process has run out of file descriptors.
                 tracing::warn!(%error, "cannot accept connection");
                 self.limit.close_idle();
-                tokio::time::sleep(Duration::from_millis(50)).await;
+                tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
             }
         }
         reload_task.abort();
