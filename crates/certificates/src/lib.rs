@@ -17,3 +17,4 @@ pub use client::{ClientIdentity, ClientTlsFiles};
 pub use files::{PemContents, TlsError};
 pub use reload::{Reloadable, ignore_hangups};
 pub use server::ServerTlsFiles;
+pub use trust::accept_any_certificate;

@@ -6,16 +6,34 @@ use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{DigitallySignedStruct, RootCertStore, SignatureScheme};
+use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 
-/// Accepts a server whose certificate is either signed by a trusted certificate or is itself in the trusted list.
-/// A listed certificate is accepted even if it is marked as a CA, because `openssl req -x509` creates such
-/// certificates.
+/// The certificates that a client accepts.
+#[derive(Debug)]
+enum Trust {
+    /// Those that are signed by a trusted certificate or are themselves in the trusted list. A listed certificate is
+    /// accepted even if it is marked as a CA, because `openssl req -x509` creates such certificates.
+    Listed {
+        trusted: Vec<CertificateDer<'static>>,
+        chain_verifier: Option<Arc<WebPkiServerVerifier>>,
+    },
+    Any,
+}
+
+/// Checks that a server's certificate is trusted, and that the server has its private key.
 #[derive(Debug)]
 struct TrustVerifier {
-    trusted: Vec<CertificateDer<'static>>,
-    chain_verifier: Option<Arc<WebPkiServerVerifier>>,
+    trust: Trust,
     provider: Arc<CryptoProvider>,
+}
+
+/// Makes a client check only that the server has the private key of the certificate that it presents.
+pub fn accept_any_certificate(config: &mut ClientConfig) {
+    let verifier = Arc::new(TrustVerifier {
+        trust: Trust::Any,
+        provider: config.crypto_provider().clone(),
+    });
+    config.dangerous().set_certificate_verifier(verifier);
 }
 
 pub fn server_verifier(
@@ -32,8 +50,10 @@ pub fn server_verifier(
         Some(builder.build()?)
     };
     Ok(Arc::new(TrustVerifier {
-        trusted,
-        chain_verifier,
+        trust: Trust::Listed {
+            trusted,
+            chain_verifier,
+        },
         provider,
     }))
 }
@@ -47,15 +67,18 @@ impl ServerCertVerifier for TrustVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
+        let (trusted, chain_verifier) = match &self.trust {
+            Trust::Listed {
+                trusted,
+                chain_verifier,
+            } => (trusted, chain_verifier),
+            Trust::Any => return Ok(ServerCertVerified::assertion()),
+        };
         // A trusted certificate needs no chain verification. The handshake proves that the server has its private key.
-        if self
-            .trusted
-            .iter()
-            .any(|certificate| certificate == end_entity)
-        {
+        if trusted.iter().any(|certificate| certificate == end_entity) {
             return Ok(ServerCertVerified::assertion());
         }
-        match &self.chain_verifier {
+        match chain_verifier {
             Some(verifier) => verifier.verify_server_cert(
                 end_entity,
                 intermediates,
@@ -93,5 +116,26 @@ impl ServerCertVerifier for TrustVerifier {
         self.provider
             .signature_verification_algorithms
             .supported_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_certificate_is_accepted_only_on_request() {
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let accepts = |verifier: &dyn ServerCertVerifier| {
+            let certificate = CertificateDer::from(vec![1, 2, 3]);
+            let name = ServerName::try_from("example.test").unwrap();
+            let result =
+                verifier.verify_server_cert(&certificate, &[], &name, &[], UnixTime::now());
+            result.is_ok()
+        };
+        let trusts_none = server_verifier(Vec::new(), provider.clone()).unwrap();
+        assert!(!accepts(trusts_none.as_ref()));
+        let trust = Trust::Any;
+        assert!(accepts(&TrustVerifier { trust, provider }));
     }
 }
