@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
+use std::sync::OnceLock;
 
 /// The memory that a node plans with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,10 +30,13 @@ impl MachineMemory {
     };
 
     /// Returns the physical memory, or the limit of this process's cgroup or one of its ancestors if that is lower.
-    /// Swap does not count.
+    /// Swap does not count. The files are read once, so that all limits of a process derive from the same size.
     #[must_use]
     pub fn detect() -> Self {
-        Self::from_files(&|path| std::fs::read_to_string(path).unwrap_or_default())
+        static DETECTED: OnceLock<MachineMemory> = OnceLock::new();
+        *DETECTED.get_or_init(|| {
+            Self::from_files(&|path| std::fs::read_to_string(path).unwrap_or_default())
+        })
     }
 
     /// `read` returns the text of a file, which is empty if the file cannot be read.
