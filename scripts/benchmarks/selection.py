@@ -137,16 +137,16 @@ def long_range(part: ReportPart) -> Rows:
     for heading in ("Months", "Year"):
         table = part.under(heading)
         for panel, _ in table.column("relative"):
-            cells = table.cells(panel, "1 day, raw, ms", "raw, ms", "summaries, ms", "relative", "target")
+            cells = table.cells(panel, "1 day, raw, ms", "raw, ms", "summaries, ms", "relative")
             yield "long_panels", (f"{size(heading)}: {panel}", *cells)
     for panel, _ in peers.column("hyperbytedb, ms"):
         cells = peers.cells(panel, *INFLUXDB_PANEL, *VICTORIA_METRICS_PANEL)
         yield "queries", (f"{size('Beside other servers')}: {panel}, ms", *cells)
     for heading, step in (("Months", "10 s"), ("Year", "10 s"), ("Sparse", "10 minutes")):
-        label = f"Disk growth, {size(heading)}, a point every {step}, % (target: at most 15)"
+        label = f"Disk growth, {size(heading)}, a point every {step}, %"
         yield "long_costs", (label, disk.cell(heading, "growth, %"))
     for label, cell in (
-        ("Write throughput, relative to no summaries (target: at least 0.97)", writes.cell("rows/s", "relative")),
+        ("Write throughput, relative to no summaries", writes.cell("rows/s", "relative")),
         ("Server CPU for writing, compacting and summarizing, relative", writes.cell("server CPU", "relative")),
         ("Server CPU for summarizing existing files, µs per row", disk.cell("Months", "CPU of building, µs per row")),
     ):
@@ -212,7 +212,8 @@ def wide(part: ReportPart) -> Rows:
 
 
 def sql(part: ReportPart) -> Rows:
-    yield "workloads", (f"{part.find(r'Data: (.*)[.]')}; {part.find(r'Each engine has ([0-9]+ threads?)')} per engine",)
+    data, threads = part.find(r"Data: (.*)[.]"), part.find(r"Each engine has ([0-9]+ threads?)")
+    yield "workloads", (f"{data}; {threads} each for the SQL engine and DuckDB",)
     for block, heading, columns in (
         ("sql_queries", "Joins and windows", ("hyperbytedb, ms", "DuckDB, ms", "ratio")),
         ("sql_panel", "A panel", ("SQL, ms", "InfluxQL, ms", "series", "files", "rows")),
@@ -228,7 +229,7 @@ def scaling(part: ReportPart) -> Rows:
     cells = [cell for heading in headings for cell in part.under(heading).column("100\N{MULTIPLICATION SIGN}")]
     method = "then 100 times the days, measurements, hosts or files, with the same four queries and results"
     yield "workloads", (f"10 hosts, 24 h, two fields every 30 s in one file; {method}",)
-    yield "other", ("Relative query time with 100 times the data, lowest to highest (target: 1.2)", span(cells))
+    yield "other", ("Relative query time with 100 times the data, lowest to highest", span(cells))
 
 
 def compaction(part: ReportPart) -> Rows:
