@@ -83,6 +83,7 @@ def current_influxdb(text: str) -> list[str]:
 def sizing(t):
     """What a node takes and gives."""
     integers = t.number("compare_large", "Bytes per integer")
+    realistic = t.number("realistic", "Bytes per realistic value")
     day = 1000 * 10 * 8640
     # What a request costs beside its one line, in lines.
     request = t.number("small_writes", "Server CPU") / t.number("ingest", "Server CPU")
@@ -94,13 +95,15 @@ def sizing(t):
         *table(
             "Bytes per value, including its timestamp",
             [
+                ("realistic data: mixed types at irregular times", t.cell("realistic", "Bytes per realistic value")),
                 ("integers at regular intervals, 100 hosts", t.cell("compare", "Bytes per integer")),
                 ("the same, 1,000 hosts", t.cell("compare_large", "Bytes per integer")),
                 ("floats with two random decimals at regular intervals", t.cell("floats", "Bytes per random float")),
             ],
         ),
-        "A value is one field of one point. **Example:** 1,000 hosts with 10 integer fields every 10 seconds write",
-        f"{millions(day)} values a day, which take {day * integers / 1e6:.0f} MB.",
+        "A value is one field of one point. **Example:** 1,000 hosts with 10 fields every 10 seconds write",
+        f"{millions(day)} values a day. Plan for {day * realistic / 1e6:.0f} MB a day, the size of realistic data.",
+        f"In the best case, integers at regular intervals, they take {day * integers / 1e6:.0f} MB.",
         "",
         "## Memory",
         "",
