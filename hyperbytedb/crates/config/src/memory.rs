@@ -14,7 +14,7 @@ mod tests;
 
 use std::fmt;
 
-use super::{Config, Server, core_count};
+use super::{Config, Query, Server, core_count};
 
 pub use machine::{MachineMemory, MemorySource};
 
@@ -33,6 +33,10 @@ const MB_PER_QUERY: usize = 96;
 const MB_PER_QUERY_THREAD: usize = 128;
 /// The footers and rows that queries read do not count towards `query.memory_max_mb`, so its share leaves room for them.
 const UNCOUNTED_QUERY_MB: usize = 11;
+/// The cache of the summaries' indexes comes on top of `query.footer_cache_mb`, and is this many times smaller.
+const FOOTER_BYTES_PER_SUMMARY_BYTE: usize = 4;
+/// The share of the budget for both caches together.
+const FOOTERS_AND_SUMMARIES_PER_MILLE: usize = 50;
 const MB_PER_SQL_PROCESS: usize = 1792;
 /// The budget for each concurrent password check. Argon2 takes 19 MiB.
 const MB_PER_PASSWORD_CHECK: usize = 192;
@@ -71,6 +75,14 @@ impl Config {
                 source: MemorySource::Configured,
             },
         }
+    }
+}
+
+impl Query {
+    /// The size of the cache of the summaries' indexes.
+    #[must_use]
+    pub fn summary_cache_bytes(&self) -> usize {
+        (self.footer_cache_mb << 20) / FOOTER_BYTES_PER_SUMMARY_BYTE
     }
 }
 
@@ -217,8 +229,15 @@ impl LimitPlanner<'_> {
         let query = &mut config.query;
         let memory_mb = self.share(143, 8 + UNCOUNTED_QUERY_MB) - UNCOUNTED_QUERY_MB;
         self.lower("query.memory_max_mb", &mut query.memory_max_mb, memory_mb);
+        let footers = FOOTERS_AND_SUMMARIES_PER_MILLE * FOOTER_BYTES_PER_SUMMARY_BYTE
+            / (FOOTER_BYTES_PER_SUMMARY_BYTE + 1);
         for (key, value, per_mille, min_mb) in [
-            ("query.footer_cache_mb", &mut query.footer_cache_mb, 50, 4),
+            (
+                "query.footer_cache_mb",
+                &mut query.footer_cache_mb,
+                footers,
+                4,
+            ),
             ("query.page_cache_mb", &mut query.page_cache_mb, 20, 1),
         ] {
             self.lower(key, value, self.share(per_mille, min_mb));

@@ -64,6 +64,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.series_max = config.cardinality.max_series_per_database;
     engine.disk_free_bytes_min = config.storage.disk_min_free_mb << 20;
     engine.footer_cache_bytes = config.query.footer_cache_mb << 20;
+    engine.summary_cache_bytes = config.query.summary_cache_bytes();
     engine.page_cache_bytes = config.query.page_cache_mb << 20;
     engine.summary_percent_max = config.storage.summary_max_percent;
     engine.layout = FileLayout {

@@ -181,6 +181,8 @@ pub struct EngineConfig {
     pub disk_free_bytes_min: u64,
     /// The size of the cache of parsed file footers, in bytes.
     pub footer_cache_bytes: usize,
+    /// The size of the cache of the summaries' indexes, in bytes.
+    pub summary_cache_bytes: usize,
     /// The size of the cache of pages that queries have read, in bytes.
     pub page_cache_bytes: usize,
     /// The maximum size of a summary, in percent of the size of its data file; 0 = no summaries.
@@ -215,6 +217,7 @@ impl EngineConfig {
             widen_integers: false,
             disk_free_bytes_min: 0,
             footer_cache_bytes: 256 << 20,
+            summary_cache_bytes: 64 << 20,
             page_cache_bytes: 64 << 20,
             summary_percent_max: 15,
         }

@@ -359,7 +359,7 @@ fn build_state(
     let summaries = SummaryStore::new(
         data.clone(),
         config.summary_percent_max,
-        config.footer_cache_bytes / 4,
+        config.summary_cache_bytes,
     );
     let wal = Wal::open(&config.wal_dir, faults.clone())?;
     let wal = Arc::new(wal.with_buffer_bytes(config.wal_buffer_bytes));

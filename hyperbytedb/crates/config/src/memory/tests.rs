@@ -111,6 +111,17 @@ fn limits_never_shrink_when_memory_grows() {
 }
 
 #[test]
+fn footers_and_summary_indexes_fit_into_one_share() {
+    for mebibytes in [256, 512, 1024, 4096] {
+        let query = derive(mebibytes, &[]).0.query;
+        let cache_bytes = (query.footer_cache_mb << 20) + query.summary_cache_bytes();
+        let budget_bytes = (mebibytes as usize - FIXED_MB) << 20;
+        let share_bytes = budget_bytes * FOOTERS_AND_SUMMARIES_PER_MILLE / 1000;
+        assert!(cache_bytes <= share_bytes, "{mebibytes} MiB");
+    }
+}
+
+#[test]
 fn largest_request_of_a_peer_fits_on_a_small_machine() {
     let (config, _) = derive(256, &[("cluster.enabled", json!(true))]);
     assert!(config.server.body_memory_max_mb << 20 >= config.cluster.body_limit_bytes());

@@ -44,6 +44,9 @@ pub struct EngineStatus {
     pub cached_footers: usize,
     pub footer_bytes: usize,
     pub footer_bytes_max: usize,
+    /// The size of the cached indexes of summaries.
+    pub summary_cache_bytes: u64,
+    pub summary_cache_bytes_max: usize,
     pub page_cache: PageCacheStatus,
     /// The maximum number of series in a database; 0 = no limit.
     pub series_max: usize,
@@ -114,6 +117,8 @@ impl Engine {
             cached_footers,
             footer_bytes,
             footer_bytes_max: state.config.footer_cache_bytes,
+            summary_cache_bytes: state.summaries.cached_bytes(),
+            summary_cache_bytes_max: state.config.summary_cache_bytes,
             page_cache: state.data_files.page_cache().status(),
             series_max: state.config.series_max,
             content_stats: self.content_stats(),

@@ -75,6 +75,12 @@ impl SummaryStore {
         }
     }
 
+    /// The approximate size of the cached indexes in bytes.
+    #[must_use]
+    pub fn cached_bytes(&self) -> u64 {
+        self.indexes.weight()
+    }
+
     fn path(&self, id: u64) -> PathBuf {
         self.directory.join(format!("{id}.summary"))
     }

@@ -55,6 +55,8 @@ pub(super) mod names {
     pub const FOOTERS: &str = "hyperbytedb_footer_cache_entries";
     pub const FOOTER_BYTES_MAX: &str = "hyperbytedb_footer_cache_limit_bytes";
     pub const FOOTER_BYTES: &str = "hyperbytedb_footer_cache_bytes";
+    pub const SUMMARY_CACHE_BYTES_MAX: &str = "hyperbytedb_summary_cache_limit_bytes";
+    pub const SUMMARY_CACHE_BYTES: &str = "hyperbytedb_summary_cache_bytes";
     pub const PAGE_BYTES: &str = "hyperbytedb_page_cache_bytes";
     pub const PAGE_BYTES_MAX: &str = "hyperbytedb_page_cache_limit_bytes";
     pub const PAGE_HITS: &str = "hyperbytedb_page_cache_hits_total";
@@ -247,6 +249,11 @@ fn update_engine_metrics(status: &EngineStatus) {
     set_gauge(names::FOOTERS, status.cached_footers as u64);
     set_gauge(names::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);
     set_gauge(names::FOOTER_BYTES, status.footer_bytes as u64);
+    set_gauge(
+        names::SUMMARY_CACHE_BYTES_MAX,
+        status.summary_cache_bytes_max as u64,
+    );
+    set_gauge(names::SUMMARY_CACHE_BYTES, status.summary_cache_bytes);
     let pages = status.page_cache;
     set_gauge(names::PAGE_BYTES_MAX, pages.bytes_max);
     set_gauge(names::PAGE_BYTES, pages.bytes);

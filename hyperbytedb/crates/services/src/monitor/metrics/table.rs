@@ -399,6 +399,14 @@ const METRICS: &[Metric] = &[
         "Approximate size of the footer cache in bytes.",
     ),
     gauge(
+        names::SUMMARY_CACHE_BYTES_MAX,
+        "Maximum size of the cache of summary indexes in bytes (a quarter of `query.footer_cache_mb`).",
+    ),
+    gauge(
+        names::SUMMARY_CACHE_BYTES,
+        "Approximate size of the cache of summary indexes in bytes.",
+    ),
+    gauge(
         names::PAGE_BYTES_MAX,
         "Maximum size of the page cache in bytes (`query.page_cache_mb`).",
     ),
