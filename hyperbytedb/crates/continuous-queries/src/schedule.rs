@@ -13,9 +13,8 @@
 use std::ops::Range;
 
 use influxql::Period;
-use query::scan::TimeBounds;
 use query::window::months::MonthBuckets;
-use query::window::{MAX_TIME, MIN_TIME, TimeBuckets, zone_offset};
+use query::window::{ALL_TIMES, TimeBuckets, zone_offset};
 use query::zone::ZoneOffsets;
 
 /// The schedule of a query.
@@ -144,10 +143,7 @@ impl Schedule {
             offset: self.offset % every,
             months: 0,
             timezone: self.zone,
-            time: TimeBounds {
-                min: MIN_TIME,
-                max: MAX_TIME,
-            },
+            time: ALL_TIMES,
             ascending: true,
         };
         buckets.window(time)

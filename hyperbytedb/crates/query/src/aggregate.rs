@@ -452,10 +452,7 @@ mod tests {
             offset: -MINUTE,
             months: 0,
             timezone: Some(chrono_tz::America::New_York),
-            time: crate::scan::TimeBounds {
-                min: day,
-                max: day + 24 * 60 * MINUTE,
-            },
+            time: crate::scan::TimeSpan::new(day, day + 24 * 60 * MINUTE),
             ascending: true,
         };
         let times: Vec<i64> = (0..1440).map(|minute| day + minute * MINUTE).collect();

@@ -14,8 +14,9 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::expression_type;
 use crate::expression::math::MathFunction;
-use crate::scan::{TableName, TimeBounds};
+use crate::scan::{TableName, TimeSpan};
 use crate::schema::{SchemaView, TableInfo};
+use crate::window::ALL_TIMES;
 
 /// A resolved `SELECT`.
 #[derive(Debug, Clone)]
@@ -79,7 +80,7 @@ pub fn plan(
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<SelectPlan, QueryError> {
-    plan_within(select, schema, context, TimeBounds::ALL)
+    plan_within(select, schema, context, ALL_TIMES)
 }
 
 /// Like [`plan`], but restricts the statement's time range to `period`.
@@ -90,7 +91,7 @@ pub fn plan_within(
     select: &SelectStatement,
     schema: &dyn SchemaView,
     context: &QueryContext,
-    period: TimeBounds,
+    period: TimeSpan,
 ) -> Result<SelectPlan, QueryError> {
     influxql::validate_select_at(select, context.now_ns)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
@@ -101,10 +102,7 @@ pub fn plan_within(
     };
     let range = planner.split_time_range(select)?.1;
     let planner = Planner {
-        time: TimeBounds {
-            min: range.min.max(period.min),
-            max: range.max.min(period.max),
-        },
+        time: TimeSpan::new(range.min, range.max).intersect(period),
         ..planner
     };
     let mut select_plan = planner.plan_select(select, true)?;
@@ -118,7 +116,7 @@ struct Planner<'a> {
     schema: &'a dyn SchemaView,
     context: &'a QueryContext,
     /// The time range of the outermost statement. Wildcards expand to the columns that exist in it.
-    time: TimeBounds,
+    time: TimeSpan,
 }
 
 impl Planner<'_> {
@@ -285,10 +283,10 @@ impl SelectPlan {
     }
 
     /// Restricts the time range to `period`.
-    pub fn narrow_time(&mut self, period: TimeBounds) {
-        if period != TimeBounds::ALL {
-            self.time.min = self.time.min.max(period.min);
-            self.time.max = self.time.max.min(period.max);
+    pub fn narrow_time(&mut self, period: TimeSpan) {
+        if period != ALL_TIMES {
+            self.time.min = self.time.min.max(period.first);
+            self.time.max = self.time.max.min(period.last);
         }
     }
 
@@ -329,10 +327,7 @@ fn check_buckets(select: &SelectPlan, context: &QueryContext) -> Result<(), Quer
         offset: interval.offset,
         months: interval.months,
         timezone: select.timezone,
-        time: TimeBounds {
-            min: select.time.min,
-            max: select.time.max,
-        },
+        time: TimeSpan::new(select.time.min, select.time.max),
         ascending: true,
     };
     let first = buckets.window(select.time.min).0;

@@ -12,9 +12,11 @@ use crate::context::QueryContext;
 use crate::distinct::Named;
 use crate::error::QueryError;
 
-pub use crate::window::{BucketInterval, ScanWindow, TimeBounds};
+pub use crate::window::{BucketInterval, ScanWindow};
 /// The type of a field.
 pub use points::FieldType;
+/// A time range in nanoseconds, both ends included.
+pub use points::TimeSpan;
 /// One measurement in one retention policy of a database.
 pub use storage::TableName;
 
@@ -35,7 +37,7 @@ impl Named for FieldRef {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Scan {
     pub table: TableName,
-    pub time: TimeBounds,
+    pub time: TimeSpan,
     /// A boolean expression without `time`. Every reference is resolved: its cast is `Tag` or the field's type. A
     /// missing tag compares as the empty string; a comparison with a missing field is never true.
     pub filter: Option<Expr>,
@@ -59,7 +61,7 @@ pub enum ScanOutput {
         top_n: Option<TopN>,
     },
     /// One row for each group. With a window, one row for each bucket of a group in which any call has a value. `time`
-    /// is the start of the bucket, or `TimeBounds::min` without a window. A call without a value in the bucket is null.
+    /// is the start of the bucket, or of the scan without a window. A call without a value in the bucket is null.
     Aggregates {
         window: Option<ScanWindow>,
         calls: Vec<AggregateCall>,

@@ -10,7 +10,7 @@ use storage::{IndexBudget, SeriesFilter};
 
 use crate::error::QueryError;
 use crate::expression::column_type;
-use crate::scan::{FieldType, TableName, TimeBounds};
+use crate::scan::{FieldType, TableName, TimeSpan};
 
 pub use engine::EngineSchema;
 
@@ -65,7 +65,7 @@ pub type TagPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 pub struct SeriesSelection<'a> {
     pub filter: &'a SeriesFilter,
     /// Only series with a point in this time range.
-    pub time: Option<TimeBounds>,
+    pub time: Option<TimeSpan>,
     /// Only series of this retention policy.
     pub policy: Option<&'a str>,
     /// Limits the search. The result is incomplete if this is exhausted afterwards.
@@ -102,7 +102,7 @@ pub trait SchemaView: Send + Sync {
         self.table(table).map_or(Vec::new(), |info| info.fields)
     }
     /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these fields.
-    fn fields_in(&self, table: &TableName, time: TimeBounds) -> Vec<(String, FieldType)>;
+    fn fields_in(&self, table: &TableName, time: TimeSpan) -> Vec<(String, FieldType)>;
     /// The starts of the shard groups in which a table may have points, in ascending order.
     fn shard_groups(&self, _table: &TableName) -> Vec<i64> {
         Vec::new()

@@ -30,14 +30,14 @@ use crate::expression::column::Column;
 use crate::memory_budget::MemoryBudget;
 use crate::output::{ChunkStream, SeriesChunk, SeriesKey};
 use crate::plan::{SelectPlan, companion_args, is_series_call};
-use crate::scan::{ScanReader, TimeBounds};
+use crate::scan::{ScanReader, TimeSpan};
 use crate::window::MAX_TIME;
 pub(crate) use subquery::subquery_rows;
 
 /// The settings under which a `SELECT` runs. For a subquery, some of them come from the outer statement.
 #[derive(Debug, Clone)]
 pub struct SelectScope {
-    pub time: TimeBounds,
+    pub time: TimeSpan,
     /// The keys to group by, sorted.
     pub dimensions: Vec<String>,
     pub interval: Option<influxql::Interval>,
@@ -106,11 +106,8 @@ pub fn run_outermost<'a>(
 
 /// The time range of a `SELECT`. If it has no start and there is a bucket limit, the start is chosen so that the
 /// range has at most that many buckets.
-fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeBounds {
-    let mut time = TimeBounds {
-        min: select.time.min,
-        max: select.time.max,
-    };
+fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeSpan {
+    let mut time = TimeSpan::new(select.time.min, select.time.max);
     if let Some(interval) = select.interval
         && context.max_buckets > 0
         && interval.months == 0
@@ -119,12 +116,12 @@ fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeBoun
     {
         let buckets = i64::try_from(context.max_buckets).unwrap_or(i64::MAX);
         let span = interval.every.saturating_mul(buckets.saturating_sub(1));
-        let shifted = time.max.saturating_sub(1).saturating_sub(interval.offset);
+        let shifted = time.last.saturating_sub(1).saturating_sub(interval.offset);
         let last = time
-            .max
+            .last
             .saturating_sub(1)
             .saturating_sub(shifted.rem_euclid(interval.every));
-        time.min = last.saturating_sub(span).max(time.min);
+        time.first = last.saturating_sub(span).max(time.first);
     }
     time
 }
@@ -431,13 +428,10 @@ impl RowAssembler {
 }
 
 /// Intersects the statement's time range with `outer`. With `GROUP BY time`, the upper bound defaults to now.
-fn intersect_time(select: &SelectPlan, outer: TimeBounds, context: &QueryContext) -> TimeBounds {
-    let mut time = TimeBounds {
-        min: select.time.min.max(outer.min),
-        max: select.time.max.min(outer.max),
-    };
-    if select.interval.is_some() && time.max >= MAX_TIME {
-        time.max = context.now_ns;
+fn intersect_time(select: &SelectPlan, outer: TimeSpan, context: &QueryContext) -> TimeSpan {
+    let mut time = TimeSpan::new(select.time.min, select.time.max).intersect(outer);
+    if select.interval.is_some() && time.last >= MAX_TIME {
+        time.last = context.now_ns;
     }
     time
 }

@@ -3,18 +3,18 @@
 
 use storage::shard_group;
 
-use crate::scan::TimeBounds;
+use crate::scan::TimeSpan;
 
 /// The shard group duration if the policy's is unknown.
 pub use points::calendar::WEEK_NS;
 
 /// The smallest range that covers every shard group of `duration` nanoseconds that `time` overlaps.
 #[must_use]
-pub fn shard_range(time: TimeBounds, duration: i64) -> TimeBounds {
-    TimeBounds {
-        min: shard_group(time.min, duration).first,
-        max: shard_group(time.max, duration).last,
-    }
+pub fn shard_range(time: TimeSpan, duration: i64) -> TimeSpan {
+    TimeSpan::new(
+        shard_group(time.first, duration).first,
+        shard_group(time.last, duration).last,
+    )
 }
 
 #[cfg(test)]
@@ -25,8 +25,8 @@ mod tests {
     fn shard_groups_begin_on_mondays() {
         const DAY: i64 = 86_400_000_000_000;
         let range = |min, max, duration| {
-            let time = shard_range(TimeBounds { min, max }, duration);
-            (time.min, time.max)
+            let time = shard_range(TimeSpan::new(min, max), duration);
+            (time.first, time.last)
         };
         // 2024-01-03, a Wednesday.
         let wednesday = 19_725 * DAY;

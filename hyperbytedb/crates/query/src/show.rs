@@ -22,7 +22,7 @@ use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::plan::sources::resolve_policy;
 use crate::read::SERIES_PER_COST_UNIT;
-use crate::scan::TimeBounds;
+use crate::scan::TimeSpan;
 use crate::schema::{PolicyInfo, SchemaView};
 
 /// The context of a `SHOW` statement.
@@ -131,11 +131,8 @@ fn page_end(limit: u64, offset: u64) -> usize {
 }
 
 /// The time range of a condition; `None` if the condition does not restrict the time.
-fn time_bounds(range: TimeRange) -> Option<TimeBounds> {
-    (range.has_min || range.has_max).then_some(TimeBounds {
-        min: range.min,
-        max: range.max,
-    })
+fn time_bounds(range: TimeRange) -> Option<TimeSpan> {
+    (range.has_min || range.has_max).then_some(TimeSpan::new(range.min, range.max))
 }
 
 /// Measurements by name or pattern; all measurements if none is given.

@@ -7,9 +7,10 @@ pub mod months;
 mod scan_window;
 
 use chrono_tz::Tz;
+use points::TimeSpan;
 
 use months::MonthBuckets;
-pub use scan_window::{BucketInterval, ScanWindow, TimeBounds};
+pub use scan_window::{BucketInterval, ScanWindow};
 
 use crate::zone::{ClockChange, ZoneOffsets};
 
@@ -17,6 +18,8 @@ use crate::zone::{ClockChange, ZoneOffsets};
 pub const MIN_TIME: i64 = i64::MIN + 2;
 /// The latest time that InfluxDB supports; also means "no upper bound".
 pub const MAX_TIME: i64 = i64::MAX - 1;
+/// Every time that a point can have; also means "no bounds".
+pub const ALL_TIMES: TimeSpan = TimeSpan::new(MIN_TIME, MAX_TIME);
 
 /// Divides a time range into buckets.
 ///
@@ -37,7 +40,7 @@ pub struct TimeBuckets {
     /// The length in calendar months, or 0 for fixed-length buckets. If it is set, `every` holds the mean length.
     pub months: u32,
     pub timezone: Option<Tz>,
-    pub time: TimeBounds,
+    pub time: TimeSpan,
     pub ascending: bool,
 }
 
@@ -64,7 +67,7 @@ impl TimeBuckets {
     #[must_use]
     pub fn window(&self, time: i64) -> (i64, i64) {
         if self.every == 0 {
-            return (self.time.min, self.time.max.saturating_add(1));
+            return (self.time.first, self.time.last.saturating_add(1));
         }
         if let Some(months) = self.month_buckets() {
             return months.window(time);
@@ -79,9 +82,9 @@ impl TimeBuckets {
     #[must_use]
     pub fn count_after(&self, start: i64) -> u64 {
         let (last, is_unbounded) = if self.ascending {
-            (self.time.max, self.time.max >= MAX_TIME)
+            (self.time.last, self.time.last >= MAX_TIME)
         } else {
-            (self.time.min, self.time.min <= MIN_TIME)
+            (self.time.first, self.time.first <= MIN_TIME)
         };
         if self.every == 0 || is_unbounded {
             return 0;
@@ -101,17 +104,17 @@ impl TimeBuckets {
         let bucket_count = i64::try_from(count).unwrap_or(i64::MAX);
         if let Some(months) = self.month_buckets() {
             return if self.ascending {
-                months.start(months.index(self.time.max).saturating_sub(bucket_count))
+                months.start(months.index(self.time.last).saturating_sub(bucket_count))
             } else {
-                months.start(months.index(self.time.min).saturating_add(bucket_count))
+                months.start(months.index(self.time.first).saturating_add(bucket_count))
             };
         }
         let span = bucket_count.saturating_mul(self.every);
         if self.ascending {
-            self.window(self.window(self.time.max).0.saturating_sub(span))
+            self.window(self.window(self.time.last).0.saturating_sub(span))
                 .0
         } else {
-            self.window(self.window(self.time.min).0.saturating_add(span))
+            self.window(self.window(self.time.first).0.saturating_add(span))
                 .0
         }
     }
@@ -152,22 +155,22 @@ impl TimeBuckets {
     /// same point inside the previous bucket. If the range begins at a bucket boundary, it is extended by exactly the
     /// previous bucket, even if a clock change altered that bucket's length.
     #[must_use]
-    pub fn with_previous_bucket(&self) -> TimeBounds {
+    pub fn with_previous_bucket(&self) -> TimeSpan {
         let mut time = self.time;
-        if self.ascending && time.min > MIN_TIME {
-            let start = self.window(time.min).0;
-            time.min = if self.months > 0 || start == time.min {
+        if self.ascending && time.first > MIN_TIME {
+            let start = self.window(time.first).0;
+            time.first = if self.months > 0 || start == time.first {
                 self.window(start.saturating_sub(1)).0
             } else {
-                time.min.saturating_sub(self.every)
+                time.first.saturating_sub(self.every)
             }
             .max(MIN_TIME);
-        } else if !self.ascending && time.max < MAX_TIME {
-            let end = self.window(time.max).1;
-            time.max = if self.months > 0 || end == time.max + 1 {
+        } else if !self.ascending && time.last < MAX_TIME {
+            let end = self.window(time.last).1;
+            time.last = if self.months > 0 || end == time.last + 1 {
                 self.window(end).1 - 1
             } else {
-                time.max.saturating_add(self.every)
+                time.last.saturating_add(self.every)
             }
             .min(MAX_TIME);
         }
@@ -357,12 +360,12 @@ impl TimeBuckets {
         if let Some(zone) = self.timezone.map(ZoneOffsets::get) {
             // The first bucket may begin this long before the range.
             let max_bucket_length = self.every.saturating_mul(2);
-            let min = self.time.min.saturating_sub(max_bucket_length);
+            let min = self.time.first.saturating_sub(max_bucket_length);
             utc_offset = zone.offset(min);
             let moves_buckets = zone
                 .changes_after(min)
                 .iter()
-                .take_while(|change| change.time <= self.time.max)
+                .take_while(|change| change.time <= self.time.last)
                 .any(|change| !matches!(self.change_effect(change), ClockChangeEffect::Unaffected));
             if moves_buckets {
                 return Some(ScanWindow::Calendar(*self));

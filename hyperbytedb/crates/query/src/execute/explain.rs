@@ -158,8 +158,8 @@ impl RecordedScan {
         let mut line = |text: String| lines.push(format!("  {text}"));
         line(format!(
             "time: {} to {}",
-            rfc3339(scan.time.min),
-            rfc3339(scan.time.max)
+            rfc3339(scan.time.first),
+            rfc3339(scan.time.last)
         ));
         if let Some(filter) = &scan.filter {
             line(format!("filter: {filter}"));

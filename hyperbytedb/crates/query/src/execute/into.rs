@@ -14,8 +14,9 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SelectOutput;
 use crate::plan::{PlanSource, SelectPlan, SourceTable, plan, plan_within, sources};
-use crate::scan::{FieldType, ScanReader, TimeBounds};
+use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
+use crate::window::ALL_TIMES;
 
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
 pub struct SelectIntoPart<'a> {
@@ -50,7 +51,7 @@ pub fn execute_into(
         context.check()?;
         let periods = match plan(&single_statement, schema, context) {
             Ok(single_plan) => type_periods(&single_plan, schema),
-            Err(_) => vec![TimeBounds::ALL],
+            Err(_) => vec![ALL_TIMES],
         };
         for period in periods {
             let period_plan = plan_within(&single_statement, schema, context, period);
@@ -128,11 +129,11 @@ fn split_by_measurement(
 }
 
 /// Restricts a plan to one measurement and period, without changing its types.
-fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeBounds) -> SelectPlan {
+fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeSpan) -> SelectPlan {
     let sources = select.sources.iter().filter_map(|source| match source {
         PlanSource::Table(table) => (table.name.measurement == measurement).then(|| source.clone()),
         PlanSource::Subquery(inner) => {
-            let inner = restrict_plan(inner, measurement, TimeBounds::ALL);
+            let inner = restrict_plan(inner, measurement, ALL_TIMES);
             Some(PlanSource::Subquery(Box::new(inner)))
         }
     });
@@ -143,7 +144,7 @@ fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeBounds) -> 
 
 /// Splits the time axis wherever a field of the plan's only table changes type. Statements whose rows depend on each
 /// other are not split.
-fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds> {
+fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeSpan> {
     let is_copy = select.is_raw()
         && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
         && select.fill != Fill::Previous;
@@ -153,14 +154,11 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeBounds>
         }
         _ => Vec::new(),
     };
-    let mins = std::iter::once(TimeBounds::ALL.min).chain(starts.iter().copied());
-    let maxes = starts
-        .iter()
-        .map(|start| start - 1)
-        .chain([TimeBounds::ALL.max]);
-    let periods = mins.zip(maxes).map(|(min, max)| TimeBounds { min, max });
+    let mins = std::iter::once(ALL_TIMES.first).chain(starts.iter().copied());
+    let maxes = starts.iter().map(|start| start - 1).chain([ALL_TIMES.last]);
+    let periods = mins.zip(maxes).map(TimeSpan::from);
     let is_selected =
-        |period: &TimeBounds| period.min <= select.time.max && period.max >= select.time.min;
+        |period: &TimeSpan| period.first <= select.time.max && period.last >= select.time.min;
     periods.filter(is_selected).collect()
 }
 
@@ -169,13 +167,7 @@ fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
     let mut changes = Vec::new();
     let mut period_types: HashMap<String, FieldType> = HashMap::new();
     for start in schema.shard_groups(&table.name) {
-        let fields = schema.fields_in(
-            &table.name,
-            TimeBounds {
-                min: start,
-                max: start,
-            },
-        );
+        let fields = schema.fields_in(&table.name, TimeSpan::new(start, start));
         let differs = |(name, new): &(String, FieldType)| {
             period_types.get(name).is_some_and(|old| old != new)
         };

@@ -82,11 +82,10 @@ pub fn open_view(
     scan: &Scan,
     budget: &ScanBudget,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
-    let time = scan.time.into();
     let view = if budget.reads_expired() {
-        engine.read_view_with_expired(&scan.table, time)?
+        engine.read_view_with_expired(&scan.table, scan.time)?
     } else {
-        engine.read_view(&scan.table, time)?
+        engine.read_view(&scan.table, scan.time)?
     };
     if let Some(start) = budget.start() {
         engine.with_schema(|schema| schema.check_not_renamed(&scan.table, start))?;

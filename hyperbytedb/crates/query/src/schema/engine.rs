@@ -7,7 +7,7 @@ use points::FieldType;
 use storage::{Engine, Table, TagListing, TimeSpan, tag_pairs};
 
 use crate::error::QueryError;
-use crate::scan::{TableName, TimeBounds};
+use crate::scan::TableName;
 use crate::schema::table_series::{ROW_STEPS, TableSeries};
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
@@ -145,13 +145,12 @@ impl SchemaView for EngineSchema {
         table.field_types()
     }
 
-    fn fields_in(&self, name: &TableName, time: TimeBounds) -> Vec<(String, FieldType)> {
+    fn fields_in(&self, name: &TableName, time: TimeSpan) -> Vec<(String, FieldType)> {
         let Some(table) = self.find_table(name) else {
             return Vec::new();
         };
         let duration = self.shard_duration(name);
-        let TimeBounds { min: from, max: to } = shard_range(time, duration);
-        table.fields_in(TimeSpan::new(from, to))
+        table.fields_in(shard_range(time, duration))
     }
 
     fn shard_groups(&self, name: &TableName) -> Vec<i64> {

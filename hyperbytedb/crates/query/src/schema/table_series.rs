@@ -36,7 +36,7 @@ impl<'a> TableSeries<'a> {
         let SeriesSelection { filter, budget, .. } = selection;
         let view = match selection.time {
             None => None,
-            Some(time) => match engine.read_view(&table.name(), time.into())? {
+            Some(time) => match engine.read_view(&table.name(), time)? {
                 Some(view) if !view.files.is_empty() || !view.runs.is_empty() => Some(view),
                 _ => return Ok(None),
             },

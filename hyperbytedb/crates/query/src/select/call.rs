@@ -19,7 +19,7 @@ use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::MemoryBudget;
 use crate::plan::SelectPlan;
-use crate::scan::TimeBounds;
+use crate::scan::TimeSpan;
 use crate::transform::Transform;
 use crate::window::TimeBuckets;
 
@@ -214,7 +214,7 @@ pub fn evaluate_leaves<'a>(
         } else {
             &mut scan_sets
         };
-        let time: TimeBounds = leaf.buckets.time;
+        let time: TimeSpan = leaf.buckets.time;
         match sets
             .iter_mut()
             .find(|set| leaves[set[0]].buckets.time == time)

@@ -51,9 +51,9 @@ pub fn fill(
         return Ok(series);
     };
     let (from, to) = if buckets.ascending {
-        (buckets.time.min, buckets.time.max)
+        (buckets.time.first, buckets.time.last)
     } else {
-        (buckets.time.max, buckets.time.min)
+        (buckets.time.last, buckets.time.first)
     };
     // Without a lower bound, filling begins at the first value, regardless of the buckets' offset.
     let mut bucket = if from <= MIN_TIME {

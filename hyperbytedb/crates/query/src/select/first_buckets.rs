@@ -9,7 +9,7 @@ use super::source::{ScanContext, tables_by_name};
 use crate::aggregate::ReduceFunction;
 use crate::error::QueryError;
 use crate::plan::{PlanSource, SelectPlan};
-use crate::scan::TimeBounds;
+use crate::scan::TimeSpan;
 use crate::window::{MAX_TIME, MIN_TIME, TimeBuckets};
 
 /// With more buckets than this, reading all rows is about as fast.
@@ -48,7 +48,7 @@ pub fn compute_groups(
     let Some(buckets) = leaves.first().map(|leaf| &leaf.buckets) else {
         return Ok(None);
     };
-    let has_start = buckets.time.min > MIN_TIME;
+    let has_start = buckets.time.first > MIN_TIME;
     let Some(time) = narrow_time_range(buckets, bucket_count) else {
         return Ok(None);
     };
@@ -97,8 +97,8 @@ fn always_has_value(function: &ReduceFunction) -> bool {
 }
 
 /// The time range of the first `count` buckets in the statement's order; `None` if that is a large part of all buckets.
-fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
-    let TimeBounds { min, max } = buckets.time;
+fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeSpan> {
+    let (min, max) = (buckets.time.first, buckets.time.last);
     let (first, is_open) = if buckets.ascending {
         (min, min <= MIN_TIME)
     } else {
@@ -111,17 +111,11 @@ fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeBounds> {
     let last = (1..count).fold(start, |start, _| buckets.next(start));
     let (from, end) = buckets.window(last);
     let time = if buckets.ascending {
-        TimeBounds {
-            min,
-            max: max.min(end.saturating_sub(1)),
-        }
+        TimeSpan::new(min, max.min(end.saturating_sub(1)))
     } else {
-        TimeBounds {
-            min: min.max(from),
-            max,
-        }
+        TimeSpan::new(min.max(from), max)
     };
-    let length = |time: TimeBounds| i128::from(time.max) - i128::from(time.min);
+    let length = |time: TimeSpan| i128::from(time.last) - i128::from(time.first);
     (length(time) * MIN_RANGE_RATIO <= length(buckets.time)).then_some(time)
 }
 
@@ -135,7 +129,7 @@ mod tests {
             offset: 3,
             months: 0,
             timezone: None,
-            time: TimeBounds { min, max },
+            time: TimeSpan::new(min, max),
             ascending,
         }
     }
@@ -143,7 +137,8 @@ mod tests {
     #[test]
     fn narrowed_range_covers_first_buckets_within_bounds() {
         let time = |ascending, min, max, count| {
-            narrow_time_range(&buckets(ascending, min, max), count).map(|time| (time.min, time.max))
+            narrow_time_range(&buckets(ascending, min, max), count)
+                .map(|time| (time.first, time.last))
         };
         // Buckets begin at 3, 13 and so on.
         assert_eq!(time(true, 5, 1_000, 1), Some((5, 12)));

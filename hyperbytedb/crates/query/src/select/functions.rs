@@ -9,7 +9,7 @@ use crate::aggregate::ReduceFunction;
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::{call_type, expression_type};
-use crate::scan::{Percent, TimeBounds};
+use crate::scan::{Percent, TimeSpan};
 use crate::transform::{AverageFunction, Transform, Warmup};
 use crate::window::TimeBuckets;
 
@@ -48,7 +48,7 @@ fn argument_type(expr: &Expr) -> Result<Option<DataType>, QueryError> {
 }
 
 impl CallBuilder {
-    fn buckets(&self, time: TimeBounds) -> TimeBuckets {
+    fn buckets(&self, time: TimeSpan) -> TimeBuckets {
         let interval = self.interval;
         TimeBuckets {
             every: interval.map_or(0, |i| i.every),
@@ -64,7 +64,7 @@ impl CallBuilder {
         &mut self,
         function: ReduceFunction,
         input: &Expr,
-        time: TimeBounds,
+        time: TimeSpan,
     ) -> Result<CallNode, QueryError> {
         let Expr::VarRef { name, cast } = input else {
             return Err(invalid(format!("invalid expression type: {input}")));
@@ -86,7 +86,7 @@ impl CallBuilder {
     ///
     /// # Errors
     /// [`QueryError::Invalid`] for unknown functions and for functions that do not accept the type of their argument.
-    pub fn build_call(&mut self, expr: &Expr, time: TimeBounds) -> Result<CallNode, QueryError> {
+    pub fn build_call(&mut self, expr: &Expr, time: TimeSpan) -> Result<CallNode, QueryError> {
         let Expr::Call { name, args } = expr else {
             return self.build_leaf(ReduceFunction::Rows, expr, time);
         };
@@ -141,7 +141,7 @@ impl CallBuilder {
 
     /// Wraps the input in a bucket step. Without `GROUP BY time`, a lone selector is left unwrapped, so that it keeps
     /// the time of its point.
-    fn wrap_aggregate(&self, input: CallNode, fill: Fill, time: TimeBounds) -> CallNode {
+    fn wrap_aggregate(&self, input: CallNode, fill: Fill, time: TimeSpan) -> CallNode {
         if self.is_lone_selector && self.interval.is_none() {
             return input;
         }
@@ -149,7 +149,7 @@ impl CallBuilder {
         self.wrap_in_buckets(input, fill, time)
     }
 
-    fn wrap_in_buckets(&self, input: CallNode, fill: Option<Fill>, time: TimeBounds) -> CallNode {
+    fn wrap_in_buckets(&self, input: CallNode, fill: Option<Fill>, time: TimeSpan) -> CallNode {
         CallNode::Bucket {
             input: Box::new(input),
             fill,
@@ -181,7 +181,7 @@ impl CallBuilder {
         &mut self,
         name: &str,
         args: &[Expr],
-        time: TimeBounds,
+        time: TimeSpan,
     ) -> Result<CallNode, QueryError> {
         let every = self.interval.map(|interval| interval.every);
         let unit = |default: i64| match args.get(1) {

@@ -19,9 +19,7 @@ use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{
-    BatchStream, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeBounds, TopN,
-};
+use crate::scan::{BatchStream, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeSpan, TopN};
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
@@ -64,7 +62,7 @@ pub struct RowRequest {
     pub columns: Vec<ColumnRequest>,
     /// The keys to group by, sorted.
     pub dimensions: Vec<String>,
-    pub time: TimeBounds,
+    pub time: TimeSpan,
     pub ascending: bool,
     /// The maximum number of rows of each group.
     pub limit: Option<u64>,
@@ -343,7 +341,7 @@ fn empty_to_null(column: &Column) -> Column {
 /// Runs a scan. The columns of each block are the scan's columns after `time`. A descending scan also returns its
 /// groups in descending order.
 pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<BlockStream<'a>, QueryError> {
-    if scan.time.min > scan.time.max {
+    if scan.time.is_empty() {
         return Ok(Box::new(std::iter::empty()));
     }
     let batches: BatchStream = scans.reader.scan(scan, scans.context)?;

@@ -234,7 +234,7 @@ fn truncate_to_time_range<'a>(blocks: BlockStream<'a>, request: &RowRequest) -> 
         .collect();
     Box::new(blocks.map(move |block| {
         let mut block = block?;
-        let is_outside = |row: &usize| !(time.min..=time.max).contains(&block.times[*row]);
+        let is_outside = |row: &usize| !time.contains(block.times[*row]);
         let first_outside = (0..block.len()).find(is_outside);
         for (index, is_truncated) in &mut truncation_states {
             let Some(column) = block.columns.get(*index) else {

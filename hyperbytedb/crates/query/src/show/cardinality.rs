@@ -15,7 +15,7 @@ use crate::expression::column::Column;
 use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
-use crate::scan::TimeBounds;
+use crate::scan::TimeSpan;
 use crate::schema::{SeriesSelection, TagPair};
 
 fn count_column(value: usize) -> Column {
@@ -109,7 +109,7 @@ impl ShowContext<'_> {
         &self,
         statement: &ShowCardinality,
         predicate: &TagPredicate,
-        time: Option<TimeBounds>,
+        time: Option<TimeSpan>,
         target: &CountTarget<'_>,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         // As in a `SELECT`, the default policy applies if none is named.

@@ -14,7 +14,7 @@ use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::scan::{
     AggregateCall, AggregateFunction, BatchStream, FieldType, Scan, ScanOutput, ScanPlan,
-    ScanReader, ScanWindow, TableName, TimeBounds,
+    ScanReader, ScanWindow, TableName, TimeSpan,
 };
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
@@ -205,7 +205,7 @@ impl SchemaView for MemoryDatabase {
         })
     }
 
-    fn fields_in(&self, table: &TableName, time: TimeBounds) -> Vec<(String, FieldType)> {
+    fn fields_in(&self, table: &TableName, time: TimeSpan) -> Vec<(String, FieldType)> {
         let duration = self
             .policies(&table.database)
             .and_then(|policies| policies.into_iter().find(|p| p.name == table.policy))
@@ -217,8 +217,8 @@ impl SchemaView for MemoryDatabase {
             data.rows.iter().any(|row| {
                 let start = shard_start(row.time, duration);
                 row.fields.contains_key(name)
-                    && start <= time.max
-                    && start.saturating_add(duration) > time.min
+                    && start <= time.last
+                    && start.saturating_add(duration) > time.first
             })
         };
         data.types
@@ -312,9 +312,7 @@ impl MemoryDatabase {
             return Vec::new();
         };
         let is_selected = |row: &&Row| {
-            selection
-                .time
-                .is_none_or(|time| (time.min..=time.max).contains(&row.time))
+            selection.time.is_none_or(|time| time.contains(row.time))
                 && selection.filter.matches(&|key| {
                     let tag = row.tags.iter().find(|(tag_key, _)| tag_key == key);
                     tag.map_or("", |(_, value)| value.as_str())
@@ -350,7 +348,7 @@ impl ScanReader for MemoryDatabase {
     fn scan(&self, scan: &Scan, _context: &QueryContext) -> Result<BatchStream, QueryError> {
         let empty = Table::default();
         let table = MemoryDatabase::table(self, &scan.table).unwrap_or(&empty);
-        let in_time_range = |row: &&Row| scan.time.min <= row.time && row.time <= scan.time.max;
+        let in_time_range = |row: &&Row| scan.time.contains(row.time);
         let mut rows: Vec<&Row> = table.rows.iter().filter(in_time_range).collect();
         if let Some(condition) = &scan.filter {
             let mut names: Vec<(String, Option<DataType>)> = Vec::new();
@@ -503,7 +501,7 @@ impl ResultBuilder {
         let start = |time: i64| match window {
             Some(ScanWindow::Fixed(w)) => time - (time - w.offset).rem_euclid(w.every),
             Some(ScanWindow::Calendar(buckets)) => buckets.window(time).0,
-            None => scan.time.min,
+            None => scan.time.first,
         };
         let mut buckets: BTreeMap<i64, Vec<&Row>> = BTreeMap::new();
         for row in group {

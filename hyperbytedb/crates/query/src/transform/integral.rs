@@ -71,7 +71,7 @@ pub(super) fn integral(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::scan::TimeBounds;
+    use crate::scan::TimeSpan;
 
     fn buckets(every: i64) -> TimeBuckets {
         TimeBuckets {
@@ -79,7 +79,7 @@ mod tests {
             offset: 0,
             months: 0,
             timezone: None,
-            time: TimeBounds { min: 5, max: 99 },
+            time: TimeSpan::new(5, 99),
             ascending: true,
         }
     }

@@ -1,38 +1,6 @@
-//! The time range and the buckets of a scan.
-
-use storage::TimeSpan;
+//! The buckets of a scan.
 
 use super::{MAX_TIME, TimeBuckets};
-
-/// A time range in nanoseconds, both ends included.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct TimeBounds {
-    pub min: i64,
-    pub max: i64,
-}
-
-impl TimeBounds {
-    /// Every time that a point can have.
-    pub const ALL: Self = Self {
-        min: influxql::TIME_MIN,
-        max: influxql::TIME_MAX,
-    };
-}
-
-impl From<TimeSpan> for TimeBounds {
-    fn from(span: TimeSpan) -> Self {
-        Self {
-            min: span.first,
-            max: span.last,
-        }
-    }
-}
-
-impl From<TimeBounds> for TimeSpan {
-    fn from(bounds: TimeBounds) -> Self {
-        Self::new(bounds.min, bounds.max)
-    }
-}
 
 /// `GROUP BY time(every, offset)`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -20,10 +20,7 @@ fn buckets(every: i64, offset: i64, timezone: Tz, ascending: bool) -> TimeBucket
         offset,
         months: 0,
         timezone: Some(timezone),
-        time: TimeBounds {
-            min: MIN_TIME,
-            max: MAX_TIME,
-        },
+        time: ALL_TIMES,
         ascending,
     }
 }
@@ -93,10 +90,7 @@ fn weeks_begin_on_mondays() {
 fn boundaries_do_not_move_when_clocks_change_by_whole_buckets() {
     for every in [30 * MINUTE, HOUR] {
         let mut buckets = buckets(every, 7 * MINUTE, chrono_tz::Europe::Rome, true);
-        buckets.time = TimeBounds {
-            min: MARCH_25,
-            max: MARCH_25 + 20 * DAY,
-        };
+        buckets.time = TimeSpan::new(MARCH_25, MARCH_25 + 20 * DAY);
         let Some(ScanWindow::Fixed(window)) = buckets.scan_window() else {
             panic!("the clock change does not shift any bucket");
         };
@@ -245,7 +239,7 @@ proptest! {
         range in 0..3 * DAY,
     ) {
         let mut buckets = buckets(every, offset, zone, true);
-        buckets.time = TimeBounds { min: time, max: time + range };
+        buckets.time = TimeSpan::new(time, time + range);
         if let Some(ScanWindow::Fixed(window)) = buckets.scan_window() {
             for time in [time, time + range / 3, time + range] {
                 let elapsed = (time - window.offset).rem_euclid(window.every);
@@ -260,7 +254,7 @@ proptest! {
     fn buckets_are_consecutive_only_when_they_follow_the_fill_order(
         every in 1..4_i64, offset in -2..3_i64, ascending in any::<bool>(), times in prop::collection::vec(-3..4_i64, 1..4),
     ) {
-        let time = TimeBounds { min: MIN_TIME, max: MAX_TIME };
+        let time = ALL_TIMES;
         let buckets = TimeBuckets { every, offset: offset % every, months: 0, timezone: None, time, ascending };
         let visited = std::iter::successors(Some(buckets.label(times[0])), |time| Some(buckets.next(*time)));
         prop_assert_eq!(buckets.are_consecutive(&times), visited.take(times.len()).eq(times.iter().copied()));

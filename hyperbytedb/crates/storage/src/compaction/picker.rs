@@ -47,6 +47,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) use files::FileInfo;
 use files::{SlotFiles, time_span, total_bytes, total_rows};
 pub(crate) use job::{CompactionJob, CompactionKind, OutputLayout};
+
 use points::TimeSpan;
 
 use crate::compaction::CompactionLimits;

@@ -119,7 +119,7 @@ impl AggregatePlan<'_> {
                 self.window,
                 self.row_count,
                 self.bounds,
-                self.scan.time.min,
+                self.scan.time.first,
             ),
             accumulators: self.calls.iter().map(new_accumulator).collect(),
             fields: self.fields.clone(),

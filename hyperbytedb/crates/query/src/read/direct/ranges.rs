@@ -15,7 +15,7 @@ use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::RANGE_ROWS;
-use crate::scan::{BatchStream, Scan, ScanOutput, TimeBounds};
+use crate::scan::{BatchStream, Scan, ScanOutput};
 
 /// The maximum number of rows in a range if the scan has a field filter. The filter usually removes most of them.
 const FILTERED_RANGE_ROWS: u64 = 8 * RANGE_ROWS;
@@ -30,7 +30,7 @@ const GROWTH_FACTOR: u64 = 4;
 
 struct ScanRange {
     groups: Range<usize>,
-    time: TimeBounds,
+    time: TimeSpan,
     max_rows: u64,
 }
 
@@ -210,7 +210,7 @@ impl RangeReader {
         }
         let new_range = |time: TimeSpan, max_rows| ScanRange {
             groups: range.groups.clone(),
-            time: time.into(),
+            time,
             max_rows,
         };
         match (&self.scan.output, slices.as_slice()) {

@@ -167,7 +167,7 @@ fn field_scan(view: &ReadView, columns: &[TableColumn], all_fields: bool) -> Sca
     }
     Scan {
         table: view.table.name().as_ref().clone(),
-        time: view.time.into(),
+        time: view.time,
         filter: None,
         dimensions: Vec::new(),
         descending: false,

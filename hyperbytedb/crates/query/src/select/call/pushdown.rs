@@ -232,7 +232,7 @@ fn push_down_table<'a>(
         blocks = Box::new(buffered.into_iter().map(Ok));
     }
     let mut blocks = PeekableBlocks::new(blocks);
-    let unbounded = first.buckets.every == 0 && first.buckets.time.min <= MIN_TIME;
+    let unbounded = first.buckets.every == 0 && first.buckets.time.first <= MIN_TIME;
     let budget = scans.budget.clone();
     Ok(Some(Box::new(std::iter::from_fn(move || {
         let next_group = || -> Result<Option<GroupValues>, QueryError> {

@@ -142,7 +142,7 @@ impl AggregatePlan<'_> {
 
     /// Adds the row counts from a file footer to the accumulators.
     fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
-        let start = self.scan.time.min;
+        let start = self.scan.time.first;
         let (mut slots, mut rows) = (Vec::new(), Vec::new());
         for (series, count) in &known_counts.series {
             let group = self.groups.get(*series);
