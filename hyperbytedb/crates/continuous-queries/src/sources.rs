@@ -2,12 +2,14 @@
 //! reaches, and when a field changes its type.
 
 use std::collections::HashMap;
+use std::iter::{once, successors};
 use std::ops::Range;
 use std::sync::Arc;
 
 use influxql::ast::{Measurement, MeasurementName};
 use points::FieldType;
 use query::expression::compile_regex;
+use query::shard::type_changes;
 use storage::{Engine, Policy, Schema, Table, TimeSpan, shard_group};
 
 use super::definition::QueryDefinition;
@@ -54,9 +56,8 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
 /// The tables that a query reads, each with the duration of its shard groups.
 pub struct SourceTables(Vec<(Arc<Table>, i64)>);
 
-/// The type with which a statement reads each field, keyed by table index and field name. Entries with the index `None`
-/// hold the field's common type across all tables.
-type FieldTypes = HashMap<(Option<usize>, String), FieldType>;
+/// The index of a table and the name of a field in it. The index `None` stands for the field across all tables.
+type SourceField = (Option<usize>, String);
 
 impl SourceTables {
     #[must_use]
@@ -100,10 +101,8 @@ impl SourceTables {
         if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
             return vec![times];
         }
-        let (mut parts, mut types) = (Vec::new(), FieldTypes::new());
-        let (mut part_start, mut start) = (times.start, times.start);
-        while start < times.end {
-            // All intervals within the same shard groups see the same types.
+        // All intervals within the same shard groups see the same types.
+        let period_from = |start: i64| {
             let group_ends = self
                 .0
                 .iter()
@@ -112,26 +111,20 @@ impl SourceTables {
             let end = schedule
                 .interval_start(next_group)
                 .max(schedule.interval_end(start));
-            let current_types = self.field_types(start..end.min(times.end));
-            let differs = |(key, field_type)| {
-                types
-                    .get(key)
-                    .is_some_and(|previous| previous != field_type)
-            };
-            if current_types.iter().any(differs) {
-                parts.push(part_start..start);
-                part_start = start;
-                types.clear();
-            }
-            types.extend(current_types);
-            start = end;
-        }
-        parts.push(part_start..times.end);
-        parts
+            start..end.min(times.end)
+        };
+        let periods = successors(Some(period_from(times.start)), |period| {
+            (period.end < times.end).then(|| period_from(period.end))
+        });
+        let changes = type_changes(periods.map(|period| (period.start, self.field_types(period))));
+        let starts = once(times.start).chain(changes.iter().copied());
+        let ends = changes.iter().copied().chain([times.end]);
+        starts.zip(ends).map(|(start, end)| start..end).collect()
     }
 
-    fn field_types(&self, times: Range<i64>) -> FieldTypes {
-        let mut types = FieldTypes::new();
+    /// The type with which a statement reads each field.
+    fn field_types(&self, times: Range<i64>) -> Vec<(SourceField, FieldType)> {
+        let mut types: HashMap<SourceField, FieldType> = HashMap::new();
         for (index, (table, duration)) in self.0.iter().enumerate() {
             let from = shard_group(times.start, *duration).first;
             let to = shard_group(times.end - 1, *duration).last;
@@ -141,7 +134,7 @@ impl SourceTables {
                 types.insert((Some(index), name), field_type);
             }
         }
-        types
+        types.into_iter().collect()
     }
 }
 

@@ -13,9 +13,10 @@ use super::run_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SelectOutput;
-use crate::plan::{PlanSource, SelectPlan, SourceTable, plan, plan_within, sources};
+use crate::plan::{PlanSource, SelectPlan, plan, plan_within, sources};
 use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
+use crate::shard::type_changes;
 use crate::window::ALL_TIMES;
 
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
@@ -150,7 +151,9 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeSpan> {
         && select.fill != Fill::Previous;
     let starts = match select.sources.as_slice() {
         [PlanSource::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
-            type_changes(table, schema)
+            let fields = |start| schema.fields_in(&table.name, TimeSpan::new(start, start));
+            let starts = schema.shard_groups(&table.name).into_iter();
+            type_changes(starts.map(|start| (start, fields(start))))
         }
         _ => Vec::new(),
     };
@@ -160,22 +163,4 @@ fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Vec<TimeSpan> {
     let is_selected =
         |period: &TimeSpan| period.first <= select.time.max && period.last >= select.time.min;
     periods.filter(is_selected).collect()
-}
-
-/// Returns the start time of each shard group in which a field's type differs from its type since the last change.
-fn type_changes(table: &SourceTable, schema: &dyn SchemaView) -> Vec<i64> {
-    let mut changes = Vec::new();
-    let mut period_types: HashMap<String, FieldType> = HashMap::new();
-    for start in schema.shard_groups(&table.name) {
-        let fields = schema.fields_in(&table.name, TimeSpan::new(start, start));
-        let differs = |(name, new): &(String, FieldType)| {
-            period_types.get(name).is_some_and(|old| old != new)
-        };
-        if fields.iter().any(differs) {
-            changes.push(start);
-            period_types.clear();
-        }
-        period_types.extend(fields);
-    }
-    changes
 }
