@@ -24,7 +24,7 @@ use crate::table::Table;
 use crate::wal::{WalGap, WalPosition, decode_entry};
 use crate::worker::run_isolated;
 use crate::write::admit::admit_rows;
-use crate::write::backpressure::wait_for_capacity;
+use crate::write::backpressure::{Waiter, wait_for_capacity};
 use crate::write::validate::RejectedPoints;
 
 /// If retention is limited, this many hours after the cutoff are excluded from comparisons, since nodes remove expired
@@ -158,7 +158,7 @@ impl Engine {
     /// # Errors
     /// When an entry is corrupt, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
     pub async fn write_repair_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
-        wait_for_capacity(&self.state).await?;
+        wait_for_capacity(&self.state, Waiter::Repair).await?;
         let mut pending = Vec::with_capacity(entries.len());
         for bytes in entries {
             let entry =

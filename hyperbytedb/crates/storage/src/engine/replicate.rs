@@ -12,7 +12,7 @@ use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 use crate::wal::{WalEntry, WalGap, WalPosition, decode_entry, to_replicated};
 use crate::write::admit::{admit_replicated, marker_entry};
-use crate::write::backpressure::wait_for_capacity;
+use crate::write::backpressure::{Waiter, wait_for_capacity};
 use crate::write::group_commit::PendingEntry;
 use crate::write::validate::RejectedPoints;
 
@@ -91,7 +91,7 @@ impl Engine {
                 dropped: None,
             });
         }
-        wait_for_capacity(&self.state).await?;
+        wait_for_capacity(&self.state, Waiter::Write).await?;
         let entries = decode_all(&request, watermark)?;
         let schema_indexes = entries
             .iter()

@@ -9,7 +9,7 @@ use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
-use crate::write::backpressure::wait_for_capacity;
+use crate::write::backpressure::{Waiter, wait_for_capacity};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
 use crate::write::target::{MigratedWrite, OldNamePolicy, WriteTarget};
 use crate::write::validate::RejectedPoints;
@@ -56,7 +56,7 @@ impl Engine {
     /// When the database or policy does not exist, memory or a disk is full, or the WAL cannot be written. In these
     /// cases nothing is stored.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
-        wait_for_capacity(&self.state).await?;
+        wait_for_capacity(&self.state, Waiter::Write).await?;
         // Migrated points must be durable before their shard is recorded as verified.
         let force_sync = matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
         let (commit, stored) = match self.admit_request(request)? {

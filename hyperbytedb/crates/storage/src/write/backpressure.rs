@@ -5,11 +5,20 @@ use std::sync::atomic::Ordering;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
 
+/// What waits for capacity.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Waiter {
+    /// A write of a client, or one that a peer replicates.
+    Write,
+    /// Rows that anti-entropy has fetched. The next run fetches them again, so they do not count as a rejected write.
+    Repair,
+}
+
 /// Waits until the memtables and the disks can take another write.
 ///
 /// # Errors
 /// When a disk is nearly full, or the memtables are still full after `write_timeout`.
-pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
+pub(crate) async fn wait_for_capacity(state: &EngineState, waiter: Waiter) -> Result<()> {
     if let Some(full_disk) = state.disks.full_disk() {
         return Err(full_disk.into());
     }
@@ -17,7 +26,9 @@ pub(crate) async fn wait_for_capacity(state: &EngineState) -> Result<()> {
     if has_memory(state) || Box::pin(wait_for_memory(state)).await {
         return Ok(());
     }
-    crate::metrics::record_rejected_write();
+    if waiter == Waiter::Write {
+        crate::metrics::record_rejected_write();
+    }
     // The disk may have filled up since it was measured. Then it is the cause, and the flush cannot catch up.
     Err(match state.disks.check_now() {
         Some(full_disk) => full_disk.into(),

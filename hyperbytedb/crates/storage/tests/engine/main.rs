@@ -23,6 +23,7 @@ mod inspect;
 mod listing;
 mod migration;
 mod model;
+mod monitoring;
 mod overlaps;
 mod page_cache;
 mod power_loss;
