@@ -98,19 +98,34 @@ fn summarize_files(
         |file: &FileHandle| state.summaries.is_eligible(file) && file.summary().is_pending();
     let mut files = list_files(tables, is_pending);
     files.sort_unstable_by_key(|file| std::cmp::Reverse(file.id));
-    let mut outcome = Ok(());
+    let mut failures = Vec::new();
     for file in files.iter().filter_map(|file| file.handle.upgrade()) {
         if is_selected(&file) {
-            outcome = outcome.and(summarize(state, &file));
+            failures.extend(summarize(state, &file).err());
         }
     }
-    outcome
+    report_failures(state, failures)
+}
+
+/// Logs the failures of one pass over the files as one warning, since they usually share a cause such as a full disk.
+///
+/// # Errors
+/// Returns the first of them.
+pub(crate) fn report_failures(state: &EngineState, failures: Vec<StorageError>) -> Result<()> {
+    let files = failures.len();
+    let Some(error) = failures.into_iter().next() else {
+        return Ok(());
+    };
+    if !state.summaries.signal.is_stopped() {
+        tracing::warn!(%error, files, "cannot summarize files; queries read their rows, will retry");
+    }
+    Err(error)
 }
 
 /// Writes a file's summary if it lacks one.
 ///
 /// # Errors
-/// When it cannot be written. That costs only time, so it is logged and retried later.
+/// When it cannot be written. That costs only time, so it is retried later. Pass it to [`report_failures`].
 pub(crate) fn summarize(state: &EngineState, file: &FileHandle) -> Result<()> {
     if state.summaries.signal.is_stopped() {
         return Err(StorageError::Stopped("the summary was cancelled".into()));
@@ -121,7 +136,6 @@ pub(crate) fn summarize(state: &EngineState, file: &FileHandle) -> Result<()> {
     match write_in_thread(state, file) {
         Err(_) if file.is_obsolete() => Ok(()),
         Err(error) if !state.summaries.signal.is_stopped() => {
-            tracing::warn!(%error, file = file.path, "cannot summarize file; queries read its rows, will retry");
             let at = state.monotonic.now();
             file.set_summary(SummaryStatus::Failed { at });
             Err(error)

@@ -7,7 +7,7 @@ use crate::catalog::file::FileEntry;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::{FileHandle, SummaryStatus};
-use crate::summarize::summarize;
+use crate::summarize::{report_failures, summarize};
 use crate::table::Table;
 
 /// How long one eviction writes summaries. Uploads and shutdown wait for it, so the remaining files wait for the next.
@@ -37,6 +37,7 @@ impl Engine {
         }
         local_files.sort_by_key(|(_, file)| (file.max_time, file.id));
         let mut bytes: u64 = local_files.iter().map(|(_, file)| file.bytes).sum();
+        let mut failures = Vec::new();
         for (table, file) in local_files {
             if bytes <= max_bytes {
                 break;
@@ -51,7 +52,8 @@ impl Engine {
                 if self.state.elapsed_since(started) > SUMMARY_TIME {
                     continue;
                 }
-                if summarize(&self.state, &file).is_err() {
+                if let Err(error) = summarize(&self.state, &file) {
+                    failures.push(error);
                     // A retry would download the file, so it must wait until a query asks for it.
                     file.set_summary(SummaryStatus::Missing);
                 }
@@ -63,6 +65,7 @@ impl Engine {
                 bytes -= file.bytes;
             }
         }
+        let _logged = report_failures(&self.state, failures);
         Ok(bytes)
     }
 }
