@@ -270,7 +270,7 @@ impl PartReader<'_> {
         nulls: Option<NullBuffer>,
     ) -> io::Result<BlockValues> {
         let needs_time = call.with_time || self.part.source.index.fields[field].has_negative_zero;
-        let (statistic, time) = match call.statistic {
+        let time = match call.statistic {
             Statistic::Count => {
                 let values = Arc::new(Int64Array::new(counts.clone(), nulls));
                 return Ok(BlockValues {
@@ -279,20 +279,14 @@ impl PartReader<'_> {
                     times: None,
                 });
             }
-            Statistic::Sum => (FieldStatistic::Sum, None),
-            Statistic::Min => (
-                FieldStatistic::Min,
-                needs_time.then_some(FieldStatistic::MinTime),
-            ),
-            Statistic::Max => (
-                FieldStatistic::Max,
-                needs_time.then_some(FieldStatistic::MaxTime),
-            ),
-            Statistic::First => (FieldStatistic::First, Some(FieldStatistic::FirstTime)),
-            Statistic::Last => (FieldStatistic::Last, Some(FieldStatistic::LastTime)),
+            Statistic::Sum => None,
+            Statistic::Min => needs_time.then_some(FieldStatistic::MinTime),
+            Statistic::Max => needs_time.then_some(FieldStatistic::MaxTime),
+            Statistic::First => Some(FieldStatistic::FirstTime),
+            Statistic::Last => Some(FieldStatistic::LastTime),
         };
         Ok(BlockValues {
-            values: self.read_array(field, statistic, call.field_type, nulls)?,
+            values: self.read_array(field, call.statistic.into(), call.field_type, nulls)?,
             counts,
             times: time.map(|time| self.read_times(field, time)).transpose()?,
         })

@@ -160,12 +160,8 @@ impl ReadView {
             else {
                 continue;
             };
-            let is_stored = match (call.statistic, call.field_type) {
-                (Statistic::Count, _) => true,
-                (Statistic::Sum, FieldType::Boolean)
-                | (Statistic::Sum | Statistic::Min | Statistic::Max, FieldType::String) => false,
-                _ => !index.fields[position].is_count_only,
-            };
+            let is_stored =
+                index.fields[position].has_statistic(call.statistic.into(), call.field_type);
             if !is_stored || file.columns[position].field_type != call.field_type || found.is_some()
             {
                 return None;

@@ -3,11 +3,12 @@
 use std::io;
 use std::ops::Range;
 
+use points::FieldType;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
-use super::BLOCK_LENGTHS;
 use super::chunk::Decimals;
+use super::{BLOCK_LENGTHS, Statistic};
 use crate::catalog::file::FileEntry;
 use crate::parquet::file_series::FileSeries;
 use crate::parquet::series_ranges;
@@ -48,6 +49,19 @@ impl FieldStatistic {
     ];
 }
 
+impl From<Statistic> for FieldStatistic {
+    fn from(statistic: Statistic) -> Self {
+        match statistic {
+            Statistic::Count => Self::Count,
+            Statistic::Sum => Self::Sum,
+            Statistic::Min => Self::Min,
+            Statistic::Max => Self::Max,
+            Statistic::First => Self::First,
+            Statistic::Last => Self::Last,
+        }
+    }
+}
+
 /// A column with one number for each block. A segment has one chunk for each, in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockColumn {
@@ -85,6 +99,20 @@ pub struct FieldInfo {
     pub has_negative_zero: bool,
     /// The strings to which the values of a string field refer.
     pub strings: Vec<String>,
+}
+
+impl FieldInfo {
+    /// Returns true if a summary stores a statistic of this field, which has the given type.
+    #[must_use]
+    pub fn has_statistic(&self, statistic: FieldStatistic, field_type: FieldType) -> bool {
+        use FieldStatistic::{Count, Max, MaxTime, Min, MinTime, Sum};
+        match (statistic, field_type) {
+            (Count, _) => true,
+            (Sum, FieldType::Boolean)
+            | (Sum | Min | Max | MinTime | MaxTime, FieldType::String) => false,
+            _ => !self.is_count_only,
+        }
+    }
 }
 
 /// The index as it is stored.

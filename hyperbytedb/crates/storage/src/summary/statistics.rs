@@ -266,21 +266,19 @@ pub fn into_columns(
         _ => None,
     };
     FieldStatistic::ALL.map(|statistic| {
-        use FieldStatistic::{Count, First, Last, Max, MaxTime, Min, MinTime, Sum};
+        use FieldStatistic::{Count, First, Last, Max, Min, Sum};
         let decimals = decimals.filter(|decimals| match statistic {
             Sum => blocks.iter().all(|block| block.can_round_sum(*decimals)),
             other => matches!(other, Min | Max | First | Last),
         });
         let numbers = blocks.iter().map(|block| block.get(statistic, block_ns));
-        let numbers = match (statistic, field_type, decimals) {
-            (Count, ..) => counts.clone(),
-            _ if field.is_count_only => Vec::new(),
-            (Sum, FieldType::Boolean, _)
-            | (Sum | Min | Max | MinTime | MaxTime, FieldType::String, _) => Vec::new(),
-            (.., Some(decimals)) => numbers
+        let numbers = match (statistic, decimals) {
+            _ if !field.has_statistic(statistic, field_type) => Vec::new(),
+            (Count, _) => counts.clone(),
+            (_, Some(decimals)) => numbers
                 .map(|bits| decimals.scale(f64::unpack(bits)))
                 .collect(),
-            (.., None) => numbers.collect(),
+            (_, None) => numbers.collect(),
         };
         StatisticColumn { numbers, decimals }
     })
