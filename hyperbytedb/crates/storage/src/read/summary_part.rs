@@ -9,7 +9,6 @@ use arrow_buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
 use points::{FieldType, TimeSpan};
 
 use crate::files::FileHandle;
-use crate::read::summary_plan::SummaryCall;
 use crate::read::view::ReadView;
 use crate::rows::push_range;
 use crate::series::SeriesId;
@@ -22,8 +21,18 @@ pub(super) struct SummarizedFile {
     pub index: Arc<SummaryIndex>,
     /// The times of the blocks to use, sorted and disjoint.
     pub times: Vec<TimeSpan>,
-    /// The position of each call's field in the summary.
-    pub fields: Vec<Option<usize>>,
+    /// What to read for each call; `None` if the file has no value for its field.
+    pub calls: Vec<Option<ResolvedCall>>,
+}
+
+/// A call whose field has been found in a summary.
+#[derive(Clone, Copy)]
+pub(super) struct ResolvedCall {
+    /// The position of the field in the summary.
+    pub field: usize,
+    pub statistic: Statistic,
+    pub field_type: FieldType,
+    pub with_time: bool,
 }
 
 /// The selected series of one segment of a summary.
@@ -115,11 +124,7 @@ impl ReadView {
     /// Reads a part for the calls with which it was planned. Returns `None` if the summary turns out to be unreadable;
     /// the caller must then read the part's series and times from rows.
     #[must_use]
-    pub fn read_summary_part(
-        &self,
-        part: &SummaryPart,
-        calls: &[SummaryCall<'_>],
-    ) -> Option<SummaryBlocks> {
+    pub fn read_summary_part(&self, part: &SummaryPart) -> Option<SummaryBlocks> {
         let SummarizedFile { file, index, .. } = &*part.source;
         let reader = PartReader {
             part,
@@ -127,7 +132,7 @@ impl ReadView {
             ranges: Vec::new(),
             block_numbers: Vec::new(),
         };
-        let blocks = reader.read(calls);
+        let blocks = reader.read();
         blocks
             .inspect_err(|error| self.summaries.discard(file, error))
             .ok()
@@ -152,31 +157,27 @@ struct PartReader<'a> {
 }
 
 impl PartReader<'_> {
-    fn read(mut self, calls: &[SummaryCall<'_>]) -> io::Result<SummaryBlocks> {
+    fn read(mut self) -> io::Result<SummaryBlocks> {
         let SummarizedFile {
-            file,
-            index,
-            fields,
-            ..
+            file, index, calls, ..
         } = &*self.part.source;
         let series = self.select_blocks()?;
         let rows: ScalarBuffer<i64> = self.read_column(BlockColumn::Rows)?.into();
         let mut values = Vec::with_capacity(calls.len());
-        for (call, field) in calls.iter().zip(fields) {
-            let counts = |field: &usize| BlockColumn::Field(*field, FieldStatistic::Count);
+        for call in calls {
+            let counts =
+                |call: &ResolvedCall| BlockColumn::Field(call.field, FieldStatistic::Count);
             values.push(
-                match field.filter(|field| index.chunk(self.part.segment, counts(field)).is_some())
-                {
-                    Some(field) if index.fields[field].value_count == file.rows => {
-                        Some(self.read_values(call, field, rows.clone(), None)?)
+                match call.filter(|call| index.chunk(self.part.segment, counts(call)).is_some()) {
+                    Some(call) if index.fields[call.field].value_count == file.rows => {
+                        Some(self.read_values(call, rows.clone(), None)?)
                     }
-                    Some(field) => {
-                        let counts = self.read_column(counts(&field))?;
+                    Some(call) => {
+                        let counts = self.read_column(counts(&call))?;
                         let has_values =
                             BooleanBuffer::collect_bool(counts.len(), |block| counts[block] > 0);
                         Some(self.read_values(
                             call,
-                            field,
                             counts.into(),
                             Some(NullBuffer::new(has_values)),
                         )?)
@@ -264,11 +265,11 @@ impl PartReader<'_> {
 
     fn read_values(
         &mut self,
-        call: &SummaryCall<'_>,
-        field: usize,
+        call: ResolvedCall,
         counts: ScalarBuffer<i64>,
         nulls: Option<NullBuffer>,
     ) -> io::Result<BlockValues> {
+        let field = call.field;
         let needs_time = call.with_time || self.part.source.index.fields[field].has_negative_zero;
         let time = match call.statistic {
             Statistic::Count => {

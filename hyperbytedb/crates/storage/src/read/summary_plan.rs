@@ -10,7 +10,7 @@ use points::{FieldType, TimeSpan};
 
 use crate::files::{FileHandle, SummaryStatus};
 use crate::parquet::PAGE_ROWS;
-use crate::read::summary_part::{SummarizedFile, SummaryPart};
+use crate::read::summary_part::{ResolvedCall, SummarizedFile, SummaryPart};
 use crate::read::view::ReadView;
 use crate::rows::ColumnId;
 use crate::summary::{BLOCK_LENGTHS, Statistic, SummaryIndex};
@@ -115,14 +115,14 @@ impl ReadView {
             .summaries
             .index(file)
             .filter(|index| index.block_ns == block_ns)?;
-        let fields = query
+        let calls = query
             .calls
             .iter()
-            .map(|call| self.summary_field(file, &index, call));
-        let fields: Vec<Option<usize>> = fields.collect::<Option<_>>()?;
-        let has_no_nulls = |field: &usize| index.fields[*field].value_count == file.rows;
+            .map(|call| self.resolve_call(file, &index, call));
+        let calls: Vec<Option<ResolvedCall>> = calls.collect::<Option<_>>()?;
+        let has_no_nulls = |call: &ResolvedCall| index.fields[call.field].value_count == file.rows;
         if query.counts_from_footers
-            && fields.iter().flatten().all(has_no_nulls)
+            && calls.iter().flatten().all(has_no_nulls)
             && !self.data_files.is_evicted(file)
         {
             return None;
@@ -131,18 +131,18 @@ impl ReadView {
             file: file.clone(),
             index,
             times,
-            fields,
+            calls,
         })
     }
 
-    /// The position of a call's field in a summary, or `Some(None)` if the file has no value for it. Returns `None` if
-    /// the summary cannot answer the call.
-    fn summary_field(
+    /// Finds a call's field in a summary. Returns `Some(None)` if the file has no value for it, and `None` if the
+    /// summary cannot answer the call.
+    fn resolve_call(
         &self,
         file: &FileHandle,
         index: &SummaryIndex,
         call: &SummaryCall<'_>,
-    ) -> Option<Option<usize>> {
+    ) -> Option<Option<ResolvedCall>> {
         if self.needs_cast(file, call.columns) {
             return None;
         }
@@ -166,7 +166,12 @@ impl ReadView {
             {
                 return None;
             }
-            found = Some(position);
+            found = Some(ResolvedCall {
+                field: position,
+                statistic: call.statistic,
+                field_type: call.field_type,
+                with_time: call.with_time,
+            });
         }
         Some(found)
     }

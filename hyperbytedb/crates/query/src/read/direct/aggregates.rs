@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
-use storage::{SummaryCall, TimeSpan};
+use storage::TimeSpan;
 
 use self::tasks::{Task, list_tasks};
 use super::accumulate::{Accumulator, AccumulatorFactory, new_accumulator};
@@ -17,7 +17,6 @@ use super::first_last;
 use super::groups::SeriesGroups;
 use super::rows::check_memory;
 use super::slots::SlotTable;
-use super::summaries::summary_calls;
 use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -42,8 +41,6 @@ struct AggregatePlan<'a> {
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
     tasks: Vec<Task<'a>>,
-    /// Empty if the scan uses no summaries.
-    summary_calls: Vec<SummaryCall<'a>>,
     groups: SeriesGroups,
     row_count: u64,
     bounds: TimeSpan,
@@ -73,10 +70,6 @@ pub fn aggregate(
         calls,
         fields: calls.iter().map(field_index).collect(),
         tasks: list_tasks(units),
-        summary_calls: match units.summaries.as_slice() {
-            [] => Vec::new(),
-            _ => summary_calls(calls, &units.layout).unwrap_or_default(),
-        },
         groups: SeriesGroups::new(&units.view, &scan.dimensions),
         row_count: units.rows,
         bounds: time_bounds(units),

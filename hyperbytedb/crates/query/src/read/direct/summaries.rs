@@ -7,8 +7,7 @@ use crate::read::layout::ColumnLayout;
 use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
 
 /// The statistic for each call; `None` if any call needs the values themselves.
-#[must_use]
-pub fn summary_calls<'a>(
+fn summary_calls<'a>(
     calls: &[AggregateCall],
     layout: &'a ColumnLayout,
 ) -> Option<Vec<SummaryCall<'a>>> {

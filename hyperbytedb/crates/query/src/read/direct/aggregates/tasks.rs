@@ -58,7 +58,7 @@ impl AggregatePlan<'_> {
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        let Some(blocks) = units.view.read_summary_part(part, &self.summary_calls) else {
+        let Some(blocks) = units.view.read_summary_part(part) else {
             return self.aggregate_unsummarized(partial, part, units, context);
         };
         context.scan_budget.add_summarized_rows(blocks.rows);
