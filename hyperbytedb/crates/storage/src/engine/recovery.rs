@@ -43,11 +43,14 @@ const MIN_FILES_TO_DEFER_SWEEP: usize = 500;
 pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
     let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
-    if !state.catalog.is_complete() {
+    let early_listing = if state.catalog.is_complete() {
+        None
+    } else {
         // A start that is refused for evicted files must not make the WAL confirm this catalog first.
-        let data = &state.data_files;
-        data.set_evicted(data.store().evicted_files()?)?;
-    }
+        let listing = state.data_files.store().listing()?;
+        state.data_files.set_evicted(listing.evicted_files())?;
+        Some(listing)
+    };
     let is_matching_wal = load_or_create_identity(state)?;
     let mut cataloged = load_catalog(state, position)?;
     let mut files = Vec::new();
@@ -55,8 +58,10 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
         files.extend_from_slice(&table.read().files);
     }
     let listing = std::thread::scope(|scope| {
-        let thread =
-            std::thread::Builder::new().spawn_scoped(scope, || list_if_needed(state, &files));
+        let thread = std::thread::Builder::new().spawn_scoped(scope, || match early_listing {
+            Some(listing) => Ok(Some(listing)),
+            None => list_if_needed(state, &files),
+        });
         let thread = thread.map_err(|error| {
             StorageError::io("cannot list directory", &state.config.data_dir, error)
         })?;
@@ -79,14 +84,13 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
         .then(|| DeferredSweep::new(state, cataloged)))
 }
 
-/// Lists the data directory, unless startup does not need the listing. `files` are those of the catalog.
+/// Lists the data directory, unless startup does not need the listing. `files` are those of a complete catalog.
 fn list_if_needed(
     state: &EngineState,
     files: &[Arc<FileHandle>],
 ) -> Result<Option<DirectoryListing>> {
     let store = state.data_files.store();
     let can_defer = files.len() >= MIN_FILES_TO_DEFER_SWEEP
-        && state.catalog.is_complete()
         && store.has_files(files.iter().map(|file| (file.path.as_str(), file.bytes)));
     (!can_defer).then(|| store.listing()).transpose()
 }
