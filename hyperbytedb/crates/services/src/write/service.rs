@@ -332,16 +332,8 @@ impl WriteState {
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
         }
-        let is_v3 = matches!(request.format, BodyFormat::LineProtocolV3(_));
         if decoded.points == 0 {
-            return match decoded.failed_lines {
-                _ if is_v3 => v3::write_result(&mut decoded, None),
-                0 => write_result(&decoded, None),
-                failed_lines => Err(WriteError::Parse {
-                    reason: decoded.error_text().unwrap_or_default(),
-                    rejected: failed_lines + decoded.dropped.points,
-                }),
-            };
+            return write_result(request.format, &mut decoded, None);
         }
         let batch = std::mem::take(&mut decoded.batch);
         let report = self
@@ -356,11 +348,7 @@ impl WriteState {
                 .wait_for_nodes(report.position, request.consistency)
                 .await?;
         }
-        if is_v3 {
-            v3::write_result(&mut decoded, Some(&report))
-        } else {
-            write_result(&decoded, Some(&report))
-        }
+        write_result(request.format, &mut decoded, Some(&report))
     }
 }
 
@@ -369,10 +357,23 @@ fn is_new_to_cluster(origin: WriteOrigin) -> bool {
     matches!(origin, WriteOrigin::Local | WriteOrigin::Imported)
 }
 
-/// Returns the result that InfluxDB gives for a write that was not rejected entirely. An error about points that could
-/// not be stored takes precedence over one about lines that could not be parsed.
-fn write_result(decoded: &DecodeResult, stored: Option<&WriteReport>) -> Result<(), WriteError> {
+/// Returns the result that InfluxDB gives for a decoded write. `stored` is `None` if it has no points. Otherwise an
+/// error about points that could not be stored takes precedence over one about lines that could not be parsed.
+fn write_result(
+    format: BodyFormat,
+    decoded: &mut DecodeResult,
+    stored: Option<&WriteReport>,
+) -> Result<(), WriteError> {
+    if matches!(format, BodyFormat::LineProtocolV3(_)) {
+        return v3::write_result(decoded, stored);
+    }
     let undecoded = decoded.failed_lines + decoded.dropped.points;
+    if stored.is_none() && decoded.failed_lines > 0 {
+        return Err(WriteError::Parse {
+            reason: decoded.error_text().unwrap_or_default(),
+            rejected: undecoded,
+        });
+    }
     let rejected = undecoded + stored.map_or(0, |report| report.rejected.total());
     if decoded.dropped.points > 0 {
         let dropped_by_engine = stored.map_or(0, |report| report.rejected.points);
