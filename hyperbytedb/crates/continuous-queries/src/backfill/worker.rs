@@ -1,7 +1,7 @@
 //! The worker that computes backfills, one step at a time.
 //!
-//! Backfills are scheduled round-robin. The worker scans all queries once per round, so the cost of a step does not
-//! depend on the number of backfills.
+//! Backfills are scheduled round-robin. The worker decides which of them are ready once per round. A step then only
+//! searches its database's lists for its own query and backfill.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::sync::Arc;
