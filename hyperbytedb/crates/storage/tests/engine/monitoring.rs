@@ -107,11 +107,11 @@ fn unwritable_summaries_cause_one_warning_per_pass() {
 
     let warnings = Arc::new(AtomicU64::new(0));
     tracing::subscriber::with_default(SummaryWarnings(warnings.clone()), || {
-        engine.compact().unwrap_err();
+        engine.compact(None).unwrap_err();
         assert_eq!(warnings.load(Ordering::Relaxed), 1);
 
         std::fs::remove_file(&summaries).unwrap();
-        engine.compact().unwrap();
+        engine.compact(None).unwrap();
         assert_eq!(warnings.load(Ordering::Relaxed), 1);
     });
     assert_eq!(std::fs::read_dir(&summaries).unwrap().count(), 3);
