@@ -12,6 +12,18 @@ DENY=$DENY_DIR/bin/cargo-deny
 
 deny_installed() { [ -x "$DENY" ]; }
 
+NEXTEST_VERSION=0.9.143
+NEXTEST_DIR=$CACHE/cargo-nextest/$NEXTEST_VERSION
+
+# Prints the path of a nextest that is new enough for .config/nextest.toml.
+find_nextest() {
+    local program
+    for program in "$NEXTEST_DIR/bin/cargo-nextest" "$(command -v cargo-nextest)"; do
+        "$program" nextest show-config version >/dev/null 2>&1 && echo "$program" && return
+    done
+    return 1
+}
+
 # The linters of scripts/lint, in a directory that is named by their versions. ShellCheck is the distribution's.
 RUFF_VERSION=0.17.8
 MYPY_VERSION=2.5.0
