@@ -1,19 +1,26 @@
 # Images of one file: `hyperbytedb` (the default), `slim` (the same without SQL or a shell), `replicator`, and `s3`, a
 # service to try buckets with.
 #
-#   docker build .                                    compiles inside, which takes long
-#   make image                                        takes what `make build` made
+#   docker build .                                compiles inside, and needs nothing but Docker
+#   docker build --build-arg PGO=1 .              the same with profile-guided optimization, as for a release
+#   docker build --build-arg BINARIES=prebuilt .  takes what `make dist` made
 ARG BASE_IMAGE=debian:bookworm-slim
 ARG BUILD_IMAGE=rust:1.95-bookworm
 # Where the programs come from: `compiled` or `prebuilt`.
 ARG BINARIES=compiled
 
 FROM ${BUILD_IMAGE} AS compiled
+ARG PGO=0
+ENV HYPERBYTEDB_CACHE=/var/cache/hyperbytedb
 WORKDIR /src
 COPY . .
-RUN --mount=type=cache,target=/usr/local/cargo/registry \
-    --mount=type=cache,target=/src/target \
-    scripts/setup dist && scripts/dist
+# Cargo goes by the times of files, and the cache may hold a later build of other sources, so these are made newer.
+RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,target=/var/cache/hyperbytedb,sharing=locked \
+    --mount=type=cache,target=/src/target,sharing=locked \
+    find . -path ./target -prune -o -type f -exec touch {} + \
+    && rm -f target/counts/*.profdata \
+    && scripts/setup dist && scripts/dist
 
 FROM scratch AS prebuilt
 COPY dist/ /src/dist/
@@ -54,6 +61,8 @@ ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
 
 FROM runtime AS replicator
 COPY --from=binaries /src/dist/hyperbytedb-replicator /usr/bin/
+# Prebuilt programs may need a newer C library than the base has. The build must fail then, not the container.
+RUN hyperbytedb-replicator --version
 EXPOSE 8087
 ENTRYPOINT ["hyperbytedb-replicator"]
 CMD ["--config", "/etc/hyperbytedb/node.toml"]
@@ -70,7 +79,8 @@ ENTRYPOINT ["/bin/sh", "-euc", "mkdir -p \"$S3_BUCKET\"; exec s3s-fs --host 0.0.
 FROM runtime AS slim-files
 USER root
 COPY --from=binaries /src/dist/hyperbytedb /slim/usr/bin/
-RUN cp --parents --dereference $(ldd /slim/usr/bin/hyperbytedb | grep -o '/[^ ]*') \
+RUN /slim/usr/bin/hyperbytedb version \
+    && cp --parents --dereference $(ldd /slim/usr/bin/hyperbytedb | grep -o '/[^ ]*') \
         /etc/passwd /etc/group /etc/nsswitch.conf /etc/os-release /etc/debian_version \
         /etc/ssl/certs/ca-certificates.crt /slim \
     && install -d -m 1777 /slim/tmp \
@@ -118,6 +128,7 @@ COPY scripts/docker-entrypoint /entrypoint.sh
 # root, so its users expect to write to the usual places for backups and logs, and to named volumes there. Some
 # commands name its default configuration file without mounting one.
 RUN for name in hyperbytedb influx influxd; do ln -s /usr/lib/hyperbytedb/hyperbytedb /usr/bin/$name || exit; done \
+    && hyperbytedb version \
     && chmod 755 /entrypoint.sh \
     && install -D -m 644 /dev/null /etc/influxdb/influxdb.conf \
     && ln -s /bin/true /init-influxdb.sh \

@@ -1,8 +1,9 @@
 # Three nodes, each a database and its replicator, with Prometheus and Grafana:
 #
-#   make image && docker compose up -d
+#   docker compose up -d
 #
-# Each container can be restarted alone. .env.example tells what can be set. More of it:
+# The first start builds the images. Each container can be restarted alone.
+# .env.example tells what can be set. More of it:
 #
 #   docker compose --profile demo up -d                                 something to look at
 #   cat deploy/s3.env >>.env; docker compose --profile s3 up -d         files in a bucket, too
@@ -11,7 +12,6 @@
 
 x-node: &node
   image: ${HYPERBYTEDB_IMAGE:-hyperbytedb:latest}
-  build: {context: ., target: hyperbytedb, args: {BINARIES: "${BINARIES:-prebuilt}"}}
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]
@@ -26,7 +26,6 @@ x-node: &node
 
 x-replicator: &replicator
   image: ${HYPERBYTEDB_REPLICATOR_IMAGE:-hyperbytedb-replicator:latest}
-  build: {context: ., target: replicator, args: {BINARIES: "${BINARIES:-prebuilt}"}}
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]
@@ -75,13 +74,16 @@ x-cluster-3: &cluster-3
   HYPERBYTEDB__CLUSTER__PEERS: node1:8086, node2:8086
 
 services:
+  # One service builds each image: builds that finish together under one name make each other fail.
   node1:
     <<: *node
+    build: {context: ., target: hyperbytedb, args: &build-args {BINARIES: "${BINARIES:-compiled}"}}
     environment: *cluster-1
     ports: ["${BIND:-127.0.0.1}:${NODE1_PORT:-8086}:8086"]
     volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node1-data:/var/lib/hyperbytedb", "node1-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator1:
     <<: *replicator
+    build: {context: ., target: replicator, args: *build-args}
     environment: *cluster-1
     volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator1-data:/var/lib/hyperbytedb-replicator", "node1-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
 
@@ -138,7 +140,7 @@ services:
   # Profile s3: a small service that speaks S3, to try it. deploy/s3.env names it.
   s3:
     image: ${S3_IMAGE:-hyperbytedb-s3:latest}
-    build: {context: ., target: s3, args: {BINARIES: "${BINARIES:-prebuilt}"}}
+    build: {context: ., target: s3, args: *build-args}
     profiles: [s3, trino]
     restart: unless-stopped
     environment:

@@ -315,13 +315,9 @@ def versions():
 
 
 def node_version(program_variable=Node.program_variable):
-    """The program's version, with a note if it is not the build of `make dist`."""
+    """The program's version, with a note if it is not the build of `make dist PGO=1`."""
     program = os.environ[program_variable]
-    details = subprocess.run([program, "version", "--json"], capture_output=True, check=True).stdout
-    # Only scripts/dist compiles the commit in, and it uses PGO when it does. A source archive has no commit, so
-    # the program in dist/ counts as its work unless HYPERBYTEDB_BIN names another.
-    is_default = program_variable == Node.program_variable and not os.environ.get("HYPERBYTEDB_BIN")
-    has_pgo = is_default or json.loads(details).get("commit")
+    has_pgo = os.path.exists(os.path.join(os.path.dirname(program), "PGO"))
     return output_of([program, "version"]) + ("" if has_pgo else " (built without PGO)")
 
 

@@ -11,6 +11,8 @@ from .context import Context
 from .ingest import BATCH, CONNECTIONS
 from .servers import Client, Node, load
 
+# A test of scripts/tune runs every step, but only this much of the load.
+PERCENT = int(os.environ.get("TRAINING_PERCENT", 100))
 HOURS = 24
 HOUR = generate.during(1, 2)
 DAY = generate.during(0, HOURS)
@@ -49,8 +51,9 @@ SELDOM = [
 
 def main():
     context = Context(pathlib.Path(os.environ["BENCH_CACHE"]))
+    context = context.replace(hosts=max(10, share(context.hosts)))
     files = [
-        context.cached(f"training-{HOURS}.txt", lambda out: generate.cpu(out, context.hosts, HOURS)),
+        context.cached(f"training-{context.hosts}-{HOURS}.txt", lambda out: generate.cpu(out, context.hosts, HOURS)),
         context.cached("training-decimals.txt", lambda out: generate.decimals(out, 20, 5_000)),
         context.cached("training-events.txt", events),
     ]
@@ -84,6 +87,10 @@ def main():
             node.replicator.stop()
 
 
+def share(count):
+    return max(1, count * PERCENT // 100)
+
+
 def events(out):
     """Texts and truths."""
     for point in range(20_000):
@@ -93,7 +100,7 @@ def events(out):
 
 def write(node, files, lines):
     """Single lines, small and large batches, plain and compressed; returns how many rows `cpu` has."""
-    for _ in range(5):
+    for _ in range(share(5)):
         load(node, "/write?db=bench", lines, small_writes.CLIENTS, 1)
     load(node, "/write?db=bench", lines, CONNECTIONS, 100)
     for file in reversed(files):
@@ -105,7 +112,7 @@ def write(node, files, lines):
 def ask(node, statements):
     began = time.monotonic()
     for times, statement in statements:
-        path = clients.path_of(statement)
+        path, times = clients.path_of(statement), share(times)
         load(node, path, "-", CONNECTIONS, times)
         # Times as texts, and answers in parts.
         load(node, path.replace("epoch=ns", "chunked=true"), "-", 1, 1 + times // 10)
@@ -116,7 +123,7 @@ def ask_with_gzip(node, hosts):
     """Panels of changing hosts and times, as Grafana asks for them."""
     chance, file = random.Random(1), node.directory / "paths"
     kinds = tsbs.kinds(hosts).items()
-    paths = (question(chance)[0] for kind, question in kinds for _ in range(20 if kind.startswith(tsbs.HEAVY) else 1_000))
+    paths = (question(chance)[0] for kind, question in kinds for _ in range(share(20 if kind.startswith(tsbs.HEAVY) else 1_000)))
     file.write_text("\n".join(paths), encoding="ascii")
     load(node, "", file, 1, 1, "paths")
 
