@@ -19,7 +19,7 @@ cluster:
   enabled: false
   # A Secret whose key `secret` authenticates the nodes to each other. Empty = the chart generates one.
   existingSecret: ""
-  # How long a restarted node has to catch up before a rolling update stops the next one.
+  # How long a restarted node has to catch up before it gets requests and a rolling update stops the next one.
   minReadySeconds: 15
 
 replicator:

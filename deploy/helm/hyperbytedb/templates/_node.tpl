@@ -92,6 +92,8 @@ readinessProbe:
   timeoutSeconds: 5
   failureThreshold: 3
 {{- if $hasPeers }}
+  # A rolling update waits for this. Kubernetes 1.30 to 1.33 ignore the minReadySeconds of a parallel StatefulSet.
+  successThreshold: {{ add1 (div (add (int .Values.cluster.minReadySeconds) 4) 5) }}
 # Keep serving until the Service has stopped sending connections here.
 lifecycle:
   preStop:

@@ -12,9 +12,6 @@ spec:
   serviceName: {{ $name }}-headless
   # No pod waits for another to start. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
-  {{- if .Values.cluster.enabled }}
-  minReadySeconds: {{ int .Values.cluster.minReadySeconds }}
-  {{- end }}
   selector:
     matchLabels: {{- $selector | nindent 6 }}
   template:
