@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -32,17 +32,18 @@ run: setup ## build and start a node
 # Compares a node that has summaries with one that has none.
 FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
 
-# Builds the programs as well. Tests that need root would fail much later, so this says it first.
-test: ## all tests, with real clients, containers and crashes; needs root
-	@[ "$$(id -u)" = 0 ] || [ "$$HYPERBYTEDB_UNPRIVILEGED" = 1 ] || { \
-		echo 'Some tests need root. Run as root, or leave them out: HYPERBYTEDB_UNPRIVILEGED=1 make test' >&2; exit 1; }
-	@scripts/setup tests
-	cargo test --release --workspace
-	COMPAT_ONLY=fuzz scripts/compat
-	$(FUZZ_SUMMARIES)
+# ONLY=TEXT runs the tests whose names contain the text.
+test: ## every test that needs no root, with real clients, clusters and crashes
+	@scripts/test user
 
-test-quick: build ## unit and API tests; needs neither root nor Docker
-	cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test layout --test api
+test-root: ## the tests that need root or containers
+	@scripts/test root
+
+test-all: ## test and test-root in one run; needs root
+	@scripts/test all
+
+test-quick: build ## unit and API tests
+	@scripts/test quick
 
 check: ## formatting, lints, documentation and licences
 	@scripts/setup checks
@@ -64,15 +65,16 @@ audit: ## known vulnerabilities of dependencies; needs the network
 
 bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (over an hour)
 	@scripts/setup tests
-	@scripts/dist
+	@$(MAKE) --no-print-directory dist PGO=1
 	@scripts/bench
 
-bench-sql: $(if $(HYPERBYTEDB_BIN),,dist) ## only SQL, beside DuckDB (minutes); HYPERBYTEDB_BIN measures given programs
+bench-sql: ## only SQL, beside DuckDB (minutes); HYPERBYTEDB_BIN measures given programs
+	@[ -n "$$HYPERBYTEDB_BIN" ] || $(MAKE) --no-print-directory dist PGO=1
 	@BENCH_ONLY=sql scripts/bench
 
-# How often each piece of code runs, which the next `make dist` optimises by; it counts by itself where nobody has.
-tune: ## measure which code runs often, for `make dist` to optimize
-	@scripts/setup dist
+# How often each piece of code runs, which the next `make dist PGO=1` optimises by; it counts by itself where nobody has.
+tune: ## measure which code runs often, for `make dist PGO=1` to optimize
+	@PGO=1 scripts/setup dist
 	@scripts/tune
 
 # Against a real InfluxDB; COMPAT_QUERIES and COMPAT_SEEDS make it large.
@@ -84,8 +86,8 @@ compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
 	$(FUZZ_SUMMARIES) --seeds $${COMPAT_SEEDS:-2-8} --rounds 6 --queries $${COMPAT_QUERIES:-1500}
 
 # Clusters under faults for long; scripts/cluster tells what makes it longer.
-cluster: ## three nodes under killed processes and network failures (an hour)
-	@scripts/setup tests
+cluster: ## three nodes under killed processes and network failures (an hour); needs root
+	@scripts/setup root-tests
 	@scripts/cluster
 
 # Replicators in simulated time, under faults that a seed decides: SIM_SEED=7 repeats one.
@@ -144,36 +146,41 @@ minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH
 trino: build ## a Trino cluster reads the Iceberg tables from MinIO; needs `trino-server`, its Java and `minio` on the PATH
 	cargo test --release --workspace --test parquet -- --ignored --nocapture iceberg_manual::trino::
 
-helm: build ## the Helm chart on a real Kubernetes API server; see docs/kubernetes.md
-	@scripts/setup tests
+helm: build ## the Helm chart on a real Kubernetes API server; see docs/testing.md
+	@scripts/setup root-tests
 	cargo test --release --workspace --test deployment helm:: -- --include-ignored --test-threads 1
 
-# The cluster of docker-compose.yml, in a Docker engine of its own; needs root. `make test` does it, too.
+# `make test-root` does it, too.
 compose: ## the cluster of docker-compose.yml in its own Docker engine; needs root
-	@scripts/setup tests
-	cargo test --release --workspace --test deployment compose:: -- --nocapture
+	@ONLY=compose:: scripts/test root --no-capture
+
+# ONLY=TEXT tries one way, such as `package` or `docker`.
+installs: ## every way of installing, each from a fresh clone (over an hour); needs root
+	@scripts/test root --no-capture --profile installs --run-ignored only
 
 # Whether `cargo install` of the last commit gives a program that works.
 installed: setup ## check that `cargo install` gives a working program
 	@scripts/installed
 
-# The three programs with the engine library; ARCH=arm64 makes them for such machines.
+# The three programs with the engine library; ARCH=arm64 makes them for such machines. PGO=1 takes a second build,
+# which a profile of the first one optimizes; the packages, the tarball and the images take it too.
 dist: ## the programs and the chDB library for other machines; ARCH=arm64 for arm64
 	@scripts/setup dist
 	@scripts/dist
 
-# BINARIES=compiled makes the programs in the image's own system, which a newer one here needs.
+# BINARIES=prebuilt takes the programs of `make dist` instead of compiling them in Docker.
 # IMAGE_ARGS: more for `docker build`, such as another base or labels.
-BINARIES := prebuilt
+BINARIES := compiled
+DOCKER_BUILD = DOCKER_BUILDKIT=1 docker build --build-arg BINARIES=$(BINARIES) --build-arg PGO=$(PGO) $(IMAGE_ARGS)
 image: $(if $(filter prebuilt,$(BINARIES)),dist) ## container images: the database with and without SQL, and the replicator
-	docker build --target hyperbytedb --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb .
-	docker build --target slim --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb-slim .
-	docker build --target replicator --build-arg BINARIES=$(BINARIES) $(IMAGE_ARGS) --tag hyperbytedb-replicator .
+	$(DOCKER_BUILD) --target hyperbytedb --tag hyperbytedb .
+	$(DOCKER_BUILD) --target slim --tag hyperbytedb-slim .
+	$(DOCKER_BUILD) --target replicator --tag hyperbytedb-replicator .
 
 # The service of the profile s3.
 image-s3: ## the image of the S3 service in docker-compose.yml
-	cargo install --locked --features binary --root dist/s3 s3s-fs@0.14.1
-	docker build --target s3 --build-arg BINARIES=prebuilt --tag hyperbytedb-s3 .
+	$(if $(filter prebuilt,$(BINARIES)),cargo install --locked --features binary --root dist/s3 s3s-fs@0.14.1)
+	$(DOCKER_BUILD) --target s3 --tag hyperbytedb-s3 .
 
 # Debian packages of the programs and of the engine library, with units for systemd.
 package: dist ## Debian packages with systemd units

@@ -4,6 +4,8 @@ on:
   push:
     branches: [main]
   pull_request:
+  # Releases and images wait for these tests.
+  workflow_call:
 
 permissions:
   contents: read
@@ -23,10 +25,10 @@ jobs:
           path: |
             ~/.cargo/registry
             ~/.cache/hyperbytedb
-          key: ci-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb', 'scripts/lib/cache.sh', 'rust-toolchain.toml') }}
+          key: ci-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb', 'scripts/lib/*', 'rust-toolchain.toml') }}
           restore-keys: ci-${{ runner.os }}-
-      - run: .ci/run
-        env:
-          # The runner's user is not root.
-          HYPERBYTEDB_UNPRIVILEGED: 1
+      # Tests of packages, containers and network faults need root. The cache is saved as the runner's user.
+      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/run
+      - if: always()
+        run: sudo chown -R "$USER" . ~/.cache ~/.cargo ~/.rustup
       - run: make audit

@@ -15,7 +15,11 @@ env:
   REGISTRY: ${{ vars.REGISTRY }}
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
   images:
+    needs: test
     strategy:
       matrix:
         include:
@@ -32,7 +36,7 @@ jobs:
         run: |
           docker pull --quiet "$BASE"
           echo "BASE_IMAGE=$(docker inspect --format '{{index .RepoDigests 0}}' "$BASE")" >>"$GITHUB_ENV"
-      - run: make image BINARIES=compiled
+      - run: make image PGO=1
         env:
           IMAGE_ARGS: >-
             --build-arg BASE_IMAGE=${{ env.BASE_IMAGE }}

@@ -13,7 +13,11 @@ permissions:
   contents: read
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+
   build:
+    needs: test
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
@@ -27,7 +31,7 @@ jobs:
         run: |
           docker run --rm --volume "$PWD:/src" --workdir /src \
               --env SOURCE_DATE_EPOCH="$(git log -1 --format=%ct)" \
-              rust:1.95-bookworm make package tarball sbom
+              rust:1.95-bookworm make package tarball sbom PGO=1
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: ${{ matrix.runner }}

@@ -4,6 +4,10 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use serde_json::Value;
+
+use crate::{privileges, tools};
+
 pub mod docker;
 pub mod image;
 pub mod processes;
@@ -39,7 +43,54 @@ fn compose_file() -> PathBuf {
     crate::tests_path("../docker-compose.yml")
 }
 
-/// The arguments of `docker-compose` for a profile.
+/// The script that runs this machine's version of Docker Compose.
+fn compose_script() -> PathBuf {
+    crate::tests_path("../scripts/compose")
+}
+
+/// The services of docker-compose.yml, in all profiles, as Compose resolves them with the variables of `profile`.
+/// Volumes and ports are in the short syntax.
+#[must_use]
+pub fn resolve_services(profile: &str) -> Value {
+    privileges::require_root();
+    let mut compose = Command::new(compose_script());
+    compose.arg("-f").arg(compose_file());
+    compose.args(profile_flags(profile));
+    let output = compose.args(["--profile", "*", "config"]).envs([SECRET]);
+    let output = output.output().expect("scripts/compose");
+    assert!(output.status.success(), "{output:?}");
+    let mut services = yaml_to_json(&String::from_utf8_lossy(&output.stdout))["services"].take();
+    for service in services.as_object_mut().expect("services").values_mut() {
+        shorten(&mut service["volumes"], "source");
+        shorten(&mut service["ports"], "published");
+    }
+    services
+}
+
+/// Parses a YAML document.
+#[must_use]
+pub fn yaml_to_json(yaml: &str) -> Value {
+    let to_json = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
+    let json = tools::run(Command::new("/usr/bin/python3").args(["-c", to_json, yaml]));
+    serde_json::from_str(&json).expect("JSON")
+}
+
+/// Version 2 of Compose prints volumes and ports as maps. Turns them into `SOURCE:TARGET`, as version 1 prints them.
+fn shorten(entries: &mut Value, source_key: &str) {
+    let text = |value: &Value| value.to_string().trim_matches('"').to_string();
+    let entries = entries.as_array_mut().into_iter().flatten();
+    for entry in entries.filter(|entry| entry.is_object()) {
+        let (source, target) = (text(&entry[source_key]), text(&entry["target"]));
+        let mode = if entry["read_only"] == true {
+            ":ro"
+        } else {
+            ""
+        };
+        *entry = format!("{source}:{target}{mode}").into();
+    }
+}
+
+/// The arguments of Compose for a profile.
 fn profile_flags(profile: &str) -> Vec<String> {
     if profile.is_empty() {
         return Vec::new();

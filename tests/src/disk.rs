@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::node::find_files;
+use crate::{privileges, tools};
 
 /// A mounted tmpfs, unmounted on drop.
 #[derive(Debug)]
@@ -16,22 +17,15 @@ pub struct SmallDisk {
 
 impl SmallDisk {
     /// Mounts a file system of `mib` MiB at the given path.
-    ///
-    /// # Errors
-    /// When it cannot be mounted, which needs root and is forbidden in some containers.
-    pub fn mount(mount_point: &Path, mib: u32) -> Result<Self, String> {
-        std::fs::create_dir_all(mount_point).map_err(|error| error.to_string())?;
-        let output = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(mount_point)
-            .output()
-            .map_err(|error| format!("mount: {error}"))?;
-        if output.status.success() {
-            Ok(Self {
-                mount_point: mount_point.to_path_buf(),
-            })
-        } else {
-            Err(String::from_utf8_lossy(&output.stderr).trim().to_string())
+    #[must_use]
+    pub fn mount(mount_point: &Path, mib: u32) -> Self {
+        privileges::require_root();
+        std::fs::create_dir_all(mount_point).expect("a mount point");
+        let mut mount = Command::new("mount");
+        mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]);
+        tools::run(mount.arg(mount_point));
+        Self {
+            mount_point: mount_point.to_path_buf(),
         }
     }
 

@@ -4,13 +4,13 @@
 //! Functions panic on failure, because they are only used in tests.
 
 pub mod binary;
+pub mod checkout;
 pub mod client;
 pub mod clock;
 pub mod cluster;
 pub mod compare;
 pub mod compose;
 pub mod disk;
-pub mod dist;
 pub mod fault_proxy;
 pub mod http_faults;
 pub mod https;
@@ -19,12 +19,14 @@ pub mod machines;
 pub mod manual;
 pub mod network;
 pub mod node;
+pub mod privileges;
 pub mod raw;
 pub mod s3_service;
 pub mod tools;
 pub mod wait;
 pub mod writers;
 
+pub use checkout::Checkout;
 pub use client::{Client, Reply};
 pub use cluster::Cluster;
 pub use influxdb::InfluxDb;

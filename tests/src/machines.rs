@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::manual::{CodeBlock, assert_output_matches};
 use crate::node::kill_and_reap;
-use crate::{tools, wait};
+use crate::{privileges, tools, wait};
 
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -26,6 +26,20 @@ fn machines_script(action: &str, directory: &Path) -> Command {
     command
 }
 
+/// A small Debian installation with systemd and a non-interactive apt, for [`MachineGroup::boot`].
+#[must_use]
+pub fn debian_root() -> TempDir {
+    privileges::require_root();
+    let root = tempfile::tempdir().expect("a directory");
+    let mut script = Command::new(crate::tests_path("../scripts/docker"));
+    tools::run(script.arg("root").arg(root.path()));
+    let prepare = "rm etc/apt/sources.list; mkdir -p var/cache/apt/archives/partial
+        echo 'APT::Get::Assume-Yes \"true\";' >etc/apt/apt.conf.d/test";
+    let mut shell = Command::new("sh");
+    tools::run(shell.args(["-ec", prepare]).current_dir(root.path()));
+    root
+}
+
 impl MachineGroup {
     /// Boots machines from the Debian installation in `root`, which is not modified.
     ///
@@ -33,6 +47,7 @@ impl MachineGroup {
     /// When the machines do not start.
     #[must_use]
     pub fn boot(root: &Path, count: usize) -> Self {
+        privileges::require_root();
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path();
         let mut process = machines_script("boot", path)

@@ -16,7 +16,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::{binary, tools};
+use crate::{binary, privileges, tools};
 
 /// The timeout for a page's commands, in seconds.
 const TIMEOUT_SECS: &str = "300";
@@ -111,28 +111,17 @@ pub struct IsolatedShell {
 }
 
 impl IsolatedShell {
-    /// Creates the shell. If this machine does not support it, reports that `test` is skipped and returns `None`.
-    ///
-    /// # Panics
-    /// When the directory cannot be created.
+    /// Creates the shell, with the programs under test on its `PATH`.
     #[must_use]
-    pub fn new(test: &str) -> Option<Self> {
+    pub fn create() -> Self {
+        privileges::require_namespaces();
         let shell = Self {
             directory: tempfile::tempdir().expect("a directory"),
             programs: tempfile::tempdir().expect("a directory"),
         };
-        if let Err(reason) = tools::find_program("ip", "iproute2") {
-            tools::cannot_run(test, &reason);
-            return None;
-        }
-        let probe = shell.command("true").output();
-        if !probe.is_ok_and(|output| output.status.success()) {
-            tools::skip(test, "namespaces cannot be created on this machine");
-            return None;
-        }
         shell.add_program("hyperbytedb", &binary::hyperbytedb());
         shell.add_program("hyperbytedb-replicator", &binary::replicator());
-        Some(shell)
+        shell
     }
 
     /// Adds a program to the `PATH`.
@@ -155,7 +144,7 @@ impl IsolatedShell {
         let programs = self.programs.path().display();
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", TIMEOUT_SECS, "unshare"]);
-        if !tools::is_root() {
+        if !privileges::is_root() {
             command.args(["--user", "--map-root-user"]);
         }
         // Background processes are killed when the script ends.

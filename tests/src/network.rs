@@ -5,7 +5,7 @@
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::tools;
+use crate::{privileges, tools};
 
 /// The number of subnets, which differ in the third octet of their addresses.
 const SUBNET_COUNT: u32 = 250;
@@ -38,27 +38,19 @@ fn ip(words: &str) {
 }
 
 impl Network {
-    /// Creates hosts that can reach each other. Returns `None`, and reports that `test` is skipped, if this machine
-    /// does not support it.
+    /// Creates hosts that can reach each other.
     #[must_use]
-    pub fn new(test: &str, host_count: usize) -> Option<Self> {
-        let user = Command::new("id").arg("-u").output();
-        if user.is_ok_and(|output| output.stdout != b"0\n") {
-            tools::skip(test, "creating network namespaces needs root");
-            return None;
-        }
-        if let Err(reason) = run("nft", &["--version"]).and_then(|()| run("ip", &["-V"])) {
-            tools::cannot_run(test, &format!("{reason} (scripts/setup tests)"));
-            return None;
-        }
+    pub fn new(host_count: usize) -> Self {
+        privileges::require_root();
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let (pid, sequence) = (std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed));
+        let mut subnets = (0..SUBNET_COUNT)
+            .map(|offset| format!("10.213.{}", pid.wrapping_add(offset) % SUBNET_COUNT));
         let network = Self {
             name: format!("hb{pid}n{sequence}"),
-            subnet: format!(
-                "10.213.{}",
-                pid.wrapping_mul(7).wrapping_add(sequence) % SUBNET_COUNT
-            ),
+            subnet: subnets
+                .find(|subnet| tools::reserve(subnet))
+                .expect("a free subnet"),
             host_count,
         };
         let (name, subnet) = (&network.name, &network.subnet);
@@ -88,7 +80,7 @@ impl Network {
                 "add chain ip faults output { type nat hook output priority -100 ; }",
             );
         }
-        Some(network)
+        network
     }
 
     #[must_use]

@@ -2,8 +2,9 @@
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::Write;
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -22,19 +23,6 @@ pub const DUCKDB_ENVIRONMENTS: [&[&str]; 2] = [
 /// Always.
 pub fn cannot_run(test: &str, reason: &str) {
     panic!("{test} cannot run: {reason}");
-}
-
-/// Reports that a test is skipped because it lacks privileges, for example to mount file systems or create namespaces.
-/// The report bypasses the test runner's output capture.
-///
-/// # Panics
-/// Unless the user has chosen to skip such tests with `HYPERBYTEDB_UNPRIVILEGED=1`.
-pub fn skip(test: &str, reason: &str) {
-    assert!(
-        std::env::var("HYPERBYTEDB_UNPRIVILEGED").as_deref() == Ok("1"),
-        "{test} cannot run: {reason} (HYPERBYTEDB_UNPRIVILEGED=1 leaves out the tests that need root)"
-    );
-    let _ignored = writeln!(std::io::stderr(), "SKIPPED {test}: {reason}");
 }
 
 /// Runs a command and returns its output; panics unless it succeeds.
@@ -84,10 +72,12 @@ pub fn find_program(name: &str, package: &str) -> Result<PathBuf, String> {
 /// The path of libfaketime, which fakes the wall clock of a process when preloaded.
 #[must_use]
 pub fn faketime() -> PathBuf {
-    let folders = fs::read_dir("/usr/lib").expect("/usr/lib").flatten();
-    let libraries = folders.map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"));
-    let mut existing = libraries.into_iter().filter(|library| library.is_file());
-    existing.next().expect("libfaketime (scripts/setup tests)")
+    // Distributions keep it in different directories. This is the search of scripts/lib/packages.sh.
+    let search = "find /usr/lib* /usr/local/lib* -maxdepth 3 -name libfaketimeMT.so.1 -print -quit";
+    let output = Command::new("sh").args(["-c", search]).output();
+    let found = String::from_utf8(output.expect("find").stdout).expect("a path in UTF-8");
+    assert!(!found.is_empty(), "no libfaketime (scripts/setup tests)");
+    PathBuf::from(found.trim_end())
 }
 
 /// The newest ClickHouse library that `scripts/setup` has fetched for this machine.
@@ -107,13 +97,6 @@ pub fn clickhouse_library() -> PathBuf {
         .max()
         .expect("libchdb.so (scripts/setup tests)")
         .1
-}
-
-/// Returns true if this process runs as root.
-#[must_use]
-pub fn is_root() -> bool {
-    let user = Command::new("id").arg("-u").output();
-    user.is_ok_and(|user| user.stdout == b"0\n")
 }
 
 /// A process that is killed on drop.
@@ -138,6 +121,15 @@ pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
     ChildGuard(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
 }
 
+/// Reserves a name among all test processes until this one ends. Returns false if it is taken.
+#[must_use]
+pub fn reserve(name: &str) -> bool {
+    // An abstract socket leaves no file behind, even if the process is killed.
+    let address = SocketAddr::from_abstract_name(format!("hyperbytedb-test-{name}"));
+    let socket = address.and_then(|address| UnixDatagram::bind_addr(&address));
+    socket.map(std::mem::forget).is_ok()
+}
+
 /// A free local address outside the ephemeral port range. Used for programs that cannot pick a port and report it, and
 /// for cluster nodes, which must know each other's addresses before they start.
 #[must_use]
@@ -152,7 +144,8 @@ pub fn free_address() -> String {
         let port =
             PORTS.start + std::process::id().wrapping_mul(1_009).wrapping_add(next) % port_count;
         let address = format!("127.0.0.1:{port}");
-        if TcpListener::bind(&address).is_ok() {
+        // The port stays reserved while its server is not started yet, or is down for a restart.
+        if reserve(&address) && TcpListener::bind(&address).is_ok() {
             return address;
         }
     }
@@ -206,6 +199,18 @@ pub fn cargo_install(package: &str, features: &str) -> Result<PathBuf, String> {
         fs::remove_dir_all(target_dir).map_err(|error| error.to_string())
     })?;
     Ok(install_dir.join("bin").join(name))
+}
+
+/// A directory with the files of these Debian packages, which are downloaded but not installed.
+///
+/// # Errors
+/// When they cannot be downloaded.
+pub fn download_debs(packages: &[&str]) -> Result<PathBuf, String> {
+    cached_install("deb", packages, |directory| {
+        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
+        let mut apt = Command::new("apt-get");
+        try_run(apt.arg("download").args(packages).current_dir(directory))
+    })
 }
 
 /// A Python interpreter with these packages (`name==version`), in a virtual environment that later runs reuse.

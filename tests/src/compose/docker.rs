@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{SECRET, ServiceRunner, compose_file, profile_flags};
-use crate::{dist, tools};
+use super::{SECRET, ServiceRunner, compose_file, compose_script, profile_flags};
+use crate::{Checkout, privileges, tools};
 
 /// A Docker engine with the project's containers, removed on drop.
 #[derive(Debug)]
@@ -22,32 +22,38 @@ fn docker_script(arguments: &[&str]) -> Command {
 }
 
 impl DockerRunner {
-    /// Starts an engine and builds the images.
-    ///
-    /// # Errors
-    /// When this machine cannot run an engine.
-    ///
-    /// # Panics
-    /// When an image cannot be built.
-    pub fn new() -> Result<Self, String> {
-        if !tools::is_root() {
-            return Err("starting a private Docker engine needs root".to_string());
-        }
-        tools::find_program("dockerd", "docker.io")?;
-        tools::find_program("docker-compose", "docker-compose")?;
-        tools::find_program("debootstrap", "debootstrap")?;
+    /// Starts an engine without images.
+    fn start_engine() -> Self {
+        privileges::require_root();
         let runner = Self {
-            directory: tempfile::tempdir().map_err(|error| error.to_string())?,
+            directory: tempfile::tempdir().expect("a directory"),
             profile_args: Vec::new(),
         };
-        let output = docker_script(&["start", runner.engine_dir()]).output();
-        let output = output.map_err(|error| error.to_string())?;
-        if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+        tools::run(&mut docker_script(&["start", runner.engine_dir()]));
+        runner
+    }
+
+    /// Starts an engine with images of the programs under test.
+    #[must_use]
+    pub fn with_images() -> Self {
+        let runner = Self::start_engine();
+        let checkout = Checkout::with_dist().and_s3_server();
+        tools::run(
+            checkout
+                .script("docker")
+                .args(["images", runner.engine_dir()]),
+        );
+        runner
+    }
+
+    /// Starts an engine that can build the images from the sources: it has their bases, and can download packages.
+    #[must_use]
+    pub fn for_compiling() -> Self {
+        let runner = Self::start_engine();
+        for step in ["online", "bases"] {
+            tools::run(&mut docker_script(&[step, runner.engine_dir()]));
         }
-        dist::add_s3(&dist::build());
-        tools::run(&mut docker_script(&["images", runner.engine_dir()]));
-        Ok(runner)
+        runner
     }
 
     fn engine_dir(&self) -> &str {
@@ -65,7 +71,9 @@ impl DockerRunner {
         let file = compose_file();
         let file = file.to_str().expect("a path in UTF-8");
         let profile: Vec<&str> = self.profile_args.iter().map(String::as_str).collect();
-        let prefix = ["docker-compose", "-p", "hb", "-f", file];
+        let script = compose_script();
+        let script = script.to_str().expect("a path in UTF-8");
+        let prefix = [script, "-p", "hb", "-f", file];
         self.run(&[&prefix[..], &profile, arguments].concat())
     }
 
@@ -96,10 +104,12 @@ impl DockerRunner {
         size.expect("a number") / 1_000_000
     }
 
-    /// Runs shell commands with access to this engine.
+    /// Runs shell commands with access to this engine. `docker-compose` stands for this machine's version of Compose.
     #[must_use]
     pub fn shell(&self, commands: &str) -> String {
-        self.run(&["bash", "-euc", commands])
+        let script = compose_script();
+        let function = format!("docker-compose() {{ '{}' \"$@\"; }}", script.display());
+        self.run(&["bash", "-euc", &format!("{function}\n{commands}")])
     }
 
     /// The memory usage of the containers, as Docker shows it.

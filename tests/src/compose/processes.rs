@@ -10,10 +10,10 @@ use std::process::{Child, Command, Stdio};
 use serde_json::Value;
 
 use super::image::{self, ImageConfig};
-use super::{SECRET, ServiceRunner, compose_file, profile_flags};
+use super::{ServiceRunner, resolve_services};
 use crate::network::Network;
 use crate::node::kill_and_reap;
-use crate::{dist, tools};
+use crate::{Checkout, tools};
 
 /// The user id of the processes, the same as in our images.
 const USER_ID: u32 = 1500;
@@ -54,21 +54,8 @@ pub struct ProcessRunner {
     /// The services in docker-compose.yml, with all variables substituted.
     services: Value,
     directory: tempfile::TempDir,
-}
-
-/// Parses docker-compose.yml as `docker-compose` does.
-fn resolve_services(profile: &str) -> Value {
-    let mut compose = Command::new("docker-compose");
-    let compose = compose
-        .arg("-f")
-        .arg(compose_file())
-        .args(profile_flags(profile));
-    let yaml = tools::run(compose.arg("config").envs([SECRET]));
-    // Uses the same YAML parser as `docker-compose`.
-    let to_json = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
-    let json = tools::run(Command::new("/usr/bin/python3").args(["-c", to_json, &yaml]));
-    let mut document: Value = serde_json::from_str(&json).expect("JSON");
-    document["services"].take()
+    /// Holds the programs.
+    checkout: Checkout,
 }
 
 fn string_list(value: &Value) -> Vec<String> {
@@ -79,29 +66,20 @@ fn string_list(value: &Value) -> Vec<String> {
 }
 
 impl ProcessRunner {
-    /// Creates a host for each service. If this machine does not support that, reports that `test` is skipped and
-    /// returns `None`.
-    ///
-    /// # Panics
-    /// When the services' prerequisites cannot be created.
+    /// Creates a host for each service.
     #[must_use]
-    pub fn new(test: &str) -> Option<Self> {
-        if let Err(reason) = tools::find_program("docker-compose", "docker-compose") {
-            tools::cannot_run(test, &reason);
-            return None;
-        }
+    pub fn create() -> Self {
         let services = resolve_services("");
         let names = services.as_object().expect("services").keys().cloned();
         let names: Vec<String> = names.collect();
-        let network = Network::new(test, names.len())?;
-        dist::add_s3(&dist::build());
-        Some(Self {
+        Self {
             running: BTreeMap::new(),
-            network,
+            network: Network::new(names.len()),
             names,
             services,
             directory: tempfile::tempdir().expect("a directory"),
-        })
+            checkout: Checkout::with_dist().and_s3_server(),
+        }
     }
 
     fn host(&self, service: &str) -> usize {
@@ -120,7 +98,10 @@ impl ProcessRunner {
     }
 
     fn image(&self, service: &str) -> ImageConfig {
-        let target = self.services[service]["build"]["target"].as_str();
+        let definitions = self.names.iter().map(|name| &self.services[name]);
+        let target = definitions
+            .filter(|other| other["image"] == self.services[service]["image"])
+            .find_map(|other| other["build"]["target"].as_str());
         target.map(image::read).unwrap_or_default()
     }
 
@@ -157,7 +138,7 @@ impl ProcessRunner {
         let mount =
             |source: PathBuf, target: &str| [source.display().to_string(), target.to_string()];
         let hosts = self.directory.path().join("hosts");
-        let programs = crate::tests_path("../dist").canonicalize().expect("dist/");
+        let programs = self.checkout.dist();
         let entrypoint = crate::tests_path("../scripts/docker-entrypoint");
         let mut mounts = [
             mount(hosts, "/etc/hosts"),

@@ -8,7 +8,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use process_tests::{Sandbox, node, tools};
+use process_tests::{Sandbox, node, privileges};
 use serde_json::json;
 
 /// The ids of `nobody` and `nogroup`.
@@ -35,13 +35,8 @@ fn can_ping(socket: &Path, group_id: u32) -> bool {
 }
 
 #[test]
-fn mode_and_group_decide_which_other_users_can_connect() {
-    if !tools::is_root() {
-        return tools::skip(
-            "the unix socket's permissions",
-            "only root can change its user",
-        );
-    }
+fn mode_and_group_decide_which_other_users_can_connect_as_root() {
+    privileges::require_root();
     for (mode, group, admitted) in [
         (None, "", [false, false]),
         (Some(0o777), "", [true, true]),

@@ -5,6 +5,7 @@
 mod chronograf;
 mod collectd;
 mod curl;
+mod fuzzers;
 mod grafana;
 mod heapster;
 mod home_assistant;

@@ -178,10 +178,8 @@ fn change_schema(urls: &[String], seed: u64, stopping: &AtomicBool) -> [BTreeSet
 }
 
 #[test]
-fn no_write_or_delete_is_lost_under_random_faults() {
-    let Some(network) = Network::new("faults", NODES) else {
-        return;
-    };
+fn no_write_or_delete_is_lost_under_random_faults_as_root() {
+    let network = Network::new(NODES);
     let seed = seed();
     let mut rng = SeededRng::new(seed);
     let mut cluster = Cluster::on_hosts(&network);

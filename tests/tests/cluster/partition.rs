@@ -14,10 +14,8 @@ fn fault_duration() -> Duration {
 }
 
 #[test]
-fn partitioned_or_paused_nodes_converge() {
-    let Some(network) = Network::new("partition", 3) else {
-        return;
-    };
+fn partitioned_or_paused_nodes_converge_as_root() {
+    let network = Network::new(3);
     let cluster = Cluster::on_hosts(&network).start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "old,h=a v=1 1\nold,h=b v=2 2");
@@ -78,10 +76,8 @@ fn partitioned_or_paused_nodes_converge() {
 
 /// All nodes change the schema at once, while connections between hosts fail repeatedly.
 #[test]
-fn schema_changes_have_one_order_under_partitions() {
-    let Some(network) = Network::new("order", 3) else {
-        return;
-    };
+fn schema_changes_have_one_order_under_partitions_as_root() {
+    let network = Network::new(3);
     let cluster = Cluster::on_hosts(&network).start_all();
     cluster.create_database("d");
     let mut rng = SeededRng::new(seed());
@@ -143,10 +139,8 @@ fn schema_changes_have_one_order_under_partitions() {
 
 /// Replication to the second node is not slowed down by problems with the third.
 #[test]
-fn down_or_slow_peer_does_not_delay_others() {
-    let Some(network) = Network::new("slow peer", 3) else {
-        return;
-    };
+fn down_or_slow_peer_does_not_delay_others_as_root() {
+    let network = Network::new(3);
     let mut cluster = Cluster::on_hosts(&network);
     let proxy = FaultProxy::start(&network.gateway_address(), &cluster.nodes[2].address);
     network.redirect(0, &cluster.nodes[2].address, proxy.address());

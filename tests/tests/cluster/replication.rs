@@ -11,7 +11,7 @@ use process_tests::cluster::{Cluster, RECOVERY_TIMEOUT};
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{WriterPool, setting, tools, wait};
+use process_tests::{WriterPool, setting, wait};
 use serde_json::json;
 
 fn has_count(count: u64) -> impl Fn(&serde_json::Value) -> bool {
@@ -253,13 +253,10 @@ fn peer_lag_survives_replicator_restart() {
 
 /// Entries that cannot be stored in a peer's hint log stay in the database's WAL.
 #[test]
-fn no_write_is_lost_when_the_disk_for_hints_is_full() {
+fn no_write_is_lost_when_the_disk_for_hints_is_full_as_root() {
     let mut cluster = Cluster::new(2);
     let mount_point = cluster.nodes[0].sandbox.path().join("small");
-    let disk = match SmallDisk::mount(&mount_point, 64) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a full disk below the hints", &reason),
-    };
+    let disk = SmallDisk::mount(&mount_point, 64);
     let hints = quote_path(&mount_point.join("hints"));
     cluster.nodes[0]
         .sandbox

@@ -2,7 +2,6 @@
 //! them all. The S3 and HTTPS profiles are covered too. The services run once as containers and once as plain
 //! processes, for machines without a Docker engine.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use process_tests::compose::ServiceRunner;
@@ -23,9 +22,6 @@ const MAX_REPLICATOR_IMAGE_MB: u64 = 120;
 /// The size that the manual promises for the image without SQL, in MB. The published image takes the same few files
 /// from its base as the one here, so only the compiler's settings for the node differ.
 const MAX_SLIM_IMAGE_MB: u64 = 150;
-
-/// Small machines cannot run two clusters at once.
-static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 /// The database and replicator services. Grafana is left out, because its image is only available from a registry.
 const NODE_SERVICES: [&str; 6] = [
@@ -207,7 +203,7 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
 
 /// Starts a single node from `image` as the manual does, runs `check`, and removes the node.
 fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(sql::Shell)) {
-    let blocks = page_blocks("docs/install.md");
+    let blocks = page_blocks("docs/containers.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh docker"));
     let (run, rest) = block.unwrap().text.split_once('\n').unwrap();
     let run = run.strip_suffix(" hyperbytedb").unwrap();
@@ -260,12 +256,8 @@ fn check_slim_node(shell: sql::Shell) {
 }
 
 #[test]
-fn services_running_as_containers_survive_restarts() {
-    let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
-    let containers = match DockerRunner::new() {
-        Ok(containers) => containers,
-        Err(reason) => return tools::skip("containers", &reason),
-    };
+fn services_running_as_containers_survive_restarts_as_root() {
+    let containers = DockerRunner::with_images();
     let replicator_mb = containers.image_size("hyperbytedb-replicator");
     let database_mb = containers.image_size("hyperbytedb");
     eprintln!("images: {database_mb} and {replicator_mb} MB");
@@ -298,9 +290,6 @@ fn services_running_as_containers_survive_restarts() {
 }
 
 #[test]
-fn services_running_as_processes_survive_restarts() {
-    let _guard = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(processes) = ProcessRunner::new("processes of docker-compose.yml") {
-        run_all(processes, |_| {});
-    }
+fn services_running_as_processes_survive_restarts_as_root() {
+    run_all(ProcessRunner::create(), |_| {});
 }

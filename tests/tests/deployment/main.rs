@@ -1,10 +1,14 @@
-//! The packages and container images, as users install them. These tests need root.
+//! The packages and container images, as users install them.
 
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
 mod compose;
 mod drop_in;
+mod fresh_clone;
 mod helm;
+#[cfg(target_arch = "x86_64")]
+mod old_processors;
 mod packaging;
+mod setup;
 mod sql;

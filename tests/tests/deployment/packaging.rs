@@ -3,26 +3,15 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use process_tests::machines::debian_root;
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
-use process_tests::{MachineGroup, dist, tools};
+use process_tests::{Checkout, MachineGroup, privileges, tools};
 
 use crate::sql;
 
-fn script(name: &str) -> Command {
-    Command::new(process_tests::tests_path(&format!("../scripts/{name}")))
-}
-
-/// Builds `dist/` and returns its path. No other test changes it while the guard is held.
-fn build_dist() -> (PathBuf, MutexGuard<'static, ()>) {
-    static DIST: Mutex<()> = Mutex::new(());
-    let guard = DIST.lock().unwrap_or_else(PoisonError::into_inner);
-    (dist::build(), guard)
-}
-
 /// The packages in a directory.
-fn find_packages(dist_dir: &Path) -> Vec<PathBuf> {
+pub fn find_packages(dist_dir: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(dist_dir).unwrap();
     let files = entries.map(|entry| entry.unwrap().path());
     files
@@ -31,11 +20,12 @@ fn find_packages(dist_dir: &Path) -> Vec<PathBuf> {
 }
 
 #[test]
-fn tarball_is_reproducible_and_relocatable() {
-    let (dist_dir, _guard) = build_dist();
+fn tarball_is_reproducible_and_relocatable_in_namespace() {
+    let checkout = Checkout::with_dist();
+    let dist_dir = checkout.dist();
     let pack = || {
-        let output = tools::run(script("tarball").env("LEVEL", "1"));
-        let file = dist_dir.parent().unwrap().join(output.trim());
+        let output = tools::run(checkout.script("tarball").env("LEVEL", "1"));
+        let file = checkout.path().join(output.trim());
         let checksum = tools::run(Command::new("sha256sum").arg(&file));
         (file, checksum)
     };
@@ -58,9 +48,7 @@ fn tarball_is_reproducible_and_relocatable() {
     );
 
     // Follows the manual on an otherwise empty system.
-    let Some(shell) = IsolatedShell::new("the tarball") else {
-        return;
-    };
+    let shell = IsolatedShell::create();
     std::fs::copy(&file, shell.path().join(file.file_name().unwrap())).unwrap();
     let blocks = page_blocks("docs/install.md");
     let block = blocks
@@ -87,7 +75,7 @@ fn run_in_chroot(root: &Path, command: &str) -> String {
 }
 
 /// Creates a signed repository with the packages.
-fn publish_repository() {
+fn publish_repository(checkout: &Checkout) {
     let keys = tempfile::tempdir().unwrap();
     let generate = ["--batch", "--passphrase", "", "--quick-generate-key"];
     let mut gpg = Command::new("gpg");
@@ -95,19 +83,20 @@ fn publish_repository() {
     tools::run(gpg.args(["packages@localhost", "ed25519", "sign", "never"]));
     let signing_env = [("REPOSITORY_KEY", "packages@localhost")];
     tools::run(
-        script("repository")
+        checkout
+            .script("repository")
             .envs(signing_env)
             .env("GNUPGHOME", keys.path()),
     );
 }
 
 /// `docs/install.md`: installs the packages from a web server.
-fn install_from_repository(dist_dir: &Path, root: &Path) {
-    publish_repository();
+fn install_from_repository(checkout: &Checkout, root: &Path) {
+    publish_repository(checkout);
     let machine = MachineGroup::boot(root, 1);
     let serve = format!(
         "cd {}; python3 -m http.server 80 >/dev/null 2>&1 &",
-        dist_dir.join("repository").display()
+        checkout.dist().join("repository").display()
     );
     let _serving = machine.run_on_host(&serve);
     let _output = machine.run(
@@ -123,18 +112,6 @@ fn install_from_repository(dist_dir: &Path, root: &Path) {
         1,
         "hyperbytedb version; cd /usr/lib/hyperbytedb; ls hyperbytedb-engine libchdb.so",
     );
-}
-
-/// Creates a small Debian installation with a non-interactive apt.
-fn bootstrap_debian(root: &Path) {
-    tools::run(script("docker").arg("root").arg(root));
-    std::fs::remove_file(root.join("etc/apt/sources.list")).unwrap();
-    std::fs::write(
-        root.join("etc/apt/apt.conf.d/test"),
-        "APT::Get::Assume-Yes \"true\";\n",
-    )
-    .unwrap();
-    std::fs::create_dir_all(root.join("var/cache/apt/archives/partial")).unwrap();
 }
 
 /// Copies the packages to root's home directory. The real packages of the database and the engine go into `new/`.
@@ -158,14 +135,15 @@ fn copy_packages(package_files: &[PathBuf], root: &Path) {
     run_in_chroot(root, repack_script);
 }
 
-/// `docs/install.md`: installs, upgrades, downgrades and removes the packages.
+/// `docs/install.md` and `docs/upgrade.md`: installs, upgrades, downgrades and removes the packages.
 fn check_package_lifecycle(root: &Path) {
-    let blocks = page_blocks("docs/install.md");
-    let blocks: Vec<&CodeBlock> = blocks
+    let pages = ["docs/install.md", "docs/upgrade.md"].map(page_blocks);
+    let blocks: Vec<&CodeBlock> = pages
         .iter()
+        .flatten()
         .filter(|block| block.is_tagged("sh on") || block.is_tagged("text output"))
         .collect();
-    let [install_block, expected_output, upgrade, downgrade, remove] = blocks[..] else {
+    let [install_block, expected_output, remove, upgrade, downgrade] = blocks[..] else {
         panic!("{blocks:#?}");
     };
     let machine = MachineGroup::boot(root, 1);
@@ -260,35 +238,19 @@ fn check_cluster_setup(root: &Path) {
 
 /// Follows the manual's pages about services on machines booted by systemd.
 #[test]
-fn packages_and_services_match_manual() {
-    if !tools::is_root() {
-        return tools::skip("the packages", "only root installs them");
-    }
-    for (program, package) in [
-        ("debootstrap", "debootstrap"),
-        ("systemd-nspawn", "systemd-container"),
-        ("haproxy", "haproxy"),
-    ] {
-        if let Err(reason) = tools::find_program(program, package) {
-            return tools::cannot_run("the packages", &reason);
-        }
-    }
-    let (dist_dir, _guard) = build_dist();
-    // Remove packages left over from an earlier version.
-    for old in find_packages(&dist_dir) {
-        std::fs::remove_file(old).unwrap();
-    }
-    tools::run(&mut script("package"));
+fn packages_and_services_match_manual_as_root() {
+    let root = debian_root();
+    let root = root.path();
+    let checkout = Checkout::with_dist();
+    let dist_dir = checkout.dist();
+    tools::run(&mut checkout.script("package"));
     let package_files = find_packages(&dist_dir);
     assert_eq!(package_files.len(), 4, "{package_files:?}");
-    let temp_dir = tempfile::tempdir().unwrap();
-    let root = temp_dir.path();
-    bootstrap_debian(root);
     install_from_tarball(&dist_dir, root);
     copy_packages(&package_files, root);
     check_package_lifecycle(root);
 
-    install_from_repository(&dist_dir, root);
+    install_from_repository(&checkout, root);
     let install_all = "cd root; rm *_0.0.1.deb; mv new/* .; \
                apt-get install --no-install-recommends ./hyperbytedb_*.deb ./hyperbytedb-replicator_*.deb";
     run_in_chroot(root, install_all);
@@ -328,11 +290,10 @@ fn systemd_units_are_valid() {
 }
 
 #[test]
-fn docker_context_has_sources_and_no_local_files() {
-    if !tools::is_root() {
-        return tools::skip("the build context", "only root starts a Docker engine");
-    }
-    tools::run(&mut script("check-docker-context"));
+fn docker_context_has_sources_and_no_local_files_as_root() {
+    privileges::require_root();
+    let script = process_tests::tests_path("../scripts/check-docker-context");
+    tools::run(&mut Command::new(script));
 }
 
 /// CI workflows cannot run here, but the targets that they call must exist.

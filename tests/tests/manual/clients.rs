@@ -39,10 +39,8 @@ fn example_command(
 }
 
 #[test]
-fn library_examples_work() {
-    let Some(shell) = IsolatedShell::new("examples for libraries") else {
-        return;
-    };
+fn library_examples_work_in_namespace() {
+    let shell = IsolatedShell::create();
     let blocks = page_blocks("docs/clients.md");
     let programs = blocks.iter().enumerate();
     let programs =

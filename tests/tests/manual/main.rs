@@ -26,7 +26,7 @@ fn pages() -> Vec<String> {
 
 /// Runs the blocks marked `sh run` in order, with a new node for each page.
 #[test]
-fn runnable_blocks_of_all_pages_work() {
+fn runnable_blocks_of_all_pages_work_in_namespace() {
     let tool_dir = tempfile::tempdir().unwrap();
     let duckdb = match duckdb(tool_dir.path()) {
         Ok(duckdb) => duckdb,
@@ -38,9 +38,7 @@ fn runnable_blocks_of_all_pages_work() {
         if !blocks.iter().any(|block| block.is_tagged("sh run")) {
             continue;
         }
-        let Some(shell) = IsolatedShell::new("marked commands") else {
-            return;
-        };
+        let shell = IsolatedShell::create();
         eprintln!("{name}");
         shell.add_program("duckdb", &duckdb);
         shell.run_blocks(&blocks, IsolatedShell::run_with_node);

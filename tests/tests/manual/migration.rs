@@ -33,13 +33,11 @@ const CHECK_SCRIPT: &str = "
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
 #[test]
-fn migration_guide_works() {
+fn migration_guide_works_in_namespace() {
     if let Err(reason) = tools::find_program("influxd", "influxdb") {
         return tools::cannot_run("the migration guide", &reason);
     }
-    let Some(shell) = IsolatedShell::new("the migration guide") else {
-        return;
-    };
+    let shell = IsolatedShell::create();
     let blocks = page_blocks("docs/from-influxdb.md");
     let steps = blocks
         .iter()

@@ -23,9 +23,7 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command:
     if let Err(reason) = tools::find_program(name, name) {
         return tools::cannot_run(name, &reason);
     }
-    let Some(shell) = IsolatedShell::new(name) else {
-        return;
-    };
+    let shell = IsolatedShell::create();
     let blocks = page_blocks("docs/security.md");
     let block = blocks.iter().find(|block| block.is_tagged(name)).unwrap();
     fs::write(shell.path().join("proxy.conf"), adapt_config(&block.text)).unwrap();
@@ -34,7 +32,7 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command:
 }
 
 #[test]
-fn nginx_config_allows_large_writes() {
+fn nginx_config_allows_large_writes_in_namespace() {
     let adapt_config = |server: &str| {
         let server = server.replace("/etc/nginx/", "");
         format!("events {{}}\npid nginx.pid;\nhttp {{\naccess_log off;\n{server}}}\n")
@@ -45,7 +43,7 @@ fn nginx_config_allows_large_writes() {
 }
 
 #[test]
-fn caddy_config_allows_large_writes() {
+fn caddy_config_allows_large_writes_in_namespace() {
     // Otherwise, Caddy would ask a CA for a certificate, which needs a public name.
     let adapt_config = |site: &str| {
         site.replace(

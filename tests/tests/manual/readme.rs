@@ -6,15 +6,13 @@ use process_tests::manual::{IsolatedShell, WAIT_UNTIL_READY, duckdb, page_blocks
 use process_tests::{binary, tools};
 
 #[test]
-fn quick_start_works_in_fresh_clone() {
+fn quick_start_works_in_fresh_clone_in_namespace() {
     let directory = tempfile::tempdir().unwrap();
     let duckdb = match duckdb(directory.path()) {
         Ok(duckdb) => duckdb,
         Err(reason) => return tools::cannot_run("the README", &reason),
     };
-    let Some(shell) = IsolatedShell::new("the README") else {
-        return;
-    };
+    let shell = IsolatedShell::create();
     shell.add_program("duckdb", &duckdb);
     let tree = shell.path().join("hyperbytedb");
     let repository = process_tests::tests_path("..");

@@ -276,14 +276,11 @@ fn stalled_cluster_slows_tcp_down_counts_dropped_datagrams_and_catches_up() {
 }
 
 #[test]
-fn points_wait_while_the_disk_is_full_and_are_logged_if_a_shutdown_loses_them() {
+fn points_wait_while_the_disk_is_full_and_are_logged_if_a_shutdown_loses_them_as_root() {
     let sandbox = graphite_sandbox()
         .with("storage", "disk_min_free_mb", "8")
         .with("server", "shutdown_grace_secs", "1");
-    let disk = match SmallDisk::mount(&sandbox.data_dir(), 32) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a listener with a full disk", &reason),
-    };
+    let disk = SmallDisk::mount(&sandbox.data_dir(), 32);
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE graphite");

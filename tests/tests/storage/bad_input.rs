@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
-use process_tests::{Client, Node, Sandbox, tools, wait};
+use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::json;
 
 fn last_file(sandbox: &Sandbox, measurement: &str) -> Option<PathBuf> {
@@ -167,12 +167,9 @@ fn write_until_rejected(client: &Client, from: u32) -> (u32, u16, String) {
 }
 
 #[test]
-fn writes_are_rejected_when_wal_disk_is_full_and_earlier_ones_are_kept() {
+fn writes_are_rejected_when_wal_disk_is_full_and_earlier_ones_are_kept_as_root() {
     let mut sandbox = Sandbox::new();
-    let disk = match SmallDisk::mount(&sandbox.path().join("small"), 100) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a full disk for the WAL", &reason),
-    };
+    let disk = SmallDisk::mount(&sandbox.path().join("small"), 100);
     let wal = sandbox.path().join("small/wal");
     sandbox.set("storage", "wal_dir", &quote_path(&wal));
     sandbox.set("storage", "disk_min_free_mb", "0");
@@ -204,16 +201,13 @@ fn writes_are_rejected_when_wal_disk_is_full_and_earlier_ones_are_kept() {
 }
 
 #[test]
-fn no_accepted_write_is_lost_when_the_data_disk_is_full() {
+fn no_accepted_write_is_lost_when_the_data_disk_is_full_as_root() {
     let mut sandbox = Sandbox::new()
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("flush", "wal_enqueue_timeout_ms", "50")
         .with("storage", "cache_max_memory_mb", "4");
-    let disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a full disk for the data files", &reason),
-    };
+    let disk = SmallDisk::mount(&sandbox.path().join("small"), 64);
     let data = sandbox.path().join("small/data");
     sandbox.set("storage", "data_dir", &quote_path(&data));
     sandbox.set("storage", "disk_min_free_mb", "0");

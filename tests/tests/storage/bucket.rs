@@ -323,7 +323,7 @@ fn startup_does_not_wait_for_bucket_listing() {
 
 /// Once the files that filled the disk have been uploaded, the node must accept writes again.
 #[test]
-fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk() {
+fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk_as_root() {
     let Some(service) = S3Service::s3s() else {
         return;
     };
@@ -335,10 +335,7 @@ fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk() {
         // The disk must have space to flush the memtables for as long as writes are accepted.
         .with("storage", "cache_max_memory_mb", "16")
         .with("flush", "wal_size_threshold_mb", "8");
-    let _disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a disk that fills up", &reason),
-    };
+    let _disk = SmallDisk::mount(&sandbox.path().join("small"), 64);
     let data = sandbox.path().join("small/data");
     sandbox.set("storage", "data_dir", &format!("{data:?}"));
     let node = sandbox.start();

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use process_tests::random::{self, SeededRng};
-use process_tests::{Sandbox, setting, tools};
+use process_tests::{Sandbox, setting};
 
 use self::cgroup::MemoryCgroup;
 use self::load::{DATABASE, FIELDS, HISTORY_ROUNDS, HOSTS, Load, gzip, repeat};
@@ -39,11 +39,8 @@ fn run_clients(load: &Load, cgroup: &MemoryCgroup, seed: u64, duration: Duration
 }
 
 #[test]
-fn node_survives_writes_and_dashboards_in_256_mib() {
-    let cgroup = match MemoryCgroup::create("load", LIMIT_MIB << 20) {
-        Ok(cgroup) => cgroup,
-        Err(reason) => return tools::skip("memory_limit", &reason),
-    };
+fn node_survives_writes_and_dashboards_in_256_mib_as_root() {
+    let cgroup = MemoryCgroup::create("load", LIMIT_MIB << 20);
     let seconds = setting::env_number("MEMORY_SECONDS", 12);
     let seed = random::seed();
     let mut sandbox = Sandbox::new();

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
 use process_tests::raw::{RawConnection, RawReply};
-use process_tests::{Client, Node, Sandbox, setting, tools, wait};
+use process_tests::{Client, Node, Sandbox, setting, wait};
 use serde_json::{Value, json};
 
 /// The number of points in a write.
@@ -288,7 +288,7 @@ fn rate_limiter_returns_json_errors_and_exempts_health_checks() {
 }
 
 #[test]
-fn timed_out_write_returns_503_and_is_still_stored() {
+fn timed_out_write_returns_503_and_is_still_stored_as_root() {
     let mut sandbox = Sandbox::new()
         .with("server", "request_timeout_secs", "1")
         .with("flush", "interval_secs", "1")
@@ -296,10 +296,7 @@ fn timed_out_write_returns_503_and_is_still_stored() {
         .with("flush", "wal_enqueue_timeout_ms", "60000")
         .with("storage", "cache_max_memory_mb", "1")
         .with("storage", "disk_min_free_mb", "0");
-    let disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a write that takes too long", &reason),
-    };
+    let disk = SmallDisk::mount(&sandbox.path().join("small"), 64);
     let data = sandbox.path().join("small/data");
     sandbox.set("storage", "data_dir", &quote_path(&data));
     let node = sandbox.start();
@@ -331,12 +328,9 @@ fn timed_out_write_returns_503_and_is_still_stored() {
 }
 
 #[test]
-fn nearly_full_disk_rejects_writes_until_space_is_freed() {
+fn nearly_full_disk_rejects_writes_until_space_is_freed_as_root() {
     let mut sandbox = Sandbox::new().with("storage", "disk_min_free_mb", "16");
-    let disk = match SmallDisk::mount(&sandbox.path().join("small"), 64) {
-        Ok(disk) => disk,
-        Err(reason) => return tools::skip("a disk that is nearly full", &reason),
-    };
+    let disk = SmallDisk::mount(&sandbox.path().join("small"), 64);
     let data = sandbox.path().join("small/data");
     sandbox.set("storage", "data_dir", &quote_path(&data));
     let node = sandbox.start();

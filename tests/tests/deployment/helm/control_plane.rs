@@ -27,7 +27,7 @@ pub fn chart() -> PathBuf {
 
 pub fn program(name: &str) -> PathBuf {
     tools::find_program(name, name).unwrap_or_else(|_| {
-        panic!("{name} is not on the PATH: see \"What is tested\" in docs/kubernetes.md")
+        panic!("{name} is not on the PATH: see \"The Helm chart\" in docs/testing.md")
     })
 }
 

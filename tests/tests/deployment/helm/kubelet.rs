@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use process_tests::network::Network;
 use process_tests::node::{kill_and_reap, signal};
@@ -57,10 +57,8 @@ impl Drop for RunningContainer<'_> {
 }
 
 /// Runs `test` while the pods of a new control plane are running.
-pub fn with_kubelet(name: &str, test: impl FnOnce(&Kubelet)) {
-    let Some(network) = Network::new(name, HOST_COUNT) else {
-        return;
-    };
+pub fn with_kubelet(test: impl FnOnce(&Kubelet)) {
+    let network = Network::new(HOST_COUNT);
     let plane = ControlPlane::start();
     fs::write(plane.path().join("nsswitch.conf"), "hosts: files\n").unwrap();
     fs::write(plane.path().join("hosts"), "").unwrap();
@@ -105,6 +103,12 @@ fn probe_succeeds(probe: &Value, address: &str) -> bool {
         .args(["--max-time", &probe["timeoutSeconds"].to_string()])
         .arg(format!("{scheme}://{address}:{}{path}", request["port"]));
     curl.output().unwrap().status.success()
+}
+
+/// How long a readiness probe must succeed before its pod is ready.
+pub fn time_to_become_ready(probe: &Value) -> Duration {
+    let repetitions = probe["successThreshold"].as_u64().unwrap_or(1) - 1;
+    Duration::from_secs(repetitions * probe["periodSeconds"].as_u64().unwrap_or(10))
 }
 
 impl Kubelet<'_> {
@@ -234,7 +238,11 @@ impl Kubelet<'_> {
         address: &str,
         containers: &mut [RunningContainer],
     ) -> bool {
-        let mut reported = None;
+        let (mut reported, mut succeeding_since) = (None, None);
+        let probes = containers
+            .iter()
+            .map(|container| &container.spec["readinessProbe"]);
+        let delay = probes.map(time_to_become_ready).max().unwrap();
         while self.tick() {
             let uid = text(&pod["metadata"]["uid"]);
             if self.terminating.lock().unwrap().contains(uid) {
@@ -245,6 +253,8 @@ impl Kubelet<'_> {
                 container.check_liveness(address);
                 is_ready &= probe_succeeds(&container.spec["readinessProbe"], address);
             }
+            succeeding_since = is_ready.then(|| succeeding_since.unwrap_or_else(Instant::now));
+            let is_ready = succeeding_since.is_some_and(|since: Instant| since.elapsed() >= delay);
             if reported.replace(is_ready) != Some(is_ready) {
                 self.report(path, address, "Running", is_ready);
             }

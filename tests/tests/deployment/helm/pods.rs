@@ -31,8 +31,8 @@ const POD_DOMAIN: &str = "db-hyperbytedb-headless.default.svc.cluster.local";
 
 #[test]
 #[ignore = "needs Helm and Kubernetes: make helm"]
-fn manual_installs_backs_up_scales_and_restores() {
-    with_kubelet("the Kubernetes manual", |kubelet| {
+fn manual_installs_backs_up_scales_and_restores_as_root() {
+    with_kubelet(|kubelet| {
         let (mut script, mut expected) = (KUBECTL_FUNCTION.to_string(), String::new());
         for block in page_blocks("docs/kubernetes.md") {
             if block.is_tagged("sh kubernetes") {
@@ -217,8 +217,8 @@ fn secured_cluster(kubelet: &Kubelet) -> Value {
 
 #[test]
 #[ignore = "needs Helm and Kubernetes: make helm"]
-fn cluster_with_tls_and_s3_replicates_through_update_eviction_and_restore() {
-    with_kubelet("a cluster from the chart", |kubelet| {
+fn cluster_with_tls_and_s3_replicates_through_update_eviction_and_restore_as_root() {
+    with_kubelet(|kubelet| {
         let plane = kubelet.plane;
         let _s3 = start_s3(kubelet);
         create_certificate(kubelet);

@@ -3,12 +3,14 @@
 use std::fs;
 use std::process::Command;
 
+use process_tests::compose::yaml_to_json;
 use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
 use super::control_plane::{
     ControlPlane, NAME, NAMESPACE, TIMEOUT, chart, isolate, items, program, text,
 };
+use super::kubelet::time_to_become_ready;
 
 /// Values for `helm --set`, and a part of the error that they must cause.
 const INVALID_VALUES: [(&str, &str); 32] = [
@@ -96,6 +98,28 @@ fn unknown_and_contradictory_values_are_refused() {
         let error = String::from_utf8_lossy(&output.stderr);
         assert!(!output.status.success(), "{values} is accepted");
         assert!(error.contains(expected), "{values}: {error}");
+    }
+}
+
+/// Kubernetes 1.30 to 1.33 ignore the `minReadySeconds` of a parallel StatefulSet, but all versions wait for readiness.
+#[test]
+#[ignore = "needs Helm: make helm"]
+fn restarted_member_is_ready_only_after_min_ready_seconds() {
+    let home = tempfile::tempdir().unwrap();
+    for (replicas, seconds, expected) in [(3, 15, 15), (3, 16, 20), (3, 0, 0), (1, 15, 0)] {
+        let values =
+            format!("replicas={replicas},cluster.enabled=true,cluster.minReadySeconds={seconds}");
+        let mut helm = Command::new(program("helm"));
+        isolate(&mut helm, home.path());
+        helm.args([
+            "template",
+            "db",
+            "--show-only",
+            "templates/statefulset.yaml",
+        ]);
+        let set = yaml_to_json(&tools::run(helm.args(["--set", &values]).arg(chart())));
+        let probe = &set["spec"]["template"]["spec"]["containers"][0]["readinessProbe"];
+        assert_eq!(time_to_become_ready(probe).as_secs(), expected, "{values}");
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use process_tests::{S3Service, tools};
+use process_tests::{S3Service, compose, tools};
 use serde_json::{Value, json};
 
 use super::trino_cluster::{TrinoCluster, WORKERS};
@@ -204,13 +204,10 @@ fn trino_cluster_returns_the_results_of_the_node() {
 
 /// Trino does not start if its catalog file names a variable that is not set.
 #[test]
-fn manual_and_compose_profile_set_every_variable_of_the_catalog_file() {
-    let mut compose = Command::new("docker-compose");
-    compose.current_dir(process_tests::tests_path(".."));
-    compose.args(["--env-file", "deploy/trino.env", "--profile", "trino"]);
-    let config = tools::run(compose.arg("config"));
-    let (_, service) = config.split_once("\n  trino:\n").expect("the service");
-    assert!(service.contains("/deploy/trino:/etc/trino/catalog:ro"));
+fn manual_and_compose_profile_set_every_variable_of_the_catalog_file_as_root() {
+    let service = &compose::resolve_services("trino")["trino"];
+    let volume = service["volumes"][0].as_str().unwrap();
+    assert!(volume.ends_with("/deploy/trino:/etc/trino/catalog:ro"));
     let manual = blocks("sh trino").concat();
     let references = CATALOG_FILE.split("${ENV:").skip(1);
     let names = references.filter_map(|rest| Some(rest.split_once('}')?.0));
@@ -218,8 +215,7 @@ fn manual_and_compose_profile_set_every_variable_of_the_catalog_file() {
     let documented = manual.lines().filter_map(|line| line.split('=').next());
     assert_eq!(documented.collect::<BTreeSet<_>>(), names);
     for name in names {
-        let prefix = format!("      {name}: ");
-        let value = service.lines().find_map(|line| line.strip_prefix(&prefix));
-        assert!(value.is_some_and(|value| value != "''"), "{name}");
+        let value = service["environment"][name].as_str();
+        assert!(value.is_some_and(|value| !value.is_empty()), "{name}");
     }
 }

@@ -35,11 +35,12 @@ pub struct MemoryCgroup {
 }
 
 impl MemoryCgroup {
-    /// Fails without root, and in containers whose cgroups are read-only.
-    pub fn create(name: &str, limit_bytes: u64) -> Result<Self, String> {
-        let (parent, files) = find_parent().ok_or("no cgroup has the memory controller")?;
+    /// Panics without root, and in containers whose cgroups are read-only.
+    pub fn create(name: &str, limit_bytes: u64) -> Self {
+        process_tests::privileges::require_root();
+        let (parent, files) = find_parent().expect("a cgroup with the memory controller");
         let directory = parent.join(format!("hyperbytedb-test-{}-{name}", std::process::id()));
-        fs::create_dir(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
+        fs::create_dir(&directory).unwrap_or_else(|error| panic!("{directory:?}: {error}"));
         let cgroup = Self { directory, files };
         fs::write(cgroup.directory.join(files.limit), limit_bytes.to_string()).unwrap();
         // The file is missing if the kernel does not support swap.
@@ -47,7 +48,7 @@ impl MemoryCgroup {
         if swap_limit.exists() {
             fs::write(swap_limit, "0").unwrap();
         }
-        Ok(cgroup)
+        cgroup
     }
 
     /// The command prefix that runs a program in this cgroup.

@@ -1,0 +1,21 @@
+//! One seed of each fuzzer in `tests/compat`. `make compat` runs them for longer.
+
+use std::process::Command;
+
+use process_tests::{binary, tests_path, tools};
+
+#[test]
+fn random_statements_get_the_answers_of_influxdb() {
+    let mut fuzzer = Command::new(tests_path("../scripts/compat"));
+    fuzzer.env("COMPAT_ONLY", "fuzz");
+    let report = tools::run(fuzzer.env("HYPERBYTEDB_BIN", binary::hyperbytedb()));
+    eprintln!("{report}");
+}
+
+#[test]
+fn random_statements_get_the_same_answers_with_and_without_summaries() {
+    let mut fuzzer = Command::new("python3");
+    fuzzer.arg("-B").arg(tests_path("compat/fuzz_summaries.py"));
+    let report = tools::run(fuzzer.arg("--node").arg(binary::hyperbytedb()));
+    eprintln!("{report}");
+}
