@@ -35,6 +35,7 @@ has_libclang() {
 
 has_faketime() { [ -n "$(find /usr/lib* /usr/local/lib* -maxdepth 3 -name libfaketimeMT.so.1)" ]; }
 has_venv() { python3 -c 'import venv, ensurepip'; }
+has_browser() { have chromium-headless-shell || have chromium || have google-chrome; }
 has_go_client() { GO111MODULE=off GOPATH=/usr/share/gocode go list github.com/influxdata/influxdb1-client/v2; }
 
 # Whether `docker build` can use BuildKit, which is a plugin since Docker 23.
@@ -77,7 +78,7 @@ find_test_packages() {
     need influxdb-client have influx
     # Clients, and the proxies that stand in front of a node.
     need python3-venv has_venv
-    need chromium
+    need 'chromium-headless-shell|chromium' has_browser
     need openssl
     need golang-go have go
     need golang-github-influxdata-influxdb1-client-dev has_go_client

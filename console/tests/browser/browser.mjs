@@ -17,8 +17,9 @@ const QUIET = [
 const NAMES = ['--host-resolver-rules=MAP *.test 127.0.0.1, MAP *.lan 127.0.0.1', '--no-proxy-server']
 
 function found() {
-  const places = process.env.PATH.split(delimiter).flatMap((directory) =>
-    ['chromium', 'google-chrome'].map((name) => join(directory, name)),
+  // The headless shell draws no browser window for each test, which takes longer than most tests.
+  const places = ['chromium-headless-shell', 'chromium', 'google-chrome'].flatMap((name) =>
+    process.env.PATH.split(delimiter).map((directory) => join(directory, name)),
   )
   const place = process.env.CHROMIUM ?? places.find((place) => existsSync(place))
   if (!place) throw new Error('no Chromium on the PATH: install it, or name it in CHROMIUM')

@@ -165,6 +165,8 @@ fn promtool_accepts_config_alerts_and_panels() {
         vec!["check", "rules", panels.to_str().unwrap()],
     ] {
         let mut command = Command::new(&promtool);
+        // Otherwise it spends most of its time collecting garbage.
+        command.env("GOGC", "1000");
         tools::run(command.args(arguments).current_dir(&config_dir));
     }
 }

@@ -1,9 +1,8 @@
 //! A Trino cluster reads the tables from MinIO through the node's catalog. The node's InfluxQL results are the oracle.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
-use process_tests::{S3Service, compose, tools};
+use process_tests::{S3Service, compose};
 use serde_json::{Value, json};
 
 use super::trino_cluster::{TrinoCluster, WORKERS};

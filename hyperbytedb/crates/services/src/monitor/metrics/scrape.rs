@@ -55,8 +55,8 @@ pub(super) mod names {
     pub const FOOTERS: &str = "hyperbytedb_footer_cache_entries";
     pub const FOOTER_BYTES_MAX: &str = "hyperbytedb_footer_cache_limit_bytes";
     pub const FOOTER_BYTES: &str = "hyperbytedb_footer_cache_bytes";
-    pub const SUMMARY_CACHE_BYTES_MAX: &str = "hyperbytedb_summary_cache_limit_bytes";
-    pub const SUMMARY_CACHE_BYTES: &str = "hyperbytedb_summary_cache_bytes";
+    pub const SUMMARY_CACHE_BYTES_MAX: &str = "hyperbytedb_summaries_cache_limit_bytes";
+    pub const SUMMARY_CACHE_BYTES: &str = "hyperbytedb_summaries_cache_bytes";
     pub const PAGE_BYTES: &str = "hyperbytedb_page_cache_bytes";
     pub const PAGE_BYTES_MAX: &str = "hyperbytedb_page_cache_limit_bytes";
     pub const PAGE_HITS: &str = "hyperbytedb_page_cache_hits_total";
