@@ -18,7 +18,7 @@ COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,target=/var/cache/hyperbytedb,sharing=locked \
     --mount=type=cache,target=/src/target,sharing=locked \
-    find . -path ./target -prune -o -type f -exec touch {} + \
+    find . \( -path ./target -o -path ./dist \) -prune -o -type f -exec touch {} + \
     && rm -f target/counts/*.profdata \
     && scripts/setup dist && scripts/dist
 

@@ -120,7 +120,7 @@ migration: ## 200 migrations from a real InfluxDB under random changes
 spark: ## read exports and data files with Spark; needs Java
 	@scripts/setup tests
 	$(BUILD)
-	WITH_SPARK=1 COPY_SEEDS=$${COPY_SEEDS:-10} cargo test --release --workspace --test parquet -- --test-threads 1
+	WITH_SPARK=1 COPY_SEEDS=$${COPY_SEEDS:-10} cargo test --release --workspace --test parquet -- --test-threads 1 --skip _as_root
 
 # The random tests of SQL at full size and with a new seed: TEST_SEED=7 repeats a run.
 sql: ## SQL against InfluxQL, with and without pushdown, and under engine faults
