@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -183,8 +183,12 @@ image-s3: ## the image of the S3 service in docker-compose.yml
 	$(DOCKER_BUILD) --target s3 --tag hyperbytedb-s3 .
 
 # Debian packages of the programs and of the engine library, with units for systemd.
-package: dist ## Debian packages with systemd units
+package: has-dpkg dist ## Debian packages with systemd units
 	@scripts/package
+
+# Says so before the build instead of after it.
+has-dpkg:
+	@command -v dpkg-deb >/dev/null || { echo 'Packages need dpkg-deb: install dpkg, or use make tarball' >&2; exit 1; }
 
 # The same for other systems.
 tarball: dist ## an archive for other systems

@@ -36,3 +36,6 @@ jobs_within_memory() {
         print (jobs < 1 ? 1 : jobs > most ? most : jobs)
     }' /proc/meminfo
 }
+
+# The time of the sources, in seconds. The files of a source archive have the time of its commit.
+source_time() { echo "${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat --format=%Y Cargo.lock)}"; }

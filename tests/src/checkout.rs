@@ -84,8 +84,6 @@ impl Checkout {
                 command.env_remove(name);
             }
         }
-        // The copy has no commit to take this time from.
-        command.env("SOURCE_DATE_EPOCH", "1700000000");
         command.current_dir(self.path());
         command
     }

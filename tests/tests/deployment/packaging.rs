@@ -67,6 +67,33 @@ fn tarball_is_reproducible_and_relocatable_in_namespace() {
     assert_eq!(body["data"][0]["answer"], 42, "{body}");
 }
 
+/// A checkout has no Git history, like a source archive.
+#[test]
+fn packages_of_another_build_have_another_version_and_replace_the_earlier_files() {
+    let checkout = Checkout::with_dist();
+    let shell = |commands: &str| tools::run(checkout.command("sh").args(["-ec", commands]));
+    // Packing the large programs would only take time.
+    shell(
+        "cd dist; for file in libchdb.so hyperbytedb-*; do cp --remove-destination /bin/true $file; done",
+    );
+    let pack_after = |change: &str| {
+        shell(&format!("{change}; scripts/package"));
+        assert_eq!(find_packages(&checkout.dist()).len(), 4);
+        let version = shell("dpkg-deb --field dist/hyperbytedb_*.deb Version");
+        version.trim().to_string()
+    };
+    let first = pack_after("touch --date=yesterday Cargo.lock");
+    let other_programs = pack_after("echo >>dist/hyperbytedb-replicator");
+    let later_sources = pack_after("touch Cargo.lock");
+    assert_ne!(first, other_programs);
+    // Earlier builds had the bare version of the programs.
+    for earlier in [env!("CARGO_PKG_VERSION"), &first, &other_programs] {
+        shell(&format!(
+            "dpkg --compare-versions {later_sources} gt {earlier}"
+        ));
+    }
+}
+
 /// Runs a shell command in the Debian installation and returns its output.
 fn run_in_chroot(root: &Path, command: &str) -> String {
     let root = root.display();
