@@ -11,6 +11,7 @@ ARG BINARIES=compiled
 
 FROM ${BUILD_IMAGE} AS compiled
 ARG PGO=0
+ARG HYPERBYTEDB_COMMIT
 ENV HYPERBYTEDB_CACHE=/var/cache/hyperbytedb
 WORKDIR /src
 COPY . .

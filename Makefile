@@ -170,9 +170,12 @@ dist: ## the programs and the chDB library for other machines; ARCH=arm64 for ar
 
 # BINARIES=prebuilt takes the programs of `make dist` instead of compiling them in Docker.
 # IMAGE_ARGS: more for `docker build`, such as another base or labels.
-BINARIES := compiled
-DOCKER_BUILD = DOCKER_BUILDKIT=1 docker build --build-arg BINARIES=$(BINARIES) --build-arg PGO=$(PGO) $(IMAGE_ARGS)
-image: $(if $(filter prebuilt,$(BINARIES)),dist) ## container images: the database with and without SQL, and the replicator
+BINARIES ?= compiled
+DOCKER_BUILD = $(if $(filter compiled prebuilt,$(BINARIES)),,$(error BINARIES must be compiled or prebuilt))DOCKER_BUILDKIT=1 \
+	docker build $(if $(ARCH),--platform linux/$(ARCH)) --build-arg BINARIES=$(BINARIES) --build-arg PGO=$(PGO) \
+	--build-arg HYPERBYTEDB_COMMIT=$(shell scripts/commit) $(IMAGE_ARGS)
+image: $(if $(filter prebuilt,$(BINARIES)),$(if $(ARCH),,dist)) ## container images: the database with and without SQL, and the replicator
+	$(if $(and $(ARCH),$(filter prebuilt,$(BINARIES))),$(error BINARIES=prebuilt is only for this machine: leave out ARCH))
 	$(DOCKER_BUILD) --target hyperbytedb --tag hyperbytedb .
 	$(DOCKER_BUILD) --target slim --tag hyperbytedb-slim .
 	$(DOCKER_BUILD) --target replicator --tag hyperbytedb-replicator .
