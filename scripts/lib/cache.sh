@@ -1,6 +1,8 @@
 # Where what scripts/setup fetches and builds is kept. Sourced, after machine.sh.
 
 CACHE=${HYPERBYTEDB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hyperbytedb}
+# Build scripts run in other directories.
+[[ $CACHE == /* ]] || CACHE=$PWD/$CACHE
 
 # The library that hyperbytedb-engine links; a node looks for it there, too.
 ENGINE=$(sed -n 's/^pub const CHDB_VERSION: &str = "\(.*\)";/\1/p' crates/sql-protocol/src/lib.rs)

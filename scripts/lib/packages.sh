@@ -104,6 +104,7 @@ find_root_test_packages() {
     need nftables have nft
     # Machines that systemd has booted, and their load balancer.
     need debootstrap
+    need debian-archive-keyring compgen -G '/usr/share/keyrings/debian-archive-keyring.*'
     need systemd-container have systemd-nspawn
     need haproxy
     # Lets the containers of a private Docker engine download packages.
@@ -133,8 +134,9 @@ first_available() {
     echo "$name"
 }
 
+# Without the units of snaps, such as Ubuntu's Chromium, which would stop working if these were disabled.
 enabled_units() {
-    ! have systemctl || systemctl list-unit-files --state=enabled --no-legend --plain | cut -d' ' -f1 | sort
+    ! have systemctl || systemctl list-unit-files --state=enabled --no-legend | awk '!/^snap/ { print $1 }' | sort
 }
 
 # Installs the missing packages, and leaves every service as it was. The tests start the servers that they need, so no
@@ -150,13 +152,18 @@ install_missing() {
     say "installing ${MISSING[*]}"
     "${sudo[@]}" apt-get update -qq
     for name in "${MISSING[@]}"; do packages+=("$(first_available "$name")"); done
+    local install=(apt-get install -y -qq --no-install-recommends --no-remove --no-upgrade "${packages[@]}")
+    "${sudo[@]}" "${install[@]}" --download-only >/dev/null || die "apt could not fetch: ${packages[*]}"
     enabled_before=$(enabled_units)
+    # An interrupt ends apt, but not this function before it has disabled the new units.
+    trap 'status=130' INT TERM HUP
     # Offline, systemctl ignores requests to start or stop a unit. The run level does the same where there is no systemd.
     "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 RUNLEVEL=1 NEEDRESTART_SUSPEND=1 \
-        apt-get install -y -qq --no-install-recommends --no-remove --no-upgrade "${packages[@]}" >/dev/null || status=$?
+        "${install[@]}" >/dev/null || status=$?
     for name in $(comm -13 <(echo "$enabled_before") <(enabled_units)); do
         "${sudo[@]}" systemctl disable --quiet --no-reload "$name" 2>/dev/null || say "please disable $name"
     done
+    trap - INT TERM HUP
     [ "$status" = 0 ] || die "apt could not install: ${packages[*]}"
     MISSING=()
 }

@@ -72,20 +72,26 @@ fn installing_packages_leaves_every_service_as_it_was_as_root() {
         "{before}"
     );
 
-    let _output = machine.run(
-        1,
-        ". ./packages.sh
-         need influxdb have influxd; need influxdb-client have influx; need victoria-metrics
-         install_missing; have influx",
+    let install = "setsid --wait bash -euc '. ./packages.sh
+        need influxdb have influxd; need influxdb-client have influx; need victoria-metrics
+        install_missing'";
+    // The second time, the user presses Ctrl-C just before apt ends.
+    let interrupted = format!(
+        "apt-get purge victoria-metrics
+         echo '/usr/bin/apt-get \"$@\"; [ -z \"$SYSTEMD_OFFLINE\" ] || kill -INT 0' >/usr/local/bin/apt-get
+         chmod +x /usr/local/bin/apt-get; if {install}; then exit 1; fi"
     );
-    assert_eq!(state("influxdb"), before);
-    let brought = state("victoria-metrics");
-    let mut brought: Vec<&str> = brought.lines().collect();
-    brought.sort_unstable();
-    let never_started = [
-        "ActiveState=inactive",
-        "InvocationID=",
-        "UnitFileState=disabled",
-    ];
-    assert_eq!(brought, never_started);
+    for commands in [install, &interrupted] {
+        let _output = machine.run(1, &format!("{commands}; influx -version"));
+        assert_eq!(state("influxdb"), before);
+        let brought = state("victoria-metrics");
+        let mut brought: Vec<&str> = brought.lines().collect();
+        brought.sort_unstable();
+        let never_started = [
+            "ActiveState=inactive",
+            "InvocationID=",
+            "UnitFileState=disabled",
+        ];
+        assert_eq!(brought, never_started);
+    }
 }
