@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-/// The shortest and the longest pause between two polls. Many probes start a process, so the pauses grow with the time
-/// that has passed, and a long wait leaves the processors to other tests.
+/// The shortest and the longest pause between two polls. Within these, the pause grows with the time that the probe
+/// takes, so that one that starts processes leaves the processors to other tests.
 const MIN_PAUSE: Duration = Duration::from_millis(10);
 const MAX_PAUSE: Duration = Duration::from_millis(250);
 
@@ -14,14 +14,15 @@ pub fn until<T>(description: &str, timeout: Duration, probe: impl FnMut() -> Opt
 
 /// Polls until `probe` returns a value, or until `timeout` expires.
 pub fn within<T>(timeout: Duration, mut probe: impl FnMut() -> Option<T>) -> Option<T> {
-    let start = Instant::now();
+    let deadline = Instant::now() + timeout;
     loop {
+        let start = Instant::now();
         if let Some(value) = probe() {
             return Some(value);
         }
-        if start.elapsed() >= timeout {
+        if Instant::now() >= deadline {
             return None;
         }
-        std::thread::sleep((start.elapsed() / 10).clamp(MIN_PAUSE, MAX_PAUSE));
+        std::thread::sleep((start.elapsed() * 2).clamp(MIN_PAUSE, MAX_PAUSE));
     }
 }
