@@ -83,7 +83,10 @@ fn host_name(index: usize) -> String {
 
 impl SimulatedCluster {
     pub fn new(seed: u64, bug: InjectedBug) -> Self {
-        let home = tempfile::tempdir().unwrap();
+        // Without a real clock, every run would try the same random names. After three collisions with other runs,
+        // tempfile draws from the seeded generator, which would change the rest of this run.
+        let prefix = format!("simulation-{}-", std::process::id());
+        let home = tempfile::TempDir::with_prefix(prefix).unwrap();
         let history = Arc::new(ClientHistory::default());
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
