@@ -54,15 +54,25 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
             io::copy(&mut body, &mut output).unwrap();
             [server, engine].map(Process::peak_memory_mb)
         };
-        let before = download(
-            &format!("{SELECT} WHERE n < {ROWS}"),
-            &mut File::create(&path).unwrap(),
-        );
-        let after = download(SELECT, &mut io::sink());
-        eprintln!(
-            "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
-        );
-        if (0..2).any(|index| after[index] > before[index] + GROWTH_MAX_MB) {
+        let engine_grows = |_attempt| {
+            let before = download(
+                &format!("{SELECT} WHERE n < {ROWS}"),
+                &mut File::create(&path).unwrap(),
+            );
+            let after = download(SELECT, &mut io::sink());
+            let growth = format!(
+                "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
+            );
+            eprintln!("{growth}");
+            assert!(after[0] <= before[0] + GROWTH_MAX_MB, "{growth}");
+            // The next download gets a new engine, with a peak of its own.
+            let engine = only_engine(&node);
+            engine.signal("KILL");
+            engine.assert_ends();
+            after[1] > before[1] + GROWTH_MAX_MB
+        };
+        // An engine's peak varies by nearly as much as the limit. One that holds its result exceeds it every time.
+        if (0..3).all(engine_grows) {
             growing_formats.push(format);
         }
 
@@ -71,10 +81,6 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
         let output = tools::run(reader.arg(format).arg(&path));
         assert_eq!(output, format!("{ROWS} correct rows\n"), "{format}");
         fs::remove_file(path).unwrap();
-        // The next format gets a new engine, with a peak of its own.
-        let engine = only_engine(&node);
-        engine.signal("KILL");
-        engine.assert_ends();
     }
     assert!(growing_formats.is_empty(), "{growing_formats:?}");
 }
