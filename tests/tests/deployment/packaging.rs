@@ -320,7 +320,7 @@ fn systemd_units_are_valid() {
 fn docker_context_has_sources_and_no_local_files_as_root() {
     privileges::require_root();
     let script = process_tests::tests_path("../scripts/check-docker-context");
-    tools::run(&mut Command::new(script));
+    tools::run(Command::new(script).arg(Checkout::fresh().path()));
 }
 
 /// CI workflows cannot run here, but the targets that they call must exist.
