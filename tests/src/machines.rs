@@ -33,7 +33,7 @@ pub fn debian_root() -> TempDir {
     let root = tempfile::tempdir().expect("a directory");
     let mut script = Command::new(crate::tests_path("../scripts/docker"));
     tools::run(script.arg("root").arg(root.path()));
-    let prepare = "rm etc/apt/sources.list; mkdir -p var/cache/apt/archives/partial
+    let prepare = "rm etc/apt/sources.list
         echo 'APT::Get::Assume-Yes \"true\";' >etc/apt/apt.conf.d/test";
     let mut shell = Command::new("sh");
     tools::run(shell.args(["-ec", prepare]).current_dir(root.path()));
