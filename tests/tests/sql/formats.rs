@@ -13,8 +13,7 @@ const ROWS: u64 = 1_000_000;
 const FORMATS: [&str; 5] = ["json", "jsonl", "csv", "arrow", "parquet"];
 /// The padding makes the result larger than 130 MB before compression. `read_result.py` knows these columns.
 const SELECT: &str = "SELECT time, host, n, half, note, hex(SHA512(toString(n))) AS padding FROM m";
-/// How much more memory a process may need for three times as many rows, which are over 260 MB more. The engine's peak
-/// varies with the number of blocks that its threads happen to hold.
+/// How much more memory a process may need for three times as many rows, which are over 260 MB more.
 const GROWTH_MAX_MB: u64 = 130;
 
 fn line(n: u64) -> String {
@@ -33,7 +32,11 @@ fn line(n: u64) -> String {
 #[test]
 fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
     let python = tools::python(tools::DUCKDB_ENVIRONMENTS[0]).unwrap();
-    let sandbox = Sandbox::new().with("query", "page_cache_mb", "1");
+    // With more threads, the engine's peak varies with the number of blocks that they happen to hold.
+    let sandbox =
+        Sandbox::new()
+            .with("query", "page_cache_mb", "1")
+            .with("chdb", "max_threads", "1");
     let (node, sql) = start_with_database(&sandbox);
     for start in (0..3 * ROWS).step_by(100_000) {
         sql.write(&(start..start + 100_000).map(line).collect::<String>());
@@ -54,25 +57,15 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
             io::copy(&mut body, &mut output).unwrap();
             [server, engine].map(Process::peak_memory_mb)
         };
-        let engine_grows = |_attempt| {
-            let before = download(
-                &format!("{SELECT} WHERE n < {ROWS}"),
-                &mut File::create(&path).unwrap(),
-            );
-            let after = download(SELECT, &mut io::sink());
-            let growth = format!(
-                "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
-            );
-            eprintln!("{growth}");
-            assert!(after[0] <= before[0] + GROWTH_MAX_MB, "{growth}");
-            // The next download gets a new engine, with a peak of its own.
-            let engine = only_engine(&node);
-            engine.signal("KILL");
-            engine.assert_ends();
-            after[1] > before[1] + GROWTH_MAX_MB
-        };
-        // An engine's peak varies by nearly as much as the limit. One that holds its result exceeds it every time.
-        if (0..3).all(engine_grows) {
+        let before = download(
+            &format!("{SELECT} WHERE n < {ROWS}"),
+            &mut File::create(&path).unwrap(),
+        );
+        let after = download(SELECT, &mut io::sink());
+        eprintln!(
+            "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
+        );
+        if (0..2).any(|index| after[index] > before[index] + GROWTH_MAX_MB) {
             growing_formats.push(format);
         }
 
@@ -81,6 +74,10 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
         let output = tools::run(reader.arg(format).arg(&path));
         assert_eq!(output, format!("{ROWS} correct rows\n"), "{format}");
         fs::remove_file(path).unwrap();
+        // The next format gets a new engine, with a peak of its own.
+        let engine = only_engine(&node);
+        engine.signal("KILL");
+        engine.assert_ends();
     }
     assert!(growing_formats.is_empty(), "{growing_formats:?}");
 }
