@@ -241,8 +241,7 @@ mod tests {
 
     use super::*;
 
-    /// Starts an engine that sends itself a signal.
-    fn start_and_die_of(signal: &str) -> SqlError {
+    fn error_of_engine_killed_by(signal: &str) -> SqlError {
         let directory = tempfile::tempdir().unwrap();
         let program = EngineProgram {
             path: directory.path().join("engine"),
@@ -265,10 +264,10 @@ mod tests {
 
     #[test]
     fn only_an_illegal_instruction_at_the_start_makes_sql_unsupported() {
-        let error = start_and_die_of("ILL");
+        let error = error_of_engine_killed_by("ILL");
         assert!(matches!(error, SqlError::Unsupported(_)), "{error}");
         assert!(error.to_string().contains("processor"), "{error}");
-        let error = start_and_die_of("SEGV");
+        let error = error_of_engine_killed_by("SEGV");
         assert!(matches!(error, SqlError::Start(_)), "{error}");
     }
 }
