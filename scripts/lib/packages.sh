@@ -33,7 +33,13 @@ has_libclang() {
     return 1
 }
 
-has_faketime() { [ -n "$(find /usr/lib* /usr/local/lib* -maxdepth 3 -name libfaketimeMT.so.1)" ]; }
+# Prints the library's path, which differs between distributions. The tests call this, too.
+find_faketime() {
+    local found
+    found=$(find /usr/lib* /usr/local/lib* -maxdepth 3 -name libfaketimeMT.so.1 -print -quit 2>/dev/null)
+    [ -n "$found" ] && echo "$found"
+}
+
 has_venv() { python3 -c 'import venv, ensurepip'; }
 has_browser() { have chromium-headless-shell || have chromium || have google-chrome; }
 has_go_client() { GO111MODULE=off GOPATH=/usr/share/gocode go list github.com/influxdata/influxdb1-client/v2; }
@@ -90,7 +96,7 @@ find_test_packages() {
     # The manual's commands run in a network of their own.
     need iproute2 have ip
     # Gives single processes a wrong clock.
-    need libfaketime has_faketime
+    need libfaketime find_faketime
     # Shows whether what is acknowledged was synced.
     need strace
     # Emulates old processors.

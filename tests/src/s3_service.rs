@@ -68,7 +68,7 @@ impl S3Service {
     /// s3s-fs, which verifies signatures and stores objects as files; `None` if it is not available.
     #[must_use]
     pub fn s3s() -> Option<Self> {
-        let program = tools::cargo_install("s3s-fs@0.14.1", "binary")
+        let program = tools::s3s_fs()
             .map_err(|reason| tools::cannot_run("s3s-fs", &reason))
             .ok()?;
         let mut command = Command::new(program);

@@ -72,10 +72,9 @@ pub fn find_program(name: &str, package: &str) -> Result<PathBuf, String> {
 /// The path of libfaketime, which fakes the wall clock of a process when preloaded.
 #[must_use]
 pub fn faketime() -> PathBuf {
-    // Distributions keep it in different directories. This is the search of scripts/lib/packages.sh.
-    let search = "find /usr/lib* /usr/local/lib* -maxdepth 3 -name libfaketimeMT.so.1 -print -quit";
-    let output = Command::new("sh").args(["-c", search]).output();
-    let found = String::from_utf8(output.expect("find").stdout).expect("a path in UTF-8");
+    let mut shell = Command::new("bash");
+    shell.args(["-c", r#". "$0" && find_faketime || true"#]);
+    let found = run(shell.arg(crate::tests_path("../scripts/lib/packages.sh")));
     assert!(!found.is_empty(), "no libfaketime (scripts/setup tests)");
     PathBuf::from(found.trim_end())
 }
@@ -178,27 +177,26 @@ pub fn build_go(source: &str) -> Result<PathBuf, String> {
     Ok(install_dir.join("program"))
 }
 
-/// Builds a program from a crate (`name@version`) with the given features.
+/// The S3 server s3s-fs, which is built from its crate once.
 ///
 /// # Errors
 /// When it cannot be built.
-pub fn cargo_install(package: &str, features: &str) -> Result<PathBuf, String> {
-    let (name, _) = package.split_once('@').unwrap_or((package, ""));
-    let install_dir = cached_install("cargo", &[package, features], |directory| {
+pub fn s3s_fs() -> Result<PathBuf, String> {
+    const ARGUMENTS: [&str; 3] = ["s3s-fs@0.14.1", "--features", "binary"];
+    let install_dir = cached_install("cargo", &ARGUMENTS, |directory| {
         let target_dir = directory.join("built");
         try_run(
             Command::new("cargo")
                 // Build time matters more than the speed of the program.
                 .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
                 .env("CARGO_TARGET_DIR", &target_dir)
-                .args(["install", "--quiet", "--locked", "--no-track"])
-                .args(["--features", features, "--root"])
+                .args(["install", "--quiet", "--locked", "--no-track", "--root"])
                 .arg(directory)
-                .arg(package),
+                .args(ARGUMENTS),
         )?;
         fs::remove_dir_all(target_dir).map_err(|error| error.to_string())
     })?;
-    Ok(install_dir.join("bin").join(name))
+    Ok(install_dir.join("bin/s3s-fs"))
 }
 
 /// A directory with the files of these Debian packages, which are downloaded but not installed.
