@@ -72,7 +72,8 @@ fn installing_packages_leaves_every_service_as_it_was_as_root() {
         "{before}"
     );
 
-    let install = "setsid --wait bash -euc '. ./packages.sh
+    // Tests that a script starts in the background inherit an ignored Ctrl-C.
+    let install = "setsid --wait env --default-signal=INT bash -euc '. ./packages.sh
         need influxdb have influxd; need influxdb-client have influx; need victoria-metrics
         install_missing'";
     // The second time, the user presses Ctrl-C just before apt ends.
