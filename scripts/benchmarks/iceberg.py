@@ -4,7 +4,6 @@ import os
 import pathlib
 import re
 import shutil
-import subprocess
 import threading
 import time
 from collections import defaultdict
@@ -15,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 
 from . import generate
+from .command import run_measured
 from .context import Context
 from .report import Section, median, ratio
 from .servers import Client, Node, load, node_version
@@ -152,15 +152,11 @@ def run_command(node: Node, exporter: str) -> tuple[int, int]:
     """Returns the command's peak memory in bytes, and the number of data files that it wrote."""
     command = [os.environ["BENCH_BINARY"], "export", f"--{exporter}", "--db", "bench", "--url", node.url]
     command += ["--to", str(location(node, exporter))]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
-        assert process.stdout is not None
-        output = process.stdout.read()
-        # Unlike `Popen.wait`, this reports the resources of that one process.
-        _, status, usage = os.wait4(process.pid, 0)
-    files = re.search(r"(\d+) files?, ", output)
-    if status or not files:
-        raise SystemExit(f"export --{exporter}: {output}")
-    return usage.ru_maxrss * 1024, int(files[1])
+    finished = run_measured(command)
+    files = re.search(r"(\d+) files?, ", finished.output)
+    if not files:
+        raise SystemExit(f"export --{exporter}: {finished.output}")
+    return finished.peak_bytes, int(files[1])
 
 
 def report_exports(section: Section, exports: Exports, days: int) -> None:

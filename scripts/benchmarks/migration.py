@@ -1,11 +1,11 @@
 """`migrate run` from the directory of a stopped InfluxDB: a first run, and a second one after a change to one shard."""
 
 import os
-import subprocess
 import time
 from dataclasses import dataclass
 
 from . import generate
+from .command import run_measured
 from .context import Context
 from .report import Section, median
 from .servers import Client, Influxd, Node, load
@@ -77,12 +77,6 @@ def change_one_shard(old: Influxd, turn: int) -> None:
 def migrate(old: Influxd, node: Node) -> Run:
     command = [os.environ["BENCH_BINARY"], "migrate", "run", "--from", str(old.directory), "--to", node.url]
     command += ["--state", str(node.directory / "migration.jsonl")]
-    log = node.directory / "migrate.log"
     began = time.perf_counter()
-    with log.open("wb") as out, subprocess.Popen(command, stdout=out, stderr=out) as process:
-        # Unlike `Popen.wait`, this reports the resources of that one process.
-        _, status, usage = os.wait4(process.pid, 0)
-    seconds = time.perf_counter() - began
-    if status:
-        raise SystemExit(f"migrate run: {log.read_text(encoding='utf-8')}")
-    return Run(seconds, usage.ru_maxrss * 1024)
+    peak_bytes = run_measured(command).peak_bytes
+    return Run(time.perf_counter() - began, peak_bytes)

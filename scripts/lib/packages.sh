@@ -99,6 +99,8 @@ find_test_packages() {
     need libfaketime find_faketime
     # Shows whether what is acknowledged was synced.
     need strace
+    # Measures the memory of commands in the benchmarks. The shell has a keyword of the same name.
+    need time type -P time
     # Emulates old processors.
     [ "$MACHINE" != x86_64 ] || need qemu-user have qemu-x86_64
     need systemd have systemd-analyze

@@ -12,10 +12,20 @@ fn quoted_figures_match_benchmarks() {
     tools::run(summary.env("PYTHONDONTWRITEBYTECODE", "1"));
 }
 
-#[test]
-fn benchmark_page_takes_selected_figures_from_report() {
+/// Runs a file of unit tests for `scripts/benchmarks`.
+fn run_python_tests(path: &str) {
     let mut tests = Command::new("python3");
-    tests.arg(process_tests::tests_path("tests/manual/benchmark_page.py"));
+    tests.arg(process_tests::tests_path(path));
     tests.env("PYTHONPATH", process_tests::tests_path("../scripts"));
     tools::run(tests.env("PYTHONDONTWRITEBYTECODE", "1"));
+}
+
+#[test]
+fn benchmark_page_takes_selected_figures_from_report() {
+    run_python_tests("tests/manual/benchmark_page.py");
+}
+
+#[test]
+fn benchmarks_measure_the_memory_of_a_command_alone() {
+    run_python_tests("tests/manual/benchmark_command.py");
 }
