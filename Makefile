@@ -1,7 +1,7 @@
 # The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
 # twice; what is given to others takes the compiler longer (`make dist`).
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -90,7 +90,10 @@ cluster: ## three nodes under killed processes and network failures (an hour); n
 	@scripts/setup root-tests
 	@scripts/cluster
 
-# Replicators in simulated time, under faults that a seed decides: SIM_SEED=7 repeats one.
+rolling: build ## upgrade a cluster from the programs in EARLIER_BUILD=DIR, and roll it back, under writes
+	cargo test --release --workspace $(WITHOUT_ENGINE) --test cluster rolling:: -- --ignored
+
+# Replicators in simulated time, under faults that a seed decides: TEST_SEED=7 repeats one.
 sim: setup ## a thousand clusters in simulated time, each with different faults
 	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --test simulation -- --nocapture
 

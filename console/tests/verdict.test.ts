@@ -50,7 +50,7 @@ function thirdNode(cluster: Cluster): ReturnType<typeof nodeStatus> {
 
 /** Every combination of what can be known about the third node. */
 function* scenarios() {
-  for (const state of ['active', 'joining', 'syncing', 'disconnected', 'draining', 'leaving']) {
+  for (const state of ['active', 'joining', 'syncing', 'disconnected', 'draining', 'leaving', 'excluded', 'removed']) {
     for (const data of ['equal', 'busy', 'differs', 'unknown', 'missing', 'pending', 'failed'] as const) {
       for (const lagSeconds of [0, 0.1, 60]) {
         const second = comparison(2, 'equal')

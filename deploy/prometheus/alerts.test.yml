@@ -198,6 +198,103 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"unjoined\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"syncing\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: []
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeSyncing", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"member\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: []
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeSyncing", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"moved\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"leaving\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"excluded\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_member_state{instance=\"a\",state=\"removed\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="NodeNotMember", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_replicator_peer_blocked{instance=\"a\",peer=\"b\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="PeerRejected", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_replicator_peer_blocked{instance=\"a\",peer=\"b\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="PeerRejected", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_cluster_unconfirmed{instance=\"a\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="ClusterUnconfirmed", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_cluster_unconfirmed{instance=\"a\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="ClusterUnconfirmed", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_tables_incomplete{instance=\"a\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="TableIncomplete", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_tables_incomplete{instance=\"a\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="TableIncomplete", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_replicator_peer_lag_seconds{instance=\"a\",peer=\"b\"}", values: "100x30"}
     promql_expr_test:
       - eval_time: 15m

@@ -107,6 +107,46 @@ groups:
           summary: "The cluster has no leader"
           description: "The schema cannot be changed; writes and queries go on."
           runbook_url: docs/runbook.md#noleader
+      - alert: NodeNotMember
+        expr: "hyperbytedb_member_state{state!~\"member|syncing\"} == 1"
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: "A node is not a member of its cluster"
+          description: "{{ $labels.instance }} is {{ $labels.state }}, and answers no queries."
+          runbook_url: docs/runbook.md#nodenotmember
+      - alert: NodeSyncing
+        expr: "hyperbytedb_member_state{state=\"syncing\"} == 1"
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A node is still in its initial sync"
+          description: "{{ $labels.instance }} answers no queries until it has copied the cluster's data."
+          runbook_url: docs/runbook.md#nodesyncing
+      - alert: PeerRejected
+        expr: "hyperbytedb_replicator_peer_blocked == 1"
+        for: 3m
+        labels: {severity: page}
+        annotations:
+          summary: "Two nodes reject each other"
+          description: "{{ $labels.instance }} and {{ $labels.peer }} exchange no writes."
+          runbook_url: docs/runbook.md#peerrejected
+      - alert: ClusterUnconfirmed
+        expr: "hyperbytedb_cluster_unconfirmed == 1"
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The cluster has never seen one of its nodes"
+          description: "{{ $labels.instance }} may belong to the second of two clusters."
+          runbook_url: docs/runbook.md#clusterunconfirmed
+      - alert: TableIncomplete
+        expr: "hyperbytedb_tables_incomplete > 0"
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "A table cannot be read"
+          description: "{{ $labels.instance }} has lost files of {{ $value }} table(s), and has not fetched their points yet."
+          runbook_url: docs/runbook.md#tableincomplete
       - alert: PeerBehind
         expr: "hyperbytedb_replicator_peer_lag_seconds > 60"
         for: 10m

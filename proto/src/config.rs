@@ -6,6 +6,8 @@ mod environment;
 mod file;
 mod section;
 
+use std::time::Duration;
+
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub use address::{
@@ -238,6 +240,13 @@ impl Cluster {
             "" => format!("{}:{REPLICATOR_PORT}", host_part(&self.cluster_addr)),
             address => address.to_string(),
         }
+    }
+
+    /// The time without a heartbeat after which a peer counts as disconnected.
+    #[must_use]
+    pub fn peer_timeout(&self) -> Duration {
+        let interval_secs = self.heartbeat_interval_secs;
+        Duration::from_secs(interval_secs.saturating_mul(self.heartbeat_miss_threshold))
     }
 
     /// The path of a socket in `socket_dir`.

@@ -8,6 +8,8 @@ pub mod error;
 pub mod frame;
 pub mod ids;
 pub mod limits;
+pub mod member;
+pub mod member_list;
 
 pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};

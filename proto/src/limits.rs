@@ -145,6 +145,7 @@ impl CheckLimits for v1::Introduction {
             .ok_or_else(|| malformed("heartbeat has no sender".into()))?;
         sender.check()?;
         check_limit("peers", self.peers.len(), MAX_MEMBERS)?;
+        check_limit("peers heard", self.hears.len(), MAX_MEMBERS)?;
         check_limit("peers behind", self.behind.len(), MAX_MEMBERS)?;
         check_limit("watermarks", self.watermarks.len(), MAX_WATERMARKS)?;
         check_limit("last runs", self.last_runs.len(), MAX_LAST_RUNS)

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use proto::config::{REPLICATOR_SOCKET, UrlScheme, parse_peers};
@@ -17,6 +17,7 @@ use crate::cluster::{formation, members};
 use crate::config::Config;
 use crate::database::LocalDatabase;
 use crate::hints::HintStore;
+use crate::node::job::Job;
 use crate::node::replicated_version::ReplicatedVersion;
 use crate::node::sessions::SessionStats;
 use crate::node::{DatabaseStatus, Node, ProcessAlarms, RaftState, ReplicationState};
@@ -26,7 +27,7 @@ use crate::raft::disk::RaftDisk;
 use crate::raft::log_store::LogStore;
 use crate::random::Random;
 use crate::sockets::{Listener, Sockets};
-use crate::{anti_entropy, cluster, database_monitor, heartbeat, outbound, server};
+use crate::{anti_entropy, cluster, database_monitor, heartbeat, lifecycle, outbound, server};
 
 /// The disks, clocks, sockets and random numbers of a replicator. Simulations replace them.
 pub struct Environment {
@@ -115,6 +116,7 @@ impl App {
         tasks.spawn(database_monitor::watch(node.clone()));
         tasks.spawn(heartbeat::run(node.clone()));
         tasks.spawn(members::task::run(node.clone()));
+        tasks.spawn(lifecycle::task::run(node.clone()));
         tasks.spawn(anti_entropy::task::run(node.clone()));
         tasks.spawn(run_raft(node.clone(), environment.raft));
         tasks.spawn(outbound::wals::run(node.clone(), environment.hints));
@@ -214,7 +216,7 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     let random_and_clock = (environment.random, environment.clock);
     let node = build_node(config, (environment.sockets, tls), random_and_clock);
     let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
-    let result = formation::standalone::bootstrap(&node, &directory, &raft_log).await;
+    let result = formation::standalone::bootstrap(&node, &directory, &raft_log, Vec::new()).await;
     result.map_err(|error| AppError::Disk(error.to_string()))?;
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator, and the other nodes with empty \
@@ -283,7 +285,9 @@ fn build_node(
         replicated_version: ReplicatedVersion::default(),
         last_runs: watch::Sender::default(),
         is_draining: AtomicBool::new(false),
-        removal_message: parking_lot::Mutex::default(),
+        replicated_everywhere: AtomicU64::new(0),
+        formation_problems: parking_lot::Mutex::default(),
+        leave: Job::default(),
         config,
     })
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use openraft::error::Fatal;
 use openraft::{Config, ConfigError, SnapshotPolicy};
 use proto::ClusterError;
+use tokio::time::Instant;
 
 use self::network::RaftConnector;
 use crate::heartbeat::caught_up;
@@ -24,6 +25,8 @@ use crate::raft::types::{Raft, to_members};
 
 /// The number of Raft log entries to retain even though a snapshot already covers them.
 const RETAINED_LOG_ENTRIES: u64 = 1000;
+/// A leader stops reporting leadership when no majority has responded for this many election timeouts.
+const MAJORITY_TIMEOUTS: u64 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The reason why this node cannot take part in Raft.
@@ -130,6 +133,7 @@ fn raft_config(node: &Node) -> Result<Config, Box<ConfigError>> {
 /// Publishes the state of Raft while it runs.
 async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
     let mut metrics = raft.metrics();
+    let mut elected_at = None;
     loop {
         let current = metrics.borrow_and_update().clone();
         if current.running_state.is_err() {
@@ -139,6 +143,11 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
         // The leader's lease is shorter than the time that voters wait before they elect another leader.
         let lease_ms = node.config.cluster.raft_election_timeout_ms * 9 / 10;
         let since_quorum_ack_ms = current.millis_since_quorum_ack.unwrap_or(u64::MAX);
+        let max_silence_ms = node.config.cluster.raft_election_timeout_ms * MAJORITY_TIMEOUTS;
+        let leading_for = elected_at.get_or_insert_with(Instant::now).elapsed();
+        let elected_ms = u64::try_from(leading_for.as_millis()).unwrap_or(u64::MAX);
+        elected_at.take_if(|_| !is_leader);
+        let lacks_majority = is_leader && since_quorum_ack_ms.min(elected_ms) > max_silence_ms;
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
             && caught_up::may_run_continuous_queries(
@@ -165,6 +174,7 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
                 leader,
                 leader_addr,
                 is_leader,
+                lacks_majority,
                 lease_ms: if may_run_queries {
                     lease_ms.saturating_sub(since_quorum_ack_ms)
                 } else {

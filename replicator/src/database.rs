@@ -11,10 +11,11 @@ use proto::frame::header;
 use proto::limits::{CheckLimits, MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES};
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{
-    ApplyRequest, ApplyResult, CloseGapsRequest, DigestsRequest, DigestsResponse, FollowItem,
-    FollowRequest, ProgressUpdate, RenewRequest, RowsChunk, RowsRequest, SeriesDigestsRequest,
-    SeriesDigestsResponse, SetSyncingRequest, SnapshotChunk, SnapshotHeader, SnapshotRequest,
-    StateRequest, StateResponse, TablesRequest, TablesResponse, Watermark,
+    ApplyRequest, ApplyResult, CloseGapsRequest, DigestsRequest, DigestsResponse, Fence,
+    FollowItem, FollowRequest, ProgressUpdate, RenewRequest, RowsChunk, RowsRequest,
+    SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest, SetSyncingRequest, SnapshotChunk,
+    SnapshotHeader, SnapshotRequest, StateRequest, StateResponse, TablesRequest, TablesResponse,
+    Watermark,
 };
 use proto::{ClusterError, ErrorCode};
 use tokio::net::UnixStream;
@@ -275,12 +276,12 @@ impl LocalDatabase {
             .map_err(|status| self.convert_error(status))
     }
 
-    /// Marks the database as incomplete during an initial sync, or as complete again.
+    /// Marks the database as incomplete during an initial sync, or as complete again after the sync of a `round`.
     ///
     /// # Errors
     /// When the database does not respond, or cannot store the mark.
-    pub async fn set_syncing(&self, syncing: bool) -> Result<(), ClusterError> {
-        let request = self.request(SetSyncingRequest { syncing }, Some(STATE_TIMEOUT));
+    pub async fn set_syncing(&self, syncing: bool, round: u64) -> Result<(), ClusterError> {
+        let request = self.request(SetSyncingRequest { syncing, round }, Some(STATE_TIMEOUT));
         let response = self.client.clone().set_syncing(request).await;
         response
             .map(drop)
@@ -295,6 +296,18 @@ impl LocalDatabase {
     pub async fn renew_identity(&self) -> Result<(), ClusterError> {
         let request = self.request(RenewRequest {}, Some(STATE_TIMEOUT));
         let response = self.client.clone().renew(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
+    }
+
+    /// Stores or lifts the fence.
+    ///
+    /// # Errors
+    /// When the database does not respond, or cannot store it.
+    pub async fn set_fence(&self, fence: Option<Fence>) -> Result<(), ClusterError> {
+        let request = self.request(SetFenceRequest { fence }, Some(APPLY_TIMEOUT));
+        let response = self.client.clone().set_fence(request).await;
         response
             .map(drop)
             .map_err(|status| self.convert_error(status))

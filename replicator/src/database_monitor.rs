@@ -58,6 +58,8 @@ pub async fn watch(node: Arc<Node>) {
 
 /// Fetches the state of the database and publishes it to all tasks.
 pub async fn refresh_state(node: &Node) {
+    // Otherwise a slow call could replace the state by an older one.
+    let _refreshing = node.database_status.refreshing.lock().await;
     // Read Raft's applied index first. It may advance during the call, which would look like a rollback.
     let applied = *node.raft.applied.borrow();
     let state = match node.database.state().await {
@@ -81,14 +83,6 @@ pub async fn refresh_state(node: &Node) {
     }
     *node.database_status.last_error.lock() = None;
     node.merge_last_runs(&state.last_runs);
-    if let Some(member_list) = &state.member_list {
-        for added in &member_list.added {
-            node.directory.add(&added.cluster_addr);
-        }
-        for removed in &member_list.removed {
-            node.directory.remove(&removed.cluster_addr);
-        }
-    }
     let previous = std::mem::replace(
         &mut *node.database_status.identity.write(),
         DataIdentity {
@@ -111,6 +105,19 @@ pub async fn refresh_state(node: &Node) {
         node.alarms.is_outdated.send_replace(true);
     }
     node.database_status.state.send_replace(Some(state));
+    update_directory(node);
+}
+
+fn update_directory(node: &Node) {
+    let list = node.member_list();
+    for added in &list.added {
+        node.directory.add(&added.cluster_addr);
+    }
+    // A departing member is needed until the change that drops it is committed, which may take its own vote.
+    let removed = list.removed.iter().map(|removed| &removed.cluster_addr);
+    for address in removed.filter(|address| !node.is_member_address(address)) {
+        node.directory.remove(address);
+    }
 }
 
 /// Whether peers have entries of this node's WAL that the node itself lacks. If so, its disk was rolled back, and it

@@ -4,21 +4,22 @@ pub mod address_change;
 pub mod admission;
 pub mod caught_up;
 pub mod introduction;
+pub mod probe;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use proto::config::PeerAddress;
-use proto::frame::header;
 use proto::limits::CheckLimits;
 use proto::v1::{HelloRequest, HelloResponse};
 use proto::{ClusterError, ErrorCode};
 
 use self::admission::check_peer;
-use self::introduction::local_introduction;
+use self::introduction::{local_introduction, sender_address};
+use self::probe::DatabaseReply;
 use crate::node::Node;
-use crate::peer::client::PeerClient;
 use crate::peer::cluster_time::ClockExchange;
+use crate::peer::directory::Contact;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The heartbeat interval until the cluster is bootstrapped.
@@ -34,8 +35,7 @@ pub async fn run(node: Arc<Node>) {
                 in_flight.push(peer.address.clone());
                 let node = node.clone();
                 tasks.spawn(async move {
-                    let result = send_heartbeat(&node, &peer).await;
-                    node.directory.record_contact(&peer.address, result);
+                    contact(&node, &peer).await;
                     peer.address
                 });
             }
@@ -56,14 +56,58 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-/// Sends a heartbeat to one peer.
-///
+/// Sends a heartbeat to one peer, and records the outcome.
+pub async fn contact(node: &Arc<Node>, peer: &PeerAddress) {
+    let (directory, address) = (&node.directory, peer.address.as_str());
+    let needs_discovery = directory.replicator_addr(address).is_none();
+    let mut may_have_data = needs_discovery && consult_database(node, peer).await;
+    let result = send_heartbeat(node, peer).await;
+    may_have_data |= match &result {
+        Ok(()) => true,
+        Err(error) if error.code == ErrorCode::WrongSecret => {
+            block_for_wrong_secret(node, address);
+            true
+        }
+        // Before it founds a cluster, a node must know whether there is data behind a silent replicator.
+        Err(_) => {
+            !needs_discovery && node.cluster_id().is_empty() && consult_database(node, peer).await
+        }
+    };
+    directory.record_attempt(
+        address,
+        result.map_err(|error| error.message),
+        may_have_data,
+    );
+}
+
+/// Learns the address of a peer's replicator from its database. Returns true if that responds and may have data.
+async fn consult_database(node: &Node, peer: &PeerAddress) -> bool {
+    match probe::ask_database(node, peer).await {
+        DatabaseReply::Clustered {
+            replicator_addr,
+            is_empty,
+        } => {
+            node.directory
+                .set_replicator_addr(&peer.address, &replicator_addr);
+            !is_empty
+        }
+        DatabaseReply::WrongSecret => {
+            block_for_wrong_secret(node, &peer.address);
+            true
+        }
+        DatabaseReply::Other => true,
+        DatabaseReply::Silent => false,
+    }
+}
+
+fn block_for_wrong_secret(node: &Node, address: &str) {
+    let reason = probe::WRONG_SECRET.to_string();
+    node.directory.set_block_reason(address, Some(reason));
+}
+
 /// # Errors
 /// The reason why there is no response.
-async fn send_heartbeat(node: &Arc<Node>, peer: &PeerAddress) -> Result<(), String> {
-    if node.directory.replicator_addr(&peer.address).is_none() {
-        discover_replicator(node, peer).await;
-    }
+async fn send_heartbeat(node: &Arc<Node>, peer: &PeerAddress) -> Result<(), ClusterError> {
     let Some(mut client) = node.directory.client(&peer.address) else {
         return Ok(());
     };
@@ -91,12 +135,8 @@ async fn send_heartbeat(node: &Arc<Node>, peer: &PeerAddress) -> Result<(), Stri
         Err(status) => {
             let reason = root_cause(&status);
             let error = ClusterError::from(status);
-            if error.code == ErrorCode::WrongSecret {
-                tracing::error!(peer = peer.address, "cluster.secret differs: {error}");
-            } else {
-                tracing::debug!(peer = peer.address, %error, "heartbeat failed");
-            }
-            Err(reason)
+            tracing::debug!(peer = peer.address, %error, "heartbeat failed");
+            Err(ClusterError::new(error.code, reason))
         }
     }
 }
@@ -123,14 +163,21 @@ fn handle_response(
     if introduction.check().is_err() {
         return;
     }
+    let reported_address = sender_address(&introduction);
+    if reported_address == peer.address {
+        let code = ErrorCode::parse(&response.refused_code);
+        node.directory.record_response(Contact {
+            address: reported_address.clone(),
+            introduction: introduction.clone(),
+            refusal: code.map(|code| ClusterError::new(code, response.refused.clone())),
+        });
+    }
     let admission = check_peer(node, &introduction);
     if let Err(error) = &admission {
         node.directory
             .set_block_reason(&peer.address, Some(error.message.clone()));
         return;
     }
-    let is_removed = ErrorCode::parse(&response.refused_code) == Some(ErrorCode::Removed);
-    *node.removal_message.lock() = is_removed.then(|| response.refused.clone());
     if !response.refused_code.is_empty() {
         node.directory.set_block_reason(
             &peer.address,
@@ -138,16 +185,11 @@ fn handle_response(
         );
         return;
     }
-    let reported_address = introduction
-        .sender
-        .as_ref()
-        .map(|sender| sender.cluster_addr.clone());
-    if reported_address.as_deref() != Some(peer.address.as_str()) {
+    if reported_address != peer.address {
         let reason = format!(
             "the node at {} identifies itself as {}: its entry in cluster.peers must match its \
              cluster.cluster_addr exactly",
-            peer.address,
-            reported_address.unwrap_or_default()
+            peer.address, reported_address
         );
         node.directory.set_block_reason(&peer.address, Some(reason));
         return;
@@ -158,47 +200,4 @@ fn handle_response(
     }
     node.directory
         .record_heartbeat(introduction, Some(exchange), node.clock.now_ms());
-}
-
-/// Requests the address of the peer's replicator from the peer's database.
-async fn discover_replicator(node: &Node, peer: &PeerAddress) {
-    let mut client = PeerClient::new(peer.clone(), &node.directory);
-    let body = client
-        .get("/cluster/nodes", &node.config.cluster.secret)
-        .await;
-    let replicator_addr = body.as_deref().ok().and_then(parse_replicator_addr);
-    match replicator_addr {
-        Some(address) => node.directory.set_replicator_addr(&peer.address, &address),
-        None => tracing::debug!(
-            peer = peer.address,
-            header = header::CLUSTER,
-            "replicator not found"
-        ),
-    }
-}
-
-/// The replicator's address in a response from `/cluster/nodes`.
-fn parse_replicator_addr(body: &str) -> Option<String> {
-    let body: serde_json::Value = serde_json::from_str(body).ok()?;
-    let nodes = body.get("nodes")?.as_array()?;
-    let self_entry = nodes
-        .iter()
-        .find(|node| node.get("self").and_then(serde_json::Value::as_bool) == Some(true))?;
-    self_entry
-        .get("replicator_addr")?
-        .as_str()
-        .map(str::to_string)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::parse_replicator_addr;
-
-    #[test]
-    fn replicator_addr_is_parsed_from_self_entry() {
-        let body = r#"{"nodes":[{"self":false,"replicator_addr":"b:2"},{"self":true,"replicator_addr":"a:1"}]}"#;
-        assert_eq!(parse_replicator_addr(body).as_deref(), Some("a:1"));
-        assert_eq!(parse_replicator_addr("{}"), None);
-        assert_eq!(parse_replicator_addr("<html>"), None);
-    }
 }

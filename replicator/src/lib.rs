@@ -16,6 +16,7 @@ pub mod database_monitor;
 pub mod heartbeat;
 pub mod hints;
 pub mod last_runs;
+pub mod lifecycle;
 pub mod node;
 pub mod outbound;
 pub mod peer;

@@ -1,19 +1,25 @@
 //! This node's configuration, and the state that all parts of the replicator share.
 
+pub mod job;
 pub mod replicated_version;
 pub mod sessions;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
 use proto::config::{SeedSet, parse_peers, seed_set};
-use proto::v1::{Introduction, LastRun, NodeState, RaftPhase, Sender, StateResponse};
+use proto::member::MemberState;
+use proto::v1::{
+    Fence, FenceKind, Introduction, LastRun, Member, MemberList, NodeState, RaftPhase, Sender,
+    StateResponse,
+};
 use tokio::sync::watch;
 
+use self::job::Job;
 use self::replicated_version::ReplicatedVersion;
 use self::sessions::SessionStats;
 use crate::clock::NodeClock;
@@ -44,8 +50,12 @@ pub struct Node {
     pub replicated_version: ReplicatedVersion,
     pub last_runs: watch::Sender<LastRuns>,
     pub is_draining: AtomicBool,
-    /// Set if a peer rejects this node because it was removed from the cluster. Contains the peer's message.
-    pub removal_message: Mutex<Option<String>>,
+    /// Every member has all writes below this version; 0 while that is not known.
+    pub replicated_everywhere: AtomicU64,
+    /// What keeps this node from forming or joining a cluster.
+    pub formation_problems: Mutex<Vec<String>>,
+    /// This node's own removal from the cluster.
+    pub leave: Job,
 }
 
 /// The last responses of the database.
@@ -53,6 +63,8 @@ pub struct Node {
 pub struct DatabaseStatus {
     /// `None` while the database does not respond.
     pub state: watch::Sender<Option<StateResponse>>,
+    /// Held while the state is being fetched.
+    pub refreshing: tokio::sync::Mutex<()>,
     /// Retained while the database does not respond.
     pub identity: RwLock<DataIdentity>,
     /// The reason why the database cannot be used; `None` after a success.
@@ -139,26 +151,57 @@ impl Node {
     /// The state that `/cluster/nodes` reports.
     #[must_use]
     pub fn node_state(&self) -> NodeState {
-        if self.is_draining.load(Ordering::Relaxed) {
-            return NodeState::Draining;
-        }
         let state = self.database_status.state.borrow();
-        match state.as_ref() {
-            None => NodeState::Disconnected,
-            Some(state) if state.syncing => NodeState::Syncing,
-            Some(_) if self.raft.view.borrow().phase == RaftPhase::Undecided => NodeState::Joining,
-            Some(_) => NodeState::Active,
+        let Some(state) = state.as_ref() else {
+            return NodeState::Disconnected;
+        };
+        match MemberState::of(state) {
+            MemberState::Unjoined => NodeState::Joining,
+            MemberState::Moved => NodeState::Moved,
+            MemberState::Leaving => NodeState::Leaving,
+            MemberState::Excluded => NodeState::Excluded,
+            MemberState::Removed => NodeState::Removed,
+            _ if state.syncing => NodeState::Syncing,
+            _ if self.is_draining.load(Ordering::Relaxed) => NodeState::Draining,
+            _ if self.raft.view.borrow().phase == RaftPhase::Undecided => NodeState::Joining,
+            MemberState::Syncing | MemberState::Member => NodeState::Active,
         }
+    }
+
+    /// Reads the last state of the database; the default while it does not respond.
+    pub fn read_state<T: Default>(&self, read: impl FnOnce(&StateResponse) -> T) -> T {
+        let state = self.database_status.state.borrow();
+        state.as_ref().map(read).unwrap_or_default()
+    }
+
+    #[must_use]
+    pub fn member_list(&self) -> MemberList {
+        self.read_state(|state| state.member_list.clone().unwrap_or_default())
+    }
+
+    /// The members as of the last change that the database has applied, which is therefore committed.
+    #[must_use]
+    pub fn applied_members(&self) -> Vec<Member> {
+        self.read_state(|state| state.membership.clone().unwrap_or_default().members)
+    }
+
+    /// Whether Raft still counts an address among its members, or the change that drops it is not committed yet.
+    #[must_use]
+    pub fn is_member_address(&self, address: &str) -> bool {
+        let has_address = |member: &Member| member.cluster_addr == address;
+        let is_current = self.raft.view.borrow().members.iter().any(has_address);
+        is_current || self.applied_members().iter().any(has_address)
+    }
+
+    #[must_use]
+    pub fn fence_kind(&self) -> Option<FenceKind> {
+        self.read_state(|state| state.fence.as_ref().map(Fence::kind))
     }
 
     /// The time without a heartbeat after which a peer counts as disconnected.
     #[must_use]
     pub fn peer_timeout(&self) -> Duration {
-        let cluster = &self.config.cluster;
-        let secs = cluster
-            .heartbeat_interval_secs
-            .saturating_mul(cluster.heartbeat_miss_threshold);
-        Duration::from_secs(secs)
+        self.config.cluster.peer_timeout()
     }
 
     /// The latest heartbeats of live nodes in this cluster. A configured node that was not added yet does not count.

@@ -1,6 +1,5 @@
 //! Schema changes, in the same order on all nodes.
 
-pub mod membership;
 pub mod no_leader;
 pub mod propose;
 pub mod read_index;

@@ -10,7 +10,10 @@ use crate::node::Node;
 /// The status of this node and its peers.
 #[must_use]
 pub fn status(node: &Node) -> StatusResponse {
-    let view = node.raft.view.borrow().clone();
+    let mut view = node.raft.view.borrow().clone();
+    if view.lacks_majority {
+        view.leader = 0;
+    }
     let queue = node.replication.queue.read().clone();
     let leader = view
         .members
@@ -49,6 +52,13 @@ pub fn status(node: &Node) -> StatusResponse {
 
 fn last_sender(node: &Node, address: &str) -> Option<proto::v1::Sender> {
     node.directory.last_heartbeat(address)?.introduction.sender
+}
+
+/// The id under which an operator has added an address; 0 if none has.
+fn listed_id(node: &Node, address: &str) -> u32 {
+    let mut added = node.member_list().added.into_iter();
+    let listed = added.find(|member| member.cluster_addr == address);
+    listed.map_or(0, |member| member.node_id)
 }
 
 /// The entry of this node in the list of nodes.
@@ -135,7 +145,10 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
         });
         let lag_seconds = waited_ms.max(lag.2) as f64 / 1000.0;
         PeerStatus {
-            node_id: sender.node_id,
+            node_id: match sender.node_id {
+                0 => listed_id(node, &address),
+                node_id => node_id,
+            },
             replicator_addr: node.directory.replicator_addr(&address).unwrap_or_default(),
             state: state.into(),
             lag_entries: lag.0,
@@ -189,6 +202,8 @@ pub fn current_problems(node: &Node) -> Vec<String> {
             last_error.unwrap_or_else(|| "the database of this node does not respond".into()),
         );
     }
+    problems.extend(node.read_state(|state| Some(state.fence.as_ref()?.reason.clone())));
+    problems.extend(node.formation_problems.lock().iter().cloned());
     problems.extend(clock_skew_warning(node));
     problems.extend(node.directory.tls().get().expiry_warning());
     if let Some(error) = node.replication.hint_log.last_error.lock().clone() {

@@ -31,7 +31,7 @@ const LEVELS: &[&[&str]] = &[
     &["database_monitor"],
     &["schema"],
     &["anti_entropy", "cluster", "wal_reader"],
-    &["outbound"],
+    &["lifecycle", "outbound"],
     &["server"],
 ];
 

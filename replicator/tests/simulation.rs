@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use process_tests::random::{seed_or, seeds};
 use simulated::determinism::run_seeded;
+use simulated::operator::Operator;
 use simulated::{ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster};
 
 /// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
@@ -96,9 +97,9 @@ fn simulate(seed: u64, bug: InjectedBug) -> String {
 
 /// Runs a simulation in a separate process. Some libraries draw random numbers once per process, so only a fresh
 /// process makes them the same in every run. Returns the summary, or the whole output if the run failed.
-fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String> {
+fn run_in_subprocess(test: &str, seed: u64, bug: InjectedBug) -> Result<String, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["single_run", "--exact", "--ignored", "--nocapture"]);
+    command.args([test, "--exact", "--ignored", "--nocapture"]);
     command.env("TEST_SEED", seed.to_string());
     let output = command.env("SIM_BUG", format!("{bug:?}")).output().unwrap();
     let output_text = [output.stdout, output.stderr].concat();
@@ -115,6 +116,10 @@ fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String>
     }
 }
 
+fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String> {
+    run_in_subprocess("single_run", seed, bug)
+}
+
 /// `SIM_LOG=info` shows the logs of the replicators.
 fn init_logging() {
     let Ok(level) = std::env::var("SIM_LOG") else {
@@ -126,7 +131,7 @@ fn init_logging() {
         otlp_endpoint: "",
         otlp_sample_ratio: 0.0,
         service: "simulation",
-        crates: &["replicator"],
+        crates: &["replicator", "simulation"],
     };
     observability::tracing::init(&settings).unwrap();
 }
@@ -148,14 +153,31 @@ fn single_run() {
 }
 
 #[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_operator_run() {
+    let seed = seed_or(0);
+    init_logging();
+    let summary = run_seeded(seed, move || Operator::run(seed));
+    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
+#[test]
 fn cluster_converges_under_random_faults() {
-    let Range { start: first, end } = seeds("SIM_SEEDS", 50);
+    run_seeds("single_run", seeds("SIM_SEEDS", 50));
+}
+
+#[test]
+fn operator_neither_loses_nor_revives_points() {
+    run_seeds("single_operator_run", seeds("SIM_SEEDS", 30));
+}
+
+fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
     let next_seed = AtomicU64::new(first);
     let worker = || {
         while let Some(seed) =
             Some(next_seed.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < end)
         {
-            match simulate_in_subprocess(seed, InjectedBug::None) {
+            match run_in_subprocess(test, seed, InjectedBug::None) {
                 Ok(summary) => eprintln!("TEST_SEED={seed}: {summary}"),
                 Err(output_text) => panic!("TEST_SEED={seed}: {output_text}"),
             }

@@ -41,6 +41,9 @@ class Replicator(Server):
 class Member(Node):
     """A node of a cluster; `replicator` is its other process."""
 
+    # It passes /health only once its replicator has joined the others.
+    health = "/ping"
+
     def __init__(self, directory, at, addresses):
         (own, beside), others = addresses[at], [one for one, _ in addresses if one != addresses[at][0]]
         super().__init__(
@@ -123,6 +126,8 @@ def make(nodes, database):
 
 
 def await_database(node, database):
+    while Client(node).get("/ready")[0] != 200:
+        time.sleep(0.01)
     while [database] not in Client(node).query("SHOW DATABASES")[0].get("values", []):
         time.sleep(0.01)
 

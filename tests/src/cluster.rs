@@ -1,18 +1,20 @@
 //! A cluster of several nodes, each with a database, a replicator and directories of its own.
 
+mod node;
+
 use std::collections::BTreeSet;
-use std::fs::{self, OpenOptions};
-use std::path::{Path, PathBuf};
-use std::process::Child;
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
 
+pub use self::node::ClusterNode;
 use crate::https::SelfSignedCert;
 use crate::network::Network;
-use crate::node::{kill_and_reap, quote_path, signal};
+use crate::node::quote_path;
 use crate::tools::free_address;
-use crate::{Client, Node, Sandbox, binary, wait};
+use crate::{Client, Sandbox, wait};
 
 /// The time within which all nodes must agree again after a fault.
 pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,19 +33,6 @@ pub fn wipe(sandbox_dir: &Path, directories: &[&str]) {
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<ClusterNode>,
-}
-
-/// One node of a cluster.
-#[derive(Debug)]
-pub struct ClusterNode {
-    pub sandbox: Sandbox,
-    /// `None` while the database is stopped.
-    pub database: Option<Node>,
-    replicator: Option<Child>,
-    /// The address at which other nodes reach this node's database.
-    pub address: String,
-    /// The address at which other nodes reach this node's replicator.
-    pub replicator_address: String,
 }
 
 impl Cluster {
@@ -129,6 +118,15 @@ impl Cluster {
         }
     }
 
+    /// Makes the given nodes, and no others, the peers of each of them.
+    pub fn set_peers(&mut self, indexes: &[usize]) {
+        let addresses = indexes.iter().map(|index| &*self.nodes[*index].address);
+        let peers = format!("\"{}\"", addresses.collect::<Vec<_>>().join(", "));
+        for index in indexes {
+            self.nodes[*index].sandbox.set("cluster", "peers", &peers);
+        }
+    }
+
     /// Enables TLS and a shared secret on all nodes.
     pub fn enable_tls(&mut self, certificate: &SelfSignedCert) {
         for (section, key, value) in [
@@ -159,10 +157,7 @@ impl Cluster {
     /// The client URL of each node.
     #[must_use]
     pub fn urls(&self) -> Vec<String> {
-        let nodes = self.nodes.iter();
-        nodes
-            .map(|node| format!("{}://{}", node.sandbox.scheme(), node.address))
-            .collect()
+        self.nodes.iter().map(ClusterNode::url).collect()
     }
 
     /// Executes a schema change on a node, and retries while there is no leader.
@@ -211,12 +206,23 @@ impl Cluster {
         }
     }
 
-    /// Waits until every running node knows a leader and has finished its initial sync.
+    /// Waits until every running node knows a leader and is a member.
     pub fn wait_for_leader(&self) {
         wait::until("a leader is known everywhere", RECOVERY_TIMEOUT, || {
             let mut running = self.nodes.iter().filter(|node| node.is_running());
-            let is_ready = |node: &ClusterNode| node.leader_id().is_some() && !node.is_syncing();
+            let is_ready = |node: &ClusterNode| node.leader_id().is_some() && node.is_ready();
             running.all(is_ready).then_some(())
+        });
+    }
+
+    /// Waits until each running node knows all of them as voters.
+    pub fn wait_for_voters(&self) {
+        let running = || self.nodes.iter().filter(|node| node.is_running());
+        wait::until("all nodes vote", RECOVERY_TIMEOUT, || {
+            let count = running().count();
+            running()
+                .all(|node| node.voter_count() == count)
+                .then_some(())
         });
     }
 
@@ -229,6 +235,13 @@ impl Cluster {
         let output = command.output().expect("the command");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{stderr}");
+    }
+
+    /// Waits until `query` on the database `d` gives a count on all running nodes.
+    pub fn wait_for_count(&self, query: &str, count: u64) {
+        self.wait_converged("d", query, |response| {
+            response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
+        });
     }
 
     /// Waits until all running nodes return the same response to a query, and the predicate accepts it.
@@ -250,128 +263,5 @@ impl Cluster {
             (all_equal && responses.first().is_some_and(is_accepted)).then_some(())
         });
         assert!(converged.is_some(), "{query}: {responses:#?}");
-    }
-}
-
-impl ClusterNode {
-    /// Starts both processes.
-    pub fn start(&mut self) {
-        self.start_database();
-        self.start_replicator();
-    }
-
-    pub fn start_database(&mut self) {
-        assert!(self.database.is_none(), "the database is already running");
-        self.database = Some(self.sandbox.start());
-    }
-
-    pub fn start_replicator(&mut self) {
-        assert!(
-            self.replicator.is_none(),
-            "the replicator is already running"
-        );
-        let config = self.sandbox.write_config();
-        let log = OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.replicator_log_path())
-            .expect("the log file");
-        let child = self
-            .sandbox
-            .command_for(
-                &binary::replicator(),
-                &["--config", &config.to_string_lossy()],
-            )
-            .stdout(log.try_clone().expect("a second log handle"))
-            .stderr(log)
-            .spawn()
-            .expect("the replicator process");
-        self.replicator = Some(child);
-    }
-
-    /// Kills the database with SIGKILL.
-    pub fn kill_database(&mut self) {
-        if let Some(database) = self.database.take() {
-            database.kill();
-        }
-    }
-
-    /// Kills the replicator with SIGKILL.
-    pub fn kill_replicator(&mut self) {
-        if let Some(mut replicator) = self.replicator.take() {
-            kill_and_reap(&mut replicator);
-        }
-    }
-
-    /// Sends a signal to the replicator.
-    pub fn signal_replicator(&self, name: &str) {
-        signal(
-            self.replicator.as_ref().expect("a running replicator"),
-            name,
-        );
-    }
-
-    /// Kills both processes.
-    pub fn kill(&mut self) {
-        self.kill_database();
-        self.kill_replicator();
-    }
-
-    /// Returns true if both processes are running.
-    #[must_use]
-    pub fn is_running(&self) -> bool {
-        self.database.is_some() && self.replicator.is_some()
-    }
-
-    #[must_use]
-    pub fn client(&self) -> &Client {
-        self.database.as_ref().expect("the database runs").client()
-    }
-
-    /// The id of the leader, as this node sees it.
-    #[must_use]
-    pub fn leader_id(&self) -> Option<u64> {
-        let reply = self.client().send("GET", "/cluster/leader", &[], ()).ok()?;
-        let body: Value = serde_json::from_slice(&reply.body).ok()?;
-        body["leader_id"].as_u64()
-    }
-
-    /// Returns true if the node is syncing, or does not respond.
-    #[must_use]
-    pub fn is_syncing(&self) -> bool {
-        let reply = self.client().send("GET", "/cluster/nodes", &[], ());
-        let body: Value = reply.map_or(Value::Null, |reply| reply.json());
-        let nodes = body["nodes"].as_array();
-        let local_node = nodes.and_then(|nodes| nodes.iter().find(|node| node["self"] == true));
-        local_node.is_none_or(|local_node| local_node["state"] == "syncing")
-    }
-
-    /// Reads the replicator's metric `hyperbytedb_replicator_{name}`. Returns `None` if the replicator does not respond
-    /// or has no such metric.
-    #[must_use]
-    pub fn replicator_metric(&self, name: &str) -> Option<f64> {
-        let scheme = self.sandbox.scheme();
-        let client = Client::new(&format!("{scheme}://{}", self.replicator_address));
-        let text = client.send("GET", "/metrics", &[], ()).ok()?.text();
-        let prefix = format!("hyperbytedb_replicator_{name} ");
-        let mut lines = text.lines();
-        let value = lines.find_map(|line| line.strip_prefix(&prefix))?;
-        value.trim().parse().ok()
-    }
-
-    fn replicator_log_path(&self) -> PathBuf {
-        self.sandbox.path().join("replicator.log")
-    }
-
-    /// The output of the replicator.
-    #[must_use]
-    pub fn replicator_log(&self) -> String {
-        fs::read_to_string(self.replicator_log_path()).unwrap_or_default()
-    }
-}
-
-impl Drop for ClusterNode {
-    fn drop(&mut self) {
-        self.kill();
     }
 }

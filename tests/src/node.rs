@@ -29,6 +29,8 @@ pub struct Sandbox {
     sections: String,
     /// The command prefix that starts processes; empty for none.
     pub launcher: Vec<String>,
+    /// The directory of another build, whose programs run in place of those under test.
+    pub other_build: Option<PathBuf>,
 }
 
 /// A running process.
@@ -66,6 +68,7 @@ impl Sandbox {
             settings: Vec::new(),
             sections: String::new(),
             launcher: Vec::new(),
+            other_build: None,
         };
         for name in ["data", "wal", "meta"] {
             let path = sandbox.path().join(name);
@@ -177,9 +180,9 @@ impl Sandbox {
             return node;
         }
         let ready = wait::within(START_TIMEOUT, || {
-            // `/health` would fail if files are corrupt.
-            let ready = node.client.send("GET", "/ready", &[], ());
-            ready.ok().filter(|reply| reply.status == 200)
+            // `/health` would fail if files are corrupt. A node of a cluster may have to wait for its peers.
+            let ready = node.client.send("GET", "/ready", &[], ()).ok();
+            ready.filter(|reply| reply.status == 200 || reply.text().contains("member_state"))
         });
         assert!(
             ready.is_some(),
@@ -233,6 +236,8 @@ impl Sandbox {
     /// Like [`Sandbox::command`], for another binary.
     #[must_use]
     pub fn command_for(&self, binary: &Path, arguments: &[&str]) -> Command {
+        let other_build = self.other_build.as_ref().zip(binary.file_name());
+        let binary = other_build.map_or(binary.into(), |(build, name)| build.join(name));
         let mut command = match self.launcher.split_first() {
             None => Command::new(binary),
             Some((launcher, launcher_args)) => {

@@ -45,11 +45,14 @@ export const isLagging = ({ peer }: NodeReport): boolean =>
 const isInContact = ({ state, comparison }: NodeReport): boolean =>
   state !== 'disconnected' && state !== 'joining' && comparison?.state !== 'unknown'
 
+/** The states that a node does not leave by itself. */
+const OUT_OF_SERVICE = ['disconnected', 'moved', 'excluded', 'removed']
+
 function stateStatus(node: NodeReport): Status {
   const { state, peer, comparison } = node
   // The error of the last attempt to send stays until the next write, even if the peer has long recovered.
   const error = (!isInContact(node) || !!peer?.lag_entries) && peer?.error
-  if (state === 'disconnected') return { text: state, tone: 'bad', details: [error] }
+  if (OUT_OF_SERVICE.includes(state)) return { text: state, tone: 'bad', details: [error] }
   if (state !== 'active') return { text: state, tone: 'doubtful', details: [error] }
   if (comparison?.state === 'unknown') return { text: 'active at last heartbeat', tone: 'doubtful', details: [error] }
   return { text: state, tone: error ? 'doubtful' : 'good', details: [error] }

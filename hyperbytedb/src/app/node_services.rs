@@ -149,6 +149,7 @@ impl NodeServices {
         let iceberg_export = exporter.as_ref().map(ExportWorker::status);
         let scrape = init_metrics(config, workers, |node_id| MetricSources {
             engine: components.engine.clone(),
+            cluster: components.cluster.clone(),
             query_load: Arc::new({
                 let query = self.query.clone();
                 move || query.load()

@@ -147,6 +147,15 @@ impl Dispatcher {
 }
 
 impl RouteBackends {
+    fn probe(&self) -> ping::HealthProbe<'_> {
+        ping::HealthProbe {
+            engine: &self.engine,
+            cluster: self.cluster.as_deref(),
+            panicked_workers: &self.panicked_workers,
+            mirror: &self.mirror,
+        }
+    }
+
     async fn route(
         &self,
         request: &mut HttpRequest,
@@ -185,8 +194,8 @@ impl RouteBackends {
     ) -> Result<HttpResponse, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
         let (parameters, queries) = (&request.parameters, self.query.unguarded());
-        if route.returns_points {
-            queries.check_synced()?;
+        if let Some(duty) = route.duty {
+            queries.check_duty(duty)?;
         }
         match route.action {
             RouteAction::Query => {
@@ -222,13 +231,8 @@ impl RouteBackends {
             RouteAction::PrometheusRead => Box::pin(remote_read::handle(queries, request)).await,
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
-            RouteAction::Health => Ok(ping::health(engine, &self.panicked_workers, &self.mirror)),
-            RouteAction::Ready => Ok(ping::ready(
-                engine,
-                &self.panicked_workers,
-                &self.mirror,
-                &self.diagnostics,
-            )),
+            RouteAction::Health => Ok(self.probe().health()),
+            RouteAction::Ready => Ok(self.probe().ready(parameters, &self.diagnostics)),
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => {
                 let vars = debug_vars(statistics, engine, &self.diagnostics);

@@ -8,6 +8,7 @@ use http_server::layers::RequestClass;
 use hyper::header::CONTENT_TYPE;
 use hyper::{HeaderMap, Method};
 use proto::frame;
+use replication::Duty;
 use services::monitor::{Counter, Statistics};
 
 pub use self::entries::{REMOTE_WRITE_PATH, ROUTES};
@@ -23,9 +24,8 @@ pub struct Route {
     /// The class that decides which limits apply.
     pub class: RequestClass,
     pub access: RouteAccess,
-    /// True if the route returns points, in which case a node rejects it during its initial sync. For `/query`, that
-    /// check is made per statement instead.
-    pub returns_points: bool,
+    /// What the node's member state must allow. Queries and writes are checked by their services instead.
+    pub duty: Option<Duty>,
     /// InfluxDB's counter for requests to this route.
     pub counter: Option<fn(&Statistics) -> &Counter>,
     /// The route's description in docs/http.md.
@@ -134,7 +134,7 @@ impl Route {
             action,
             class: RequestClass::Other,
             access: RouteAccess::Users,
-            returns_points: false,
+            duty: None,
             counter: None,
             description: "",
             example: "",

@@ -1,10 +1,13 @@
 //! Compares the data of this node with that of each peer, for `/cluster/replicas`.
 
-use proto::v1::{Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope};
+use proto::v1::{
+    Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
+};
 use proto::{ClusterError, ErrorCode};
 
 use super::plan::{self, TablePair};
 use super::replica::Replica;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 
 /// Hours per day.
@@ -16,10 +19,15 @@ const MAX_DAYS: usize = 1000;
 pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
     let mut peers = Vec::new();
     let mut schema_index = 0;
+    let mut request = request.clone();
+    let mut is_moment_final = true;
+    if request.flush && request.below == 0 {
+        (request.below, is_moment_final) = newest_version(node).await;
+    }
     for peer in node.directory.peers() {
         let heartbeat = node.directory.last_heartbeat(&peer.address);
         let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
-        let result = compare_with_peer(node, &peer.address, request).await;
+        let result = compare_with_peer(node, &peer.address, &request).await;
         let (peer_schema_index, mut comparison) = result.unwrap_or_else(|error| {
             let comparison = Comparison {
                 error: error.message,
@@ -36,7 +44,33 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
     CompareResponse {
         schema_index,
         peers,
+        below: if is_moment_final { request.below } else { 0 },
     }
+}
+
+/// Returns a version above all writes that any node has acknowledged so far, and whether all nodes have responded.
+async fn newest_version(node: &Node) -> (u64, bool) {
+    let peers = node.directory.peers();
+    let remote = peers
+        .iter()
+        .map(|peer| Replica::Remote(node, &peer.address));
+    let replicas: Vec<Replica<'_>> = remote.chain([Replica::Local(node)]).collect();
+    let (mut newest, mut all_responded) = (0, true);
+    for replica in replicas {
+        match replica.tables(false).await {
+            Ok(tables) => newest = newest.max(tables.version),
+            Err(_) => all_responded = false,
+        }
+    }
+    (newest, all_responded)
+}
+
+/// Whether this node and a peer have each replicated all their writes below a version, and have no gaps.
+fn have_replicated(node: &Node, peer: &str, below: u64) -> bool {
+    let is_settled = |node: &Introduction| node.is_whole && node.settled_version >= below;
+    let heartbeat = node.directory.last_heartbeat(peer);
+    is_settled(&local_introduction(node))
+        && heartbeat.is_some_and(|heartbeat| is_settled(&heartbeat.introduction))
 }
 
 /// The digests of this node and of the peer.
@@ -76,7 +110,15 @@ async fn compare_with_peer(
     )?;
     let schema_index = local.schema_index;
     check_schema_index(schema_index, remote.schema_index)?;
+    let below = if request.flush { request.below } else { 0 };
+    let peer_filters_versions = remote.version != 0;
     let mut pairs = plan::pair_tables(local.tables, remote.tables, false);
+    if below != 0 && peer_filters_versions {
+        // The flush has put all earlier writes into files, and later ones do not count.
+        for pair in &mut pairs {
+            (pair.below, pair.busy_hours, pair.is_busy) = (below, Vec::new(), false);
+        }
+    }
     let database = request.database.as_str();
     pairs.retain(|pair| database.is_empty() || pair.id.database == database);
     let mut comparison = Comparison {
@@ -86,6 +128,10 @@ async fn compare_with_peer(
     };
     let busy_table_count = pairs.iter().filter(|pair| pair.is_busy).count() as u64;
     comparison.busy_hours += busy_table_count;
+    if below != 0 && !peer_filters_versions && have_replicated(node, peer, below) {
+        // An earlier release cannot compare hours that receive writes, so replication has to vouch for them.
+        comparison.busy_hours = 0;
+    }
     pairs.retain(|pair| !pair.is_busy);
     let scopes: Vec<_> = pairs.iter().map(TablePair::full_scope).collect();
     let (local, remote) =

@@ -25,6 +25,8 @@ pub struct TablePair {
     pub busy_hours: Vec<i64>,
     /// True if so many hours are being written to that the measurement is skipped.
     pub is_busy: bool,
+    /// Only values with a lower version are compared; 0 for all.
+    pub below: u64,
 }
 
 impl TablePair {
@@ -37,6 +39,7 @@ impl TablePair {
             to_hour: hours.1,
             cell_hours,
             without_hours: self.busy_hours.clone(),
+            below: self.below,
         }
     }
 
@@ -68,6 +71,7 @@ pub fn pair_tables(
             from_hour: i64::MIN,
             busy_hours: Vec::new(),
             is_busy: false,
+            below: 0,
         });
         // Hours that are about to expire may differ for a while, but a full comparison must include their remaining
         // points.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use proto::v1::change::Kind;
-use proto::v1::{Change, Introduction, ProposeRequest, PurgeTombstones};
+use proto::v1::{Introduction, PurgeTombstones};
 
 use crate::node::Node;
 use crate::schema::propose;
@@ -99,6 +99,8 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     ) else {
         return;
     };
+    node.replicated_everywhere
+        .store(purge_below, Ordering::Relaxed);
     let interval_ms = node.config.cluster.anti_entropy_interval_secs * 1000 * INTERVALS_PER_PURGE;
     if purge_below
         < state
@@ -107,18 +109,8 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     {
         return;
     }
-    let change = Change {
-        pins: Vec::new(),
-        kind: Some(Kind::PurgeTombstones(PurgeTombstones {
-            below: purge_below,
-        })),
-    };
-    let request = ProposeRequest {
-        request_id: propose::new_request_id(node).into(),
-        change: Some(change),
-        ..ProposeRequest::default()
-    };
-    if let Err(error) = propose::propose(node, request).await {
+    let purge = Kind::PurgeTombstones(PurgeTombstones { below: purge_below });
+    if let Err(error) = propose::propose_internal(node, purge).await {
         tracing::debug!(%error, "cannot purge tombstones; will retry");
     }
 }

@@ -125,7 +125,11 @@ impl Replica<'_> {
     }
 }
 
-fn peer_client(
+/// The client of a peer's replicator.
+///
+/// # Errors
+/// When the node is no longer a peer.
+pub fn peer_client(
     node: &Node,
     address: &str,
 ) -> Result<crate::peer::directory::PeerRpcClient, ClusterError> {

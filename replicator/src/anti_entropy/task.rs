@@ -110,7 +110,7 @@ pub async fn run(node: Arc<Node>) {
     let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
     let (mut last_session_at, mut peer_index) = (Instant::now(), 0);
     let (mut initial_sync, mut lost_gaps) = (InitialSync::default(), LostGaps::default());
-    let mut throttle = WarningThrottle::default();
+    let (mut throttle, mut syncing_round) = (WarningThrottle::default(), 0);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         purge::maybe_purge(&node).await;
@@ -120,11 +120,15 @@ pub async fn run(node: Arc<Node>) {
         };
         let live_peers = live_members(&node);
         if state.syncing {
+            if std::mem::replace(&mut syncing_round, state.syncing_round) != state.syncing_round {
+                // The node has lost more points, perhaps some that it had just fetched.
+                initial_sync = InitialSync::default();
+            }
             // The initial sync runs even if anti-entropy is disabled, because the node answers no queries until it is
             // complete.
             match plan_initial_sync((&node, &initial_sync), &state, &live_peers) {
                 None => {
-                    finish_initial_sync(&node).await;
+                    finish_initial_sync(&node, syncing_round).await;
                     initial_sync = InitialSync::default();
                 }
                 Some(Ok(plan)) => {
@@ -139,7 +143,7 @@ pub async fn run(node: Arc<Node>) {
                     }
                 }
                 Some(Err(reason)) if throttle.is_due() => tracing::warn!(
-                    "this node answers no queries until it has the data of the other nodes: {reason}"
+                    "this node lacks points, and cannot fetch them from the other nodes: {reason}"
                 ),
                 Some(Err(_)) => {}
             }
@@ -180,7 +184,9 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
-fn other_members(node: &Node) -> Vec<String> {
+/// The addresses of the other members.
+#[must_use]
+pub fn other_members(node: &Node) -> Vec<String> {
     let raft = node.raft.view.borrow();
     let members = raft.members.iter();
     let addresses = members.map(|member| member.cluster_addr.clone());
@@ -190,7 +196,8 @@ fn other_members(node: &Node) -> Vec<String> {
 }
 
 /// The latest heartbeats of the other live members, except blocked ones.
-fn live_members(node: &Node) -> Vec<Introduction> {
+#[must_use]
+pub fn live_members(node: &Node) -> Vec<Introduction> {
     let members = other_members(node);
     let heartbeats = node
         .directory
@@ -205,8 +212,8 @@ fn live_members(node: &Node) -> Vec<Introduction> {
         .collect()
 }
 
-async fn finish_initial_sync(node: &Node) {
-    if let Err(error) = node.database.set_syncing(false).await {
+async fn finish_initial_sync(node: &Node, round: u64) {
+    if let Err(error) = node.database.set_syncing(false, round).await {
         tracing::warn!(%error, "cannot mark the initial sync as complete in the database");
     }
     refresh_state(node).await;

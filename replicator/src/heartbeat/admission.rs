@@ -5,6 +5,11 @@ use proto::{ClusterError, ErrorCode, PROTOCOL_VERSIONS};
 
 use crate::node::Node;
 
+/// The steps by which a node outside a cluster brings its points in. Joining discards what a node has.
+pub const KEEP_POINTS: &str = "start that node with cluster.enabled = false, save its databases with `hyperbytedb \
+    export`, restart it in the cluster with empty directories, and `hyperbytedb import` them (\"Bring a node back\" in \
+    docs/membership.md)";
+
 /// Checks whether this node may communicate with the sender of a heartbeat.
 ///
 /// # Errors
@@ -48,18 +53,16 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         );
         return reject(ErrorCode::OtherCluster, message);
     }
-    let state = node.database_status.state.borrow();
-    let member_list = state.as_ref().and_then(|state| state.member_list.as_ref());
-    let is_removed = member_list.is_some_and(|member_list| {
-        member_list.removed.iter().any(|removed| {
-            let is_same_disk = removed.db_id != 0 && removed.db_id == sender.db_id
-                || removed.raft_id != 0 && removed.raft_id == sender.raft_id;
-            removed.cluster_addr == *address || is_same_disk
-        })
+    // A departing member is needed until the change that drops it is committed, which may take its own vote.
+    let is_departing = node.applied_members().iter().any(|member| {
+        member.cluster_addr == *address && [0, member.raft_id].contains(&sender.raft_id)
     });
-    if is_removed {
-        let message =
-            format!("{address} was removed from the cluster: add it again with an empty disk");
+    let list = node.member_list();
+    if !is_departing && (list.has_removed_address(address) || list.has_removed_disk(sender)) {
+        let message = format!(
+            "{address} was removed from the cluster: stop it, or empty its directories and add it again; to keep points \
+             that only it has, {KEEP_POINTS}"
+        );
         return reject(ErrorCode::Removed, message);
     }
     Ok(())
@@ -77,7 +80,8 @@ fn check_duplicate_ids(node: &Node, sender: &Sender) -> Result<(), ClusterError>
         let (address, other_address) = (&sender.cluster_addr, &other.cluster_addr);
         let message = if other.node_id == sender.node_id {
             format!(
-                "{address} and {other_address} both have cluster.node_id {}: give one of them a different id",
+                "{address} and {other_address} both have cluster.node_id {}: give one of them a different id or, if \
+                 the node has moved, run `hyperbytedb cluster add-node`",
                 other.node_id
             )
         } else if other.db_id != 0 && other.db_id == sender.db_id {

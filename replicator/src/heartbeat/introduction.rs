@@ -1,7 +1,7 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
 use proto::PROTOCOL_VERSIONS;
-use proto::v1::{Introduction, Protocol, RaftPhase};
+use proto::v1::{FenceKind, Introduction, Protocol, RaftPhase};
 
 use crate::node::Node;
 
@@ -47,6 +47,11 @@ pub fn local_introduction(node: &Node) -> Introduction {
         has_own_schema: state.has_own_schema,
         settled_version: node.replicated_version.get(),
         behind: lagging_peers(node),
+        founding: state.member_list.and_then(|list| list.founding),
+        fence: state.fence,
+        schema_since_ms: state.schema_since_ms,
+        runs_settled_ns: state.runs_settled_ns,
+        hears: node.directory.heard_within(node.peer_timeout()),
     }
 }
 
@@ -74,4 +79,20 @@ pub fn sender_address(introduction: &Introduction) -> String {
 #[must_use]
 pub fn has_started_raft(introduction: &Introduction) -> bool {
     matches!(introduction.phase(), RaftPhase::Begun | RaftPhase::Formed)
+}
+
+/// Whether a node's database is running and has neither a cluster nor data of its own.
+#[must_use]
+pub fn is_empty(introduction: &Introduction) -> bool {
+    let sender = introduction.sender.as_ref();
+    introduction.log_id != 0
+        && !introduction.has_own_schema
+        && sender.is_some_and(|sender| sender.cluster_id.is_empty())
+}
+
+/// Whether a node has stopped serving because its cluster yields to another one, or to a node with older data.
+#[must_use]
+pub fn is_outranked(introduction: &Introduction) -> bool {
+    let fence = introduction.fence.as_ref();
+    fence.is_some_and(|fence| fence.kind() == FenceKind::Outranked)
 }

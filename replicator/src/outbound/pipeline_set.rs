@@ -9,6 +9,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use proto::ClusterId;
 use proto::config::PeerAddress;
+use proto::v1::StateResponse;
 use tokio::task::JoinHandle;
 
 use super::pipeline::PeerPipeline;
@@ -21,6 +22,14 @@ use crate::replication::state::PeerCursor;
 use crate::wal_reader::cursors::{CursorFile, SavedCursor};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// When a database's cluster was founded, which `--force-new-cluster` does not change; 0 if an earlier release did that.
+#[must_use]
+pub fn founded_ms(state: &StateResponse) -> Option<u64> {
+    let list = state.member_list.as_ref();
+    let founding = list.and_then(|list| list.founding.as_ref());
+    (!state.cluster_id.is_empty()).then(|| founding.map_or(0, |founding| founding.founded_ms))
+}
 
 /// The pipelines of one WAL.
 pub struct PipelineSet {
@@ -149,13 +158,14 @@ impl PipelineSet {
                     .acknowledged
                     .store(acknowledged, Ordering::Release);
             };
-            if last_saved.as_ref() == Some(&cursors) {
+            let content = (cursors, self.founded_ms());
+            if last_saved.as_ref() == Some(&content) {
                 acknowledge();
                 continue;
             }
-            match self.save(&directory, cursors.clone()).await {
+            match self.save(&directory, content.clone()).await {
                 Ok(()) => {
-                    last_saved = Some(cursors);
+                    last_saved = Some(content);
                     acknowledge();
                     self.queue.update(|_| ());
                 }
@@ -164,6 +174,13 @@ impl PipelineSet {
                 }
             }
         }
+    }
+
+    /// When this node's cluster was founded, if this is the current WAL and the node is in a cluster.
+    fn founded_ms(&self) -> Option<u64> {
+        let is_current = |state: &StateResponse| state.log_id == self.queue.wal_id.0;
+        self.node
+            .read_state(|state| founded_ms(state).filter(|_| is_current(state)))
     }
 
     fn cursors(&self) -> (BTreeMap<String, SavedCursor>, u64) {
@@ -177,7 +194,7 @@ impl PipelineSet {
     async fn save(
         &self,
         directory: &std::path::Path,
-        cursors: BTreeMap<String, SavedCursor>,
+        (cursors, founded_ms): (BTreeMap<String, SavedCursor>, Option<u64>),
     ) -> std::io::Result<()> {
         let (directory, wal_id) = (directory.to_path_buf(), self.queue.wal_id.to_string());
         let hinted_wals = self.store.wals().unwrap_or_default();
@@ -186,7 +203,10 @@ impl PipelineSet {
             // Keep the cursors of an earlier WAL for as long as the hint log has entries from that WAL.
             file.wals
                 .retain(|id, _| hinted_wals.iter().any(|wal| wal.wal_id.to_string() == *id));
+            file.founded_ms
+                .extend(founded_ms.map(|time| (wal_id.clone(), time)));
             file.wals.insert(wal_id, cursors);
+            file.founded_ms.retain(|id, _| file.wals.contains_key(id));
             file.save(&directory)
         };
         crate::blocking::run(save)

@@ -8,8 +8,8 @@ use std::time::Duration;
 use proto::{NodeId, WalId};
 use tokio::task::JoinSet;
 
-use super::pipeline_set::PipelineSet;
-use crate::hints::{HintStore, HintTask};
+use super::pipeline_set::{PipelineSet, founded_ms};
+use crate::hints::{HintStore, HintTask, HintedWal};
 use crate::node::Node;
 use crate::replication::shared::SharedQueue;
 use crate::replication::state::{HintRange, QueueLimits, ReplicationQueue, start_position};
@@ -32,6 +32,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
         let state = node.database_status.state.borrow().clone();
         let state = state.filter(|state| !state.has_own_schema);
         let wal_id = state.as_ref().map(|state| WalId(state.log_id));
+        let founded_ms = state.as_ref().and_then(founded_ms);
         let positions = state.and_then(|state| state.positions);
         let wal_end = positions.map_or(0, |positions| positions.visible);
         let hinted_wals = store.wals().unwrap_or_else(|error| {
@@ -45,7 +46,9 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
         if let Some(wal_id) = wal_id {
             // Hints that remain from an earlier WAL of this node are sent, too.
             for old_wal in hinted_wals.into_iter().filter(|wal| wal.wal_id != wal_id) {
-                if !started_wals.contains(&old_wal.wal_id) {
+                if !started_wals.contains(&old_wal.wal_id)
+                    && founded_ms.is_some_and(|time| keep_hints(&node, &*store, &old_wal, time))
+                {
                     started_wals.push(old_wal.wal_id);
                     let range = Some(old_wal.range);
                     let task = replicate_wal(
@@ -105,6 +108,20 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
             }
         }
     }
+}
+
+/// Returns true if the hints of an earlier WAL were written in the cluster that was founded at `founded_ms`. Otherwise
+/// it discards them, because they refer to the schema of a cluster that this node has left.
+fn keep_hints(node: &Node, store: &dyn HintStore, hinted: &HintedWal, founded_ms: u64) -> bool {
+    let cursors = CursorFile::load(&PathBuf::from(node.config.cluster.state_dir()));
+    let written_in = cursors.founded_ms.get(&hinted.wal_id.to_string());
+    if written_in.is_none_or(|time| *time == founded_ms) {
+        return true;
+    }
+    if let Err(error) = store.truncate(hinted.wal_id, hinted.range.through, true) {
+        tracing::error!(%error, "cannot discard the hints for another cluster");
+    }
+    false
 }
 
 /// Replicates one WAL to all peers. If it is the database's current WAL, `wal_end` is its latest position. For an

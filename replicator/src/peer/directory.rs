@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use proto::ClusterError;
 use proto::config::{PeerAddress, REPLICATOR_PORT, UrlScheme, host_part};
 use proto::frame::header;
 use proto::limits::MAX_MESSAGE_BYTES;
@@ -37,6 +38,15 @@ pub struct Heartbeat {
     pub introduction: Introduction,
 }
 
+/// A peer's response to a heartbeat of this node, whether or not the two accept each other.
+#[derive(Debug, Clone)]
+pub struct Contact {
+    pub address: String,
+    pub introduction: Introduction,
+    /// Why the peer rejects this node.
+    pub refusal: Option<ClusterError>,
+}
+
 struct PeerInfo {
     peer: PeerAddress,
     /// The address of its replicator, once known.
@@ -45,6 +55,9 @@ struct PeerInfo {
     /// Raft has a connection of its own, so that other traffic cannot delay its heartbeats.
     raft_client: Option<(String, PeerRpcClient)>,
     last_heartbeat: Option<Heartbeat>,
+    last_contact: Option<(Instant, Contact)>,
+    /// Whether its replicator responded to the last attempt, or its database did without saying that it is empty.
+    may_have_data: bool,
     clock_samples: ClockSamples,
     /// The reason why this node does not communicate with the peer.
     block_reason: Option<String>,
@@ -104,6 +117,8 @@ impl PeerDirectory {
             client: None,
             raft_client: None,
             last_heartbeat: None,
+            last_contact: None,
+            may_have_data: false,
             clock_samples: ClockSamples::default(),
             block_reason: None,
             was_contacted: false,
@@ -197,7 +212,19 @@ impl PeerDirectory {
         slot.as_ref().map(|(_, client)| client.clone())
     }
 
-    fn open_client(&self, target: String, scheme: UrlScheme) -> PeerRpcClient {
+    /// A node's address with the scheme by which it is reached. The node need not be a peer.
+    #[must_use]
+    pub fn peer_address(&self, address: &str) -> PeerAddress {
+        let scheme = self.peers.lock().get(address).map(|info| info.peer.scheme);
+        PeerAddress {
+            address: address.to_string(),
+            scheme: scheme.unwrap_or(self.scheme),
+        }
+    }
+
+    /// A client with a connection of its own to the replicator at `target`.
+    #[must_use]
+    pub fn open_client(&self, target: String, scheme: UrlScheme) -> PeerRpcClient {
         let endpoint = Endpoint::from_static("http://peer")
             .connect_timeout(Duration::from_secs(2))
             .http2_keep_alive_interval(Duration::from_secs(2))
@@ -269,9 +296,34 @@ impl PeerDirectory {
         }
     }
 
-    /// Records whether a peer has responded.
-    pub fn record_contact(&self, address: &str, result: Result<(), String>) {
+    pub fn record_response(&self, contact: Contact) {
+        if let Some(info) = self.peers.lock().get_mut(&contact.address) {
+            info.last_contact = Some((Instant::now(), contact));
+        }
+    }
+
+    /// The last response of each peer, unless it is older than `max_age` or a later heartbeat has failed.
+    #[must_use]
+    pub fn contacts_within(&self, max_age: Duration) -> Vec<Contact> {
+        let peers = self.peers.lock();
+        let responding = peers.values().filter(|info| info.outage.is_none());
+        let contacts = responding.filter_map(|info| info.last_contact.as_ref());
+        let fresh = contacts.filter(|(at, _)| at.elapsed() <= max_age);
+        fresh.map(|(_, contact)| contact.clone()).collect()
+    }
+
+    /// The peers that responded to the last attempt, except empty databases whose replicator did not.
+    #[must_use]
+    pub fn reachable_peers(&self) -> Vec<String> {
+        let peers = self.peers.lock();
+        let reachable = peers.iter().filter(|(_, info)| info.may_have_data);
+        reachable.map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Records the outcome of a heartbeat to a peer.
+    pub fn record_attempt(&self, address: &str, result: Result<(), String>, may_have_data: bool) {
         if let Some(info) = self.peers.lock().get_mut(address) {
+            info.may_have_data = may_have_data;
             info.was_contacted = true;
             let since = info.outage.take().map(|(since, _)| since);
             info.outage = result
@@ -315,6 +367,17 @@ impl PeerDirectory {
         heartbeats
             .filter(|heartbeat| heartbeat.received_at.elapsed() <= max_age)
             .collect()
+    }
+
+    /// The addresses of the peers whose last heartbeat is not older than `max_age`.
+    #[must_use]
+    pub fn heard_within(&self, max_age: Duration) -> Vec<String> {
+        let peers = self.peers.lock();
+        let heard = peers.iter().filter(|(_, info)| {
+            let heartbeat = info.last_heartbeat.as_ref();
+            heartbeat.is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= max_age)
+        });
+        heard.map(|(address, _)| address.clone()).collect()
     }
 
     /// The offset of a peer's wall clock from this node's, in milliseconds.

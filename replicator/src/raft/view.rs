@@ -16,6 +16,8 @@ pub struct RaftView {
     pub leader: u64,
     pub leader_addr: String,
     pub is_leader: bool,
+    /// This node was elected, but no majority has responded to it for a while.
+    pub lacks_majority: bool,
     /// Milliseconds for which this node may still run continuous queries; 0 if it may not run them.
     pub lease_ms: u64,
     /// The index of the last membership entry.
@@ -36,6 +38,7 @@ impl Default for RaftView {
             leader: 0,
             leader_addr: String::new(),
             is_leader: false,
+            lacks_majority: false,
             lease_ms: 0,
             membership_index: 0,
             applied_index: 0,

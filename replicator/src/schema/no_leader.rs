@@ -40,7 +40,12 @@ pub fn no_leader_message(node: &Node) -> String {
         let state = member_state(&member, &live_nodes);
         (member.cluster_addr, state)
     });
-    format_message(&members.collect::<Vec<_>>())
+    let message = format_message(&members.collect::<Vec<_>>());
+    if node.cluster_id().is_empty() {
+        format!("{message}; this node has not joined a cluster yet")
+    } else {
+        format!("{message}; writes and queries continue")
+    }
 }
 
 fn member_state(member: &Member, live_nodes: &[Sender]) -> MemberState {
@@ -91,9 +96,7 @@ fn format_message(members: &[(String, MemberState)]) -> String {
         "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
              that has all data (docs/clustering.md)"
     };
-    format!(
-        "no leader: {reachable_count} of {total} members {verb}{details}{remedy}; writes and queries continue"
-    )
+    format!("no leader: {reachable_count} of {total} members {verb}{details}{remedy}")
 }
 
 #[cfg(test)]
@@ -113,10 +116,10 @@ mod tests {
         use MemberState::{RaftLogLost, Reachable, Unreachable};
         assert_eq!(
             message_for(&[("a", Reachable), ("b", Unreachable), ("c", Unreachable)]),
-            "no leader: 1 of 3 members responds (b, c do not); writes and queries continue"
+            "no leader: 1 of 3 members responds (b, c do not)"
         );
         let one_of_three = message_for(&[("a", Reachable), ("b", Reachable), ("c", RaftLogLost)]);
-        assert!(one_of_three.contains("2 of 3 members respond (Raft log lost on c);"));
+        assert!(one_of_three.ends_with("2 of 3 members respond (Raft log lost on c)"));
         let one_of_two = message_for(&[("a", Reachable), ("b", RaftLogLost)]);
         assert!(
             one_of_two.contains("1 of 2 members responds"),

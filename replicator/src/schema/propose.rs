@@ -14,13 +14,16 @@ use prost::Message;
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
-    ApplyResult, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender, WaitAppliedRequest,
+    ApplyResult, Change, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
+    WaitAppliedRequest,
 };
 use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_message;
 use crate::boxed::BoxFuture;
+use crate::database_monitor::refresh_state;
+use crate::heartbeat::introduction::sender_address;
 use crate::node::Node;
 use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 
@@ -49,6 +52,24 @@ pub fn propose(
 ) -> BoxFuture<Result<ProposeResponse, ClusterError>> {
     let node = node.clone();
     Box::pin(async move { propose_and_wait(&node, request).await })
+}
+
+/// Proposes a change that concerns the cluster itself and so needs no version, and waits until this node has applied it.
+///
+/// # Errors
+/// As for [`propose`].
+pub async fn propose_internal(node: &Arc<Node>, kind: Kind) -> Result<(), ClusterError> {
+    let request = ProposeRequest {
+        request_id: new_request_id(node).into(),
+        change: Some(Change {
+            pins: Vec::new(),
+            kind: Some(kind),
+        }),
+        ..ProposeRequest::default()
+    };
+    propose(node, request).await?;
+    refresh_state(node).await;
+    Ok(())
 }
 
 async fn propose_and_wait(
@@ -122,6 +143,21 @@ async fn try_commit(
 ) -> Result<ApplyResult, ClusterError> {
     let raft = node.raft.handle.borrow().clone();
     let view = node.raft.view.borrow().clone();
+    let kind = request.change.as_ref().and_then(|it| it.kind.as_ref());
+    let mut members = view.members.iter();
+    let has_moved =
+        members.any(|it| it.raft_id == view.raft_id && it.cluster_addr != node.address());
+    if has_moved && matches!(kind, Some(Kind::SetMembers(_))) {
+        // The leader sends to the old address until it has this change, so this node cannot know who leads,
+        // and may wrongly believe that it still does.
+        for peer in node.live_cluster_peers() {
+            match forward(node, &sender_address(&peer), request).await {
+                Err(error) if [ErrorCode::NotLeader, ErrorCode::NoLeader].contains(&error.code) => {
+                }
+                outcome => return outcome,
+            }
+        }
+    }
     if let Some(raft) = raft.filter(|_| view.is_leader) {
         return commit_as_leader(node, &raft, (node.address(), request)).await;
     }
@@ -131,11 +167,19 @@ async fn try_commit(
             no_leader_message(node),
         ));
     }
-    let client = node.directory.client(&view.leader_addr);
+    forward(node, &view.leader_addr, request).await
+}
+
+async fn forward(
+    node: &Node,
+    leader: &str,
+    request: &ProposeRequest,
+) -> Result<ApplyResult, ClusterError> {
+    let client = node.directory.client(leader);
     let mut client = client.ok_or_else(|| {
         ClusterError::new(
             ErrorCode::NoLeader,
-            format!("the leader {} is not a known peer", view.leader_addr),
+            format!("the leader {leader} is not a known peer"),
         )
     })?;
     let message = PeerProposeRequest {
@@ -196,7 +240,11 @@ pub async fn commit_as_leader(
         .change
         .as_ref()
         .and_then(|change| change.kind.as_ref());
-    if node.cluster_id().is_empty() && !matches!(kind, Some(Kind::SetClusterId(_))) {
+    let is_founding = match kind {
+        Some(Kind::SetMembers(change)) => change.founding.is_some(),
+        kind => matches!(kind, Some(Kind::SetClusterId(_))),
+    };
+    if node.cluster_id().is_empty() && !is_founding {
         // A cluster without an id cannot be distinguished from another one.
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NotReady, message));

@@ -12,6 +12,7 @@ use crate::node::Node;
 use crate::raft::types::Raft;
 
 const READ_INDEX_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Returns the leader's committed index, counting from 1.
 ///
@@ -78,4 +79,21 @@ pub async fn local_read_index(raft: &Raft) -> Result<u64, ClusterError> {
             Err(ClusterError::new(ErrorCode::NotReady, error.to_string()))
         }
     }
+}
+
+/// Waits, for as long as a proposal would, until a majority confirms a leader. A proposal without this check could stay
+/// in a cut-off leader's log, and take effect long after it has failed.
+///
+/// # Errors
+/// When there is no leader, or no majority responds.
+pub async fn await_leader(node: &Arc<Node>) -> Result<(), ClusterError> {
+    let deadline = tokio::time::Instant::now() + super::propose::PROPOSAL_TIMEOUT;
+    while read_index(node).await.is_err() {
+        if tokio::time::Instant::now() >= deadline {
+            let message = no_leader_message(node);
+            return Err(ClusterError::new(ErrorCode::NoLeader, message));
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+    Ok(())
 }

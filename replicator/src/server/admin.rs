@@ -103,7 +103,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_raft_is_leader",
         "gauge",
-        "1 if this node is the Raft leader.",
+        "1 if this node is the Raft leader and a majority responds to it.",
     ),
     (
         "hyperbytedb_replicator_raft_applied_index",
@@ -119,6 +119,11 @@ pub const METRICS: &[(&str, &str, &str)] = &[
         "hyperbytedb_replicator_peer_up",
         "gauge",
         "1 if the peer has sent a heartbeat recently.",
+    ),
+    (
+        "hyperbytedb_replicator_peer_blocked",
+        "gauge",
+        "1 if this node and the peer reject each other: they are in different clusters, or their secrets or IDs conflict.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_entries",
@@ -266,6 +271,10 @@ fn peer_samples(node: &Node, peers: &[proto::v1::PeerStatus]) -> Vec<(String, St
                 "up",
                 flag(now.saturating_sub(peer.last_heartbeat_ms) <= peer_timeout_ms),
             ),
+            (
+                "blocked",
+                flag(node.directory.block_reason(&peer.cluster_addr).is_some()),
+            ),
             ("lag_entries", peer.lag_entries as f64),
             ("lag_bytes", peer.lag_bytes as f64),
             ("lag_seconds", peer.lag_seconds),
@@ -336,7 +345,10 @@ fn metrics(node: &Node) -> String {
             status.clock_offset_ms as f64 / 1000.0,
         ),
         ("raft_term", status.term as f64),
-        ("raft_is_leader", flag(view.is_leader)),
+        (
+            "raft_is_leader",
+            flag(view.is_leader && !view.lacks_majority),
+        ),
         ("raft_applied_index", status.applied_index as f64),
         ("raft_members", view.members.len() as f64),
     ];

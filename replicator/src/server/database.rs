@@ -13,8 +13,8 @@ use tonic::{Request, Response, Status};
 
 use crate::anti_entropy::compare::compare;
 use crate::cluster::members::task::hand_over;
+use crate::lifecycle::change_members;
 use crate::node::Node;
-use crate::schema::membership::change_members;
 use crate::schema::{propose, read_index};
 use crate::status;
 

@@ -8,12 +8,12 @@ use openraft::storage::Snapshot;
 use proto::limits::CheckLimits;
 use proto::v1::peer_server::Peer;
 use proto::v1::{
-    CampaignRequest, CampaignResponse, DigestsResponse, HelloRequest, HelloResponse,
-    PeerChangeMembersRequest, PeerChangeMembersResponse, PeerDigestsRequest, PeerProposeRequest,
-    PeerProposeResponse, PeerReadIndexRequest, PeerReadIndexResponse, PeerRowsRequest,
-    PeerSeriesDigestsRequest, PeerTablesRequest, RaftAnswer, RaftMessage, RaftSnapshotChunk,
-    RowsChunk, Sender, SeriesDigestsResponse, TablesResponse, WaitAppliedRequest,
-    WaitAppliedResponse,
+    CampaignRequest, CampaignResponse, DigestsResponse, FetchRequest, FetchResponse, HelloRequest,
+    HelloResponse, LeaveRequest, LeaveResponse, PeerChangeMembersRequest,
+    PeerChangeMembersResponse, PeerDigestsRequest, PeerProposeRequest, PeerProposeResponse,
+    PeerReadIndexRequest, PeerReadIndexResponse, PeerRowsRequest, PeerSeriesDigestsRequest,
+    PeerTablesRequest, RaftAnswer, RaftMessage, RaftSnapshotChunk, RowsChunk, Sender,
+    SeriesDigestsResponse, TablesResponse, WaitAppliedRequest, WaitAppliedResponse,
 };
 use proto::{ClusterError, ErrorCode};
 use tonic::{Request, Response, Status, Streaming};
@@ -21,6 +21,7 @@ use tonic::{Request, Response, Status, Streaming};
 use crate::heartbeat::address_change::may_have_moved;
 use crate::heartbeat::admission::check_peer;
 use crate::heartbeat::introduction::local_introduction;
+use crate::lifecycle::fetch;
 use crate::node::Node;
 use crate::raft::types::{Raft, decode, encode};
 use crate::schema::{propose, read_index};
@@ -76,6 +77,25 @@ impl Peer for PeerService {
             self.unwrap_data_request(request, |message| (message.sender, message.request))?;
         request.check()?;
         Ok(Response::new(self.node.database.rows(request).await?))
+    }
+
+    async fn fetch(
+        &self,
+        request: Request<FetchRequest>,
+    ) -> Result<Response<FetchResponse>, Status> {
+        let sender =
+            self.unwrap_data_request(request, |message| (message.sender.clone(), message.sender))?;
+        let response = fetch::serve(&self.node, &sender.cluster_addr).await?;
+        Ok(Response::new(response))
+    }
+
+    async fn leave(
+        &self,
+        request: Request<LeaveRequest>,
+    ) -> Result<Response<LeaveResponse>, Status> {
+        self.unwrap_data_request(request, |message| (message.sender, Some(())))?;
+        let progress = self.node.leave.poll()?.unwrap_or_default();
+        Ok(Response::new(LeaveResponse { progress }))
     }
 
     async fn hello(

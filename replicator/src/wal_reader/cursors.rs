@@ -31,6 +31,9 @@ pub struct SavedCursor {
 pub struct CursorFile {
     #[serde(rename = "logs")]
     pub wals: BTreeMap<String, BTreeMap<String, SavedCursor>>,
+    /// By WAL id: when the cluster was founded in which the WAL was written, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub founded_ms: BTreeMap<String, u64>,
 }
 
 impl CursorFile {

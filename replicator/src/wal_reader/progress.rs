@@ -56,12 +56,19 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let peer_timeout = node.peer_timeout();
     let cursors = queue.read(|queue| queue.peers().clone());
     let acknowledged = queue.acknowledged.load(Ordering::Acquire);
+    let mut runs_settled_ns = 0;
     let peer_progress = |(address, cursor): (String, PeerCursor)| {
         let state = node.replication.pipeline(&address);
         let heartbeat = node.directory.last_heartbeat(&address);
         let sender = heartbeat
             .as_ref()
             .and_then(|heartbeat| heartbeat.introduction.sender.clone());
+        if let Some(heartbeat) = heartbeat
+            .as_ref()
+            .filter(|_| node.is_same_cluster(sender.as_ref()))
+        {
+            runs_settled_ns = runs_settled_ns.max(heartbeat.introduction.runs_settled_ns);
+        }
         let choose_id = |heartbeat_id: Option<u64>, response_id: u64| match response_id {
             0 => heartbeat_id.unwrap_or(0),
             response_id => response_id,
@@ -84,11 +91,15 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
                 cursor.gap_end
             },
             dropped_through: cursor.dropped_through,
+            settled_version: (heartbeat.as_ref())
+                .map_or(0, |heartbeat| heartbeat.introduction.settled_version),
             alive: heartbeat
                 .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= peer_timeout),
             cluster_addr: address,
         }
     };
+    let peers = cursors.into_iter().map(peer_progress);
+    let peers = peers.take(proto::limits::MAX_MEMBERS).collect();
     let view = node.raft.view.borrow();
     let member_count = match view.members.len() {
         0 => node.seeds.addresses.len(),
@@ -98,11 +109,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         log_id: queue.wal_id.0,
         acknowledged,
         consumed: consumed_bytes.load(Ordering::Relaxed),
-        peers: cursors
-            .into_iter()
-            .map(peer_progress)
-            .take(proto::limits::MAX_MEMBERS)
-            .collect(),
+        peers,
         members: u32::try_from(member_count).unwrap_or(u32::MAX),
         clock: node.directory.is_time_known().then(|| Clock {
             offset_ms: node.directory.cluster_offset_ms(),
@@ -116,6 +123,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         }),
         last_runs: Vec::new(),
         synced_percent: node.sessions.percent(),
-        put_out: node.removal_message.lock().clone().unwrap_or_default(),
+        replicated_below: node.replicated_everywhere.load(Ordering::Relaxed),
+        runs_settled_ns,
     }
 }

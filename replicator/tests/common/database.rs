@@ -1,37 +1,20 @@
 //! A model of a database as replicators see it: a WAL, watermarks, and a schema that is a list of strings.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full};
-use hyper::body::Incoming;
-use hyper::{Request as HttpRequest, Response as HttpResponse};
-use hyper_util::rt::{TokioExecutor, TokioIo};
-use hyper_util::server::conn::auto;
-use hyper_util::service::TowerToHyperService;
 use parking_lot::Mutex;
-use prost::Message;
-use proto::config::DATABASE_SOCKET;
 use proto::entry::{EntryHeader, EntryKind};
 use proto::frame::{self, header};
-use proto::limits::CheckLimits;
+use proto::member::MemberState;
 use proto::v1::change::Kind as ChangeKind;
-use proto::v1::database_server::{Database, DatabaseServer};
-use proto::v1::follow_item::Item;
 use proto::v1::log_entry::Payload;
 use proto::v1::*;
-use proto::{ClusterError, ErrorCode, NodeId, WalId};
+use proto::{ErrorCode, NodeId, WalId};
 use replicator::clock::SystemClock;
-use replicator::config::Config;
-use replicator::sockets::{Listener, Sockets};
-use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
-use tokio_stream::Stream;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Request, Response, Status, Streaming};
+use tokio::sync::watch;
 
 use super::clock::DatabaseClock;
 use super::points::{self, PointKey, PointStore, Tombstone, VersionedValue};
@@ -60,6 +43,9 @@ pub struct DiskState {
     pub max_version: u64,
     /// The version of the last schema change.
     pub schema_version: u64,
+    /// When the first database was created; 0 if there is none. Copies of one schema have the same time.
+    pub schema_since_ms: u64,
+    pub fence: Option<Fence>,
 }
 
 /// Records events across all databases, for checking invariants.
@@ -69,6 +55,8 @@ pub struct ClusterObserver {
     pub applied_entries: Mutex<BTreeMap<u64, (u64, String)>>,
     /// All deletes so far.
     pub deletes: Mutex<Vec<Tombstone>>,
+    /// If true, a second cluster may be founded, which has a Raft log of its own.
+    pub allows_split: bool,
 }
 
 /// A model of a database. Clones share its state.
@@ -82,7 +70,7 @@ pub struct DatabaseModel {
     /// The status with which `/write` rejects requests; 0 if it accepts them.
     pub reject_status: Arc<AtomicU16>,
     pub requests: Arc<AtomicU64>,
-    wal_end: watch::Sender<u64>,
+    pub(super) wal_end: watch::Sender<u64>,
     /// If set, the model also reports its gaps and lets anti-entropy close them.
     pub observer: Option<Arc<ClusterObserver>>,
     /// If true, the model acknowledges every fourth request without storing its entries.
@@ -215,9 +203,26 @@ impl DatabaseModel {
         self.wal_id.fetch_add(0x100, Ordering::Relaxed);
     }
 
+    /// Gives the catalog and the WAL new ids, and asks for an initial sync.
+    pub fn renew(&self) {
+        self.disk.lock().is_syncing = true;
+        self.catalog_id.fetch_add(0x100, Ordering::Relaxed);
+        self.wal_id.fetch_add(0x100, Ordering::Relaxed);
+    }
+
+    pub fn member_state(&self) -> MemberState {
+        let disk = self.disk.lock();
+        MemberState::new(
+            !disk.cluster_id.is_empty(),
+            disk.is_syncing,
+            disk.fence.as_ref(),
+        )
+    }
+
     /// Loses all data, and gets a new catalog.
     pub fn wipe(&self) {
         *self.disk.lock() = DiskState::default();
+        *self.progress.lock() = ProgressUpdate::default();
         self.catalog_id.fetch_add(0x100, Ordering::Relaxed);
     }
 
@@ -261,7 +266,11 @@ impl DatabaseModel {
         self.progress.lock().acknowledged
     }
 
-    fn receive(&self, headers: &hyper::HeaderMap, body: Bytes) -> Result<u64, (u16, u64)> {
+    pub(super) fn receive(
+        &self,
+        headers: &hyper::HeaderMap,
+        body: Bytes,
+    ) -> Result<u64, (u16, u64)> {
         let header_text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
         let header_number =
             |name: &str| header_text(name).and_then(|value| value.parse::<u64>().ok());
@@ -280,6 +289,15 @@ impl DatabaseModel {
         let is_compressed = header_text("content-encoding") == Some(frame::ZSTD);
         let frames = frame::decode(body, is_compressed, 64 << 20).map_err(|_| bad_request)?;
         let mut disk = self.disk.lock();
+        let cluster_id = disk.cluster_id.iter().map(|byte| format!("{byte:02x}"));
+        let cluster_id: String = cluster_id.collect();
+        match header_text(header::CLUSTER).unwrap_or_default() {
+            // Only entries with points, which tests write under an observer, wait for the cluster's schema.
+            _ if cluster_id.is_empty() && self.observer.is_none() => {}
+            sender if cluster_id.is_empty() || sender.is_empty() => return Err((503, 0)),
+            sender if sender != cluster_id => return Err((403, 0)),
+            _ => {}
+        }
         let origin = (node, wal_id.0);
         let mut watermark = disk.watermarks.get(&origin).copied().unwrap_or(0);
         if after > watermark {
@@ -320,7 +338,7 @@ impl DatabaseModel {
         Ok(watermark)
     }
 
-    fn apply_entry(&self, entry: &LogEntry) -> ApplyResult {
+    pub(super) fn apply_entry(&self, entry: &LogEntry) -> ApplyResult {
         let mut disk = self.disk.lock();
         let position = entry.at.unwrap();
         let mut result = ApplyResult {
@@ -334,7 +352,7 @@ impl DatabaseModel {
         {
             return result;
         }
-        if let Some(observer) = &self.observer {
+        if let Some(observer) = self.observer.as_ref().filter(|it| !it.allows_split) {
             let content = (position.term, format!("{:?}", entry.payload));
             let mut applied_entries = observer.applied_entries.lock();
             let first_content = applied_entries
@@ -378,29 +396,21 @@ impl DatabaseModel {
                     }
                 }
                 ChangeKind::PurgeTombstones(purge) => disk.points.purge(purge.below),
-                ChangeKind::SetClusterId(command) if disk.cluster_id.is_empty() => {
+                ChangeKind::SetClusterId(command) if disk.cluster_id == command.replaces => {
                     disk.cluster_id = command.cluster_id;
                 }
                 ChangeKind::SetClusterId(_) => {}
-                ChangeKind::SetMembers(command) => {
-                    for added in command.add {
-                        disk.member_list
-                            .removed
-                            .retain(|member| member.cluster_addr != added.cluster_addr);
-                        disk.member_list.added.push(added);
-                    }
-                    for removed in command.remove {
-                        disk.member_list
-                            .added
-                            .retain(|member| member.cluster_addr != removed.cluster_addr);
-                        disk.member_list.removed.push(removed);
-                    }
-                }
+                ChangeKind::SetMembers(command) => disk.member_list.update(command),
                 ChangeKind::CreateDatabase(command) if disk.changes.contains(&command.name) => {
                     result.code = ErrorCode::SchemaRefused.text().to_string();
                     result.message = "database already exists".into();
                 }
-                ChangeKind::CreateDatabase(command) => disk.changes.push(command.name),
+                ChangeKind::CreateDatabase(command) => {
+                    if disk.schema_since_ms == 0 {
+                        disk.schema_since_ms = (entry.version >> 22).max(1);
+                    }
+                    disk.changes.push(command.name);
+                }
                 other => disk.changes.push(format!("{other:?}")),
             },
         }
@@ -409,7 +419,7 @@ impl DatabaseModel {
         result
     }
 
-    fn state_response(&self) -> StateResponse {
+    pub(super) fn state_response(&self) -> StateResponse {
         let mut disk = self.disk.lock();
         // Like a real database, the model assigns no version before its clock is known to be correct.
         let version = if self.clock.is_time_known() {
@@ -443,6 +453,9 @@ impl DatabaseModel {
             purged_below: disk.points.purged_below,
             watermarks,
             gaps,
+            fence: disk.fence.clone(),
+            schema_since_ms: disk.schema_since_ms,
+            has_own_schema: disk.cluster_id.is_empty() && disk.schema_since_ms != 0,
             ..StateResponse::default()
         }
     }
@@ -473,428 +486,4 @@ fn watermarks_and_gaps(disk: &DiskState) -> (Vec<Watermark>, Vec<Gap>) {
         })
     });
     (watermarks.collect(), gaps.collect())
-}
-
-/// A running database.
-pub struct ModelServer {
-    tasks: JoinSet<()>,
-    socket: Option<std::path::PathBuf>,
-}
-
-/// Listens on a socket file, or on the configured address.
-async fn listen_local(
-    config: &Config,
-    sockets: &dyn Sockets,
-) -> (Box<dyn Listener>, Option<std::path::PathBuf>) {
-    let address = &config.cluster.database_grpc_addr;
-    if !address.is_empty() {
-        return (sockets.listen(address).await.unwrap(), None);
-    }
-    let socket = std::path::PathBuf::from(config.cluster.socket_path(DATABASE_SOCKET));
-    let listener = replicator::server::bind_unix(&socket).unwrap();
-    (Box::new(listener), Some(socket))
-}
-
-impl ModelServer {
-    pub async fn start(config: &Config, model: DatabaseModel, sockets: &dyn Sockets) -> Self {
-        model.clock.restart();
-        let (local_listener, socket) = listen_local(config, sockets).await;
-        let http_listener = sockets.listen(&config.cluster.cluster_addr).await.unwrap();
-        let mut tasks = JoinSet::new();
-        let grpc_model = model.clone();
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            loop {
-                let (stream, _) = local_listener.accept().await.unwrap();
-                let service = DatabaseServer::new(ModelService(grpc_model.clone()))
-                    .max_decoding_message_size(64 << 20);
-                let service = TowerToHyperService::new(service);
-                connections.spawn(async move {
-                    let builder = auto::Builder::new(TokioExecutor::new());
-                    let _ended = builder
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
-        let replicator_addr = config.cluster.replicator_address();
-        tasks.spawn(async move {
-            let mut connections = JoinSet::new();
-            loop {
-                let (stream, _) = http_listener.accept().await.unwrap();
-                let (model, addr) = (model.clone(), replicator_addr.clone());
-                let service = hyper::service::service_fn(move |request| {
-                    let (model, addr) = (model.clone(), addr.clone());
-                    async move {
-                        Ok::<_, std::convert::Infallible>(handle_http(&model, &addr, request).await)
-                    }
-                });
-                connections.spawn(async move {
-                    let builder = auto::Builder::new(TokioExecutor::new());
-                    let _ended = builder
-                        .serve_connection(TokioIo::new(stream), service)
-                        .await;
-                });
-            }
-        });
-        Self { tasks, socket }
-    }
-
-    pub async fn stop(mut self) {
-        self.tasks.shutdown().await;
-        if let Some(socket) = self.socket {
-            std::fs::remove_file(socket).unwrap();
-        }
-    }
-}
-
-async fn handle_http(
-    model: &DatabaseModel,
-    replicator_addr: &str,
-    request: HttpRequest<Incoming>,
-) -> HttpResponse<Full<Bytes>> {
-    let (head, body) = request.into_parts();
-    if head.uri.path() == "/cluster/nodes" {
-        let body =
-            format!(r#"{{"nodes":[{{"self":true,"replicator_addr":"{replicator_addr}"}}]}}"#);
-        return HttpResponse::new(Full::new(body.into()));
-    }
-    let body = body.collect().await.unwrap().to_bytes();
-    model.requests.fetch_add(1, Ordering::Relaxed);
-    let outcome = match model.reject_status.load(Ordering::Relaxed) {
-        0 => model.receive(&head.headers, body),
-        status => Err((status, 0)),
-    };
-    let (status, watermark) = match outcome {
-        Ok(watermark) => (204, watermark),
-        Err(rejection) => rejection,
-    };
-    let mut builder = HttpResponse::builder().status(status);
-    if status == 204 || status == 409 {
-        builder = builder.header(header::WATERMARK, watermark);
-    }
-    builder.body(Full::default()).unwrap()
-}
-
-/// Encodes the part of a snapshot other than the list of changes: the cluster id, the version below which tombstones
-/// are purged, and the deletes. `RemovedMember` is used only as a container for them.
-fn encode_snapshot_state(disk: &DiskState) -> Vec<RemovedMember> {
-    let id = disk.cluster_id.iter().map(|byte| format!("{byte:02x}"));
-    let id = RemovedMember {
-        cluster_addr: id.collect(),
-        ..RemovedMember::default()
-    };
-    let versions = RemovedMember {
-        raft_id: disk.points.purged_below,
-        db_id: disk.schema_version,
-        ..RemovedMember::default()
-    };
-    let deletes = disk.points.tombstones.iter().map(|delete| RemovedMember {
-        raft_id: delete.version,
-        db_id: u64::from(delete.series),
-        ..RemovedMember::default()
-    });
-    [id, versions].into_iter().chain(deletes).collect()
-}
-
-fn install_snapshot_state(disk: &mut DiskState, removed: &[RemovedMember]) {
-    disk.schema_version = removed[0].db_id;
-    for delete in &removed[1..] {
-        let delete = Tombstone {
-            version: delete.raft_id,
-            series: delete.db_id as u8,
-        };
-        if !disk.points.tombstones.contains(&delete) {
-            disk.points.tombstone(delete);
-        }
-    }
-    disk.points.purge(removed[0].raft_id);
-}
-
-struct ModelService(DatabaseModel);
-
-type ResponseStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
-
-#[tonic::async_trait]
-impl Database for ModelService {
-    type FollowStream = ResponseStream<FollowItem>;
-    type SnapshotStream = ResponseStream<SnapshotChunk>;
-    type RowsStream = ResponseStream<RowsChunk>;
-
-    async fn tables(&self, _: Request<TablesRequest>) -> Result<Response<TablesResponse>, Status> {
-        let id = TableId {
-            database: "db".into(),
-            policy: "rp".into(),
-            measurement: "m".into(),
-        };
-        let has_points = !self.0.disk.lock().points.values.is_empty();
-        let table = ComparedTable {
-            id: Some(id),
-            ..ComparedTable::default()
-        };
-        Ok(Response::new(TablesResponse {
-            schema_index: self.0.state_response().schema_index,
-            tables: has_points.then_some(table).into_iter().collect(),
-        }))
-    }
-
-    async fn digests(
-        &self,
-        request: Request<DigestsRequest>,
-    ) -> Result<Response<DigestsResponse>, Status> {
-        let schema_index = self.0.state_response().schema_index;
-        let disk = self.0.disk.lock();
-        let scopes = request.into_inner().scopes;
-        let cells = scopes.iter().map(|scope| disk.points.cells(scope));
-        Ok(Response::new(DigestsResponse {
-            schema_index,
-            cells: cells.collect(),
-        }))
-    }
-
-    async fn series_digests(
-        &self,
-        _: Request<SeriesDigestsRequest>,
-    ) -> Result<Response<SeriesDigestsResponse>, Status> {
-        Ok(Response::new(SeriesDigestsResponse::default()))
-    }
-
-    async fn rows(
-        &self,
-        request: Request<RowsRequest>,
-    ) -> Result<Response<Self::RowsStream>, Status> {
-        let request = request.into_inner();
-        let schema_index = self.0.state_response().schema_index;
-        let disk = self.0.disk.lock();
-        let payload = disk
-            .points
-            .encode_hours((request.from_hour, request.to_hour));
-        let chunk = RowsChunk {
-            entries: vec![payload.into()],
-            schema_index,
-            purged_below: disk.points.purged_below,
-        };
-        Ok(Response::new(Box::pin(tokio_stream::iter([Ok(chunk)]))))
-    }
-
-    async fn merge_rows(
-        &self,
-        request: Request<RowsChunk>,
-    ) -> Result<Response<MergeRowsResponse>, Status> {
-        let chunk = request.into_inner();
-        let mut disk = self.0.disk.lock();
-        if chunk.purged_below < disk.points.purged_below {
-            let message = "a tombstone that may cover these rows was purged";
-            return Err(ClusterError::new(ErrorCode::NotReady, message).into());
-        }
-        let mut rows = 0;
-        for (key, value) in chunk.entries.iter().flat_map(|entry| points::decode(entry)) {
-            disk.max_version = disk.max_version.max(value.version);
-            disk.points.put(key, value);
-            rows += 1;
-        }
-        Ok(Response::new(MergeRowsResponse { rows }))
-    }
-
-    async fn close_gaps(
-        &self,
-        request: Request<CloseGapsRequest>,
-    ) -> Result<Response<CloseGapsResponse>, Status> {
-        if self.0.observer.is_none() {
-            // Leave the gaps open, because tests without an observer inspect them afterwards.
-            return Err(Status::unimplemented("gaps stay"));
-        }
-        let mut disk = self.0.disk.lock();
-        for watermark in request.into_inner().through {
-            let origin = (watermark.origin_node, watermark.log_id);
-            let gaps = disk.gaps.entry(origin).or_default();
-            gaps.retain(|(_, end)| *end > watermark.position);
-        }
-        disk.gaps.retain(|_, gaps| !gaps.is_empty());
-        Ok(Response::new(CloseGapsResponse {}))
-    }
-
-    async fn set_syncing(
-        &self,
-        request: Request<SetSyncingRequest>,
-    ) -> Result<Response<SetSyncingResponse>, Status> {
-        self.0.disk.lock().is_syncing = request.into_inner().syncing;
-        Ok(Response::new(SetSyncingResponse {}))
-    }
-
-    async fn renew(&self, _: Request<RenewRequest>) -> Result<Response<RenewResponse>, Status> {
-        self.0.disk.lock().is_syncing = true;
-        self.0.catalog_id.fetch_add(0x100, Ordering::Relaxed);
-        self.0.wal_id.fetch_add(0x100, Ordering::Relaxed);
-        Ok(Response::new(RenewResponse {}))
-    }
-
-    async fn state(&self, _: Request<StateRequest>) -> Result<Response<StateResponse>, Status> {
-        Ok(Response::new(self.0.state_response()))
-    }
-
-    async fn follow(
-        &self,
-        request: Request<FollowRequest>,
-    ) -> Result<Response<Self::FollowStream>, Status> {
-        let request = request.into_inner();
-        if request.log_id != self.0.wal_id() {
-            return Err(ClusterError::new(ErrorCode::OtherLog, "WAL id mismatch").into());
-        }
-        let (items, receiver) = mpsc::channel(4);
-        let model = self.0.clone();
-        tokio::spawn(async move {
-            let mut wal_end = model.wal_end.subscribe();
-            let mut after = request.after;
-            loop {
-                wal_end.mark_unchanged();
-                let wal_read = {
-                    let disk = model.disk.lock();
-                    let later_entries = disk
-                        .local_entries
-                        .iter()
-                        .filter(|(position, _)| *position > after);
-                    let entries: Vec<_> = later_entries.take(100).cloned().collect();
-                    (disk.truncated_through, entries)
-                };
-                if wal_read.0 > after {
-                    let gap = FollowGap {
-                        after,
-                        through: wal_read.0,
-                    };
-                    after = wal_read.0;
-                    let item = FollowItem {
-                        item: Some(Item::Gap(gap)),
-                    };
-                    if items.send(Ok(item)).await.is_err() {
-                        return;
-                    }
-                    continue;
-                }
-                let Some((last, _)) = wal_read.1.last() else {
-                    tokio::select! {
-                        changed = wal_end.changed() => if changed.is_err() { return },
-                        () = items.closed() => return,
-                    }
-                    continue;
-                };
-                after = *last;
-                let entries = wal_read
-                    .1
-                    .into_iter()
-                    .map(|(position, data)| Entry { position, data });
-                let entries = Entries {
-                    entries: entries.collect(),
-                };
-                let item = FollowItem {
-                    item: Some(Item::Entries(entries)),
-                };
-                if items.send(Ok(item)).await.is_err() {
-                    return;
-                }
-            }
-        });
-        Ok(Response::new(Box::pin(ReceiverStream::new(receiver))))
-    }
-
-    async fn progress(
-        &self,
-        request: Request<Streaming<ProgressUpdate>>,
-    ) -> Result<Response<ProgressResponse>, Status> {
-        let mut updates = request.into_inner();
-        while let Some(update) = updates.message().await? {
-            update.check()?;
-            if let Some(clock) = update.clock {
-                self.0.clock.set_cluster_time(clock);
-            }
-            *self.0.progress.lock() = update;
-        }
-        Ok(Response::new(ProgressResponse {}))
-    }
-
-    async fn apply(
-        &self,
-        request: Request<ApplyRequest>,
-    ) -> Result<Response<ApplyResponse>, Status> {
-        let request = request.into_inner();
-        request.check()?;
-        let results = request
-            .entries
-            .iter()
-            .map(|entry| self.0.apply_entry(entry))
-            .collect();
-        Ok(Response::new(ApplyResponse { results }))
-    }
-
-    async fn snapshot(
-        &self,
-        _: Request<SnapshotRequest>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let disk = self.0.disk.lock().clone();
-        let content = MemberList {
-            added: disk
-                .changes
-                .iter()
-                .map(|change| ListedMember {
-                    node_id: 0,
-                    cluster_addr: change.clone(),
-                })
-                .collect(),
-            removed: encode_snapshot_state(&disk),
-        };
-        let data = content.encode_to_vec();
-        let header = SnapshotHeader {
-            applied: disk.applied,
-            membership: disk.membership,
-            membership_at: disk.membership_position,
-            bytes: data.len() as u64,
-        };
-        let chunks = [
-            SnapshotChunk {
-                header: Some(header),
-                data: Bytes::new(),
-            },
-            SnapshotChunk {
-                header: None,
-                data: data.into(),
-            },
-        ];
-        Ok(Response::new(Box::pin(tokio_stream::iter(chunks.map(Ok)))))
-    }
-
-    async fn install_snapshot(
-        &self,
-        request: Request<Streaming<SnapshotChunk>>,
-    ) -> Result<Response<InstallSnapshotResponse>, Status> {
-        let mut chunks = request.into_inner();
-        let mut header = None;
-        let mut data = Vec::new();
-        while let Some(chunk) = chunks.message().await? {
-            header = header.or(chunk.header);
-            data.extend_from_slice(&chunk.data);
-        }
-        let header = header.unwrap();
-        assert_eq!(header.bytes, data.len() as u64);
-        let content = MemberList::decode(data.as_slice()).unwrap();
-        let mut disk = self.0.disk.lock();
-        disk.changes = content
-            .added
-            .into_iter()
-            .map(|member| member.cluster_addr)
-            .collect();
-        let text = &content.removed[0].cluster_addr;
-        let byte = |offset: usize| u8::from_str_radix(&text[offset..offset + 2], 16).unwrap();
-        disk.cluster_id = (0..text.len())
-            .step_by(2)
-            .map(byte)
-            .collect::<Vec<_>>()
-            .into();
-        install_snapshot_state(&mut disk, &content.removed[1..]);
-        disk.applied = header.applied;
-        disk.membership = header.membership;
-        disk.membership_position = header.membership_at;
-        Ok(Response::new(InstallSnapshotResponse {
-            applied: disk.applied,
-        }))
-    }
 }

@@ -6,6 +6,9 @@ pub mod clock;
 pub mod database;
 pub mod latency;
 pub mod points;
+mod schema;
+mod server;
+mod service;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -17,7 +20,8 @@ use replicator::app::{App, Environment};
 use replicator::config::Config;
 use replicator::sockets::{Sockets, TcpSockets};
 
-pub use database::{DatabaseModel, ModelServer};
+pub use database::DatabaseModel;
+pub use server::ModelServer;
 
 /// Polls until a condition holds.
 pub async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {

@@ -1,49 +1,27 @@
-//! A simulated node, and a client that writes to it.
+//! A simulated node: its disks, its clock and its two processes.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use proto::config::Cluster as ClusterConfig;
-use proto::v1::{
-    Change, ChangeMembersRequest, CreateDatabase, Delete, ListedMember, ProposeRequest,
-    change::Kind, change_members_request, delete,
-};
+use proto::v1::ListedMember;
 use replicator::app::{App, Environment};
 use replicator::clock::{NodeClock, SystemClock};
 use replicator::config::Config;
-use replicator::node::Node;
-use replicator::schema::membership::change_members;
-use replicator::schema::propose;
+use tokio::sync::watch;
 
+use super::client::ClientHistory;
 use super::injected_bugs::{SimulatedHintStore, SimulatedRaftDisk};
-use super::invariants::clocks::ClockChecker;
 use super::network::SimulatedSockets;
 use super::{InjectedBug, NODES, SeededRng};
 use crate::common::clock::DatabaseClock;
-use crate::common::database::ClusterObserver;
-use crate::common::points::{ConflictRule, PointKey, VersionedValue};
+use crate::common::points::{ConflictRule, Tombstone};
 use crate::common::{DatabaseModel, ModelServer};
 
-/// The test data uses few distinct keys, so that different nodes write to the same ones.
-const SERIES: u64 = 4;
-const HOURS: u64 = 5;
-const FIELDS: u64 = 2;
-
-/// A value whose write was acknowledged to a client.
-#[derive(Debug, Clone, Copy)]
-pub struct AcknowledgedWrite {
-    /// The id of the node that received the write.
-    pub node_id: u32,
-    pub position: u64,
-    pub key: PointKey,
-    pub value: VersionedValue,
-    /// Whether the disk was lost before the value was replicated to another node.
-    pub may_be_lost: bool,
-}
+const FIRST_PORT: u16 = 8086;
 
 /// A clock that may be wrong.
 #[derive(Default)]
@@ -62,26 +40,6 @@ impl NodeClock for SkewedClock {
     }
 }
 
-/// An operator's command to the remaining nodes.
-#[derive(Clone)]
-pub struct MembershipCommand {
-    /// The index of the node to remove or add.
-    pub index: usize,
-    pub is_removal: bool,
-}
-
-/// The writes and changes that were acknowledged to clients, and the operator's command.
-#[derive(Default)]
-pub struct ClientHistory {
-    pub command: Mutex<Option<MembershipCommand>>,
-    pub changes: Mutex<BTreeSet<String>>,
-    pub writes: Mutex<Vec<AcknowledgedWrite>>,
-    pub change_attempts: AtomicU64,
-    pub is_stopped: AtomicBool,
-    pub clocks: ClockChecker,
-    pub observer: Arc<ClusterObserver>,
-}
-
 /// The disks that a node loses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiskLoss {
@@ -90,21 +48,28 @@ pub enum DiskLoss {
     Both,
 }
 
-fn address(index: usize) -> String {
-    format!("n{}:8086", index + 1)
+pub fn address(index: usize, port: u16) -> String {
+    format!("n{}:{port}", index + 1)
 }
 
 /// The parts of a node that survive a restart.
 #[derive(Clone)]
 pub struct SimulatedMachine {
-    config: Config,
+    /// The processes read it when they start.
+    pub config: Arc<Mutex<Config>>,
+    pub runs_database: watch::Sender<bool>,
+    pub runs_replicator: watch::Sender<bool>,
+    /// If true, the node may be in a second cluster, where a delete would not reach all points.
+    pub may_be_apart: Arc<AtomicBool>,
+    /// If true, the node first runs outside a cluster for a while.
+    pub is_standalone: Arc<AtomicBool>,
     pub model: DatabaseModel,
     pub hints: Arc<SimulatedHintStore>,
     pub clock: Arc<SkewedClock>,
     raft: Arc<SimulatedRaftDisk>,
     keeps_identity: bool,
-    rng: Arc<SeededRng>,
-    history: Arc<ClientHistory>,
+    pub(super) rng: Arc<SeededRng>,
+    pub(super) history: Arc<ClientHistory>,
 }
 
 impl SimulatedMachine {
@@ -116,12 +81,12 @@ impl SimulatedMachine {
     ) -> Self {
         let host = format!("n{}", index + 1);
         let peers = (0..NODES).filter(|other| *other != index);
-        let peers: Vec<String> = peers.map(address).collect();
+        let peers: Vec<String> = peers.map(|other| address(other, FIRST_PORT)).collect();
         let path_in_home = |name: &str| home.join(&host).join(name).display().to_string();
         let cluster = ClusterConfig {
             enabled: true,
             node_id: index as u32 + 1,
-            cluster_addr: address(index),
+            cluster_addr: address(index, FIRST_PORT),
             peers: peers.join(", "),
             replicator_addr: format!("{host}:8087"),
             database_grpc_addr: format!("{host}:8088"),
@@ -146,10 +111,14 @@ impl SimulatedMachine {
             _ => ConflictRule::NewestWins,
         };
         Self {
-            config: Config {
+            config: Arc::new(Mutex::new(Config {
                 cluster,
                 ..Config::default()
-            },
+            })),
+            runs_database: watch::Sender::new(true),
+            runs_replicator: watch::Sender::new(true),
+            may_be_apart: Arc::default(),
+            is_standalone: Arc::default(),
             model,
             hints: Arc::new(SimulatedHintStore::new(bug)),
             clock,
@@ -160,38 +129,85 @@ impl SimulatedMachine {
         }
     }
 
-    /// Replaces disks while the processes are down.
-    pub fn lose_disks(&self, loss: DiskLoss, others: &[SimulatedMachine]) {
-        if loss != DiskLoss::Replicator {
-            let wal_id = self.model.wal_id();
-            let is_replicated = |write: &AcknowledgedWrite| {
-                let mut others = others
-                    .iter()
-                    .map(|other| other.model.stored_positions(wal_id));
-                others.any(|stored| stored.contains(&write.position))
+    pub fn listed(&self) -> ListedMember {
+        ListedMember {
+            node_id: self.model.node_id,
+            cluster_addr: self.config.lock().cluster.cluster_addr.clone(),
+        }
+    }
+
+    /// Notes that the values which this node has and `others` lack may be lost.
+    pub fn excuse_own_values(&self, others: &[SimulatedMachine]) {
+        for write in self.history.writes.lock().iter_mut() {
+            let has_value = |machine: &SimulatedMachine| {
+                machine.model.disk.lock().points.values.get(&write.key) >= Some(&write.value)
             };
-            let mut writes = self.history.writes.lock();
-            let all_writes = writes.iter_mut();
-            for write in all_writes.filter(|write| write.node_id == self.model.node_id) {
-                write.may_be_lost |= !is_replicated(write);
-            }
+            let mut others =
+                (others.iter()).filter(|other| other.model.node_id != self.model.node_id);
+            write.may_be_lost |= has_value(self) && !others.any(has_value);
+        }
+    }
+
+    /// Replaces disks while the processes are down.
+    pub fn lose_disks(&self, loss: DiskLoss) {
+        if loss != DiskLoss::Replicator {
             self.model.lose_disks();
         }
         if loss != DiskLoss::Database {
             self.hints.wipe();
             self.raft.wipe();
-            let directory = PathBuf::from(&self.config.cluster.replicator_dir);
+            let directory = PathBuf::from(&self.config.lock().cluster.replicator_dir);
             if directory.exists() && !self.keeps_identity {
                 std::fs::remove_dir_all(directory).unwrap();
             }
         }
     }
 
-    /// Runs both processes and a client until they are killed.
+    /// Runs both processes and their clients until the machine crashes.
     pub async fn run(self) -> turmoil::Result {
-        let _database =
-            ModelServer::start(&self.config, self.model.clone(), &SimulatedSockets).await;
+        let config = self.config.lock().clone();
+        if self.is_standalone.swap(false, Ordering::Relaxed) {
+            self.run_standalone();
+        }
+        tokio::select! {
+            result = self.run_database(&config) => result,
+            result = self.run_replicator(&config) => result,
+        }
+    }
+
+    /// Writes and deletes points. Like a real database, the model then forgets the delete and keeps its WAL.
+    fn run_standalone(&self) {
+        (0..20).for_each(|_| self.write());
+        let delete = Tombstone {
+            version: self.model.next_version(),
+            series: 0,
+        };
+        self.history.observer.deletes.lock().push(delete);
+        let mut disk = self.model.disk.lock();
+        disk.points.tombstone(delete);
+        disk.points.purge(delete.version + 1);
+        disk.max_version = delete.version + 1;
+        disk.changes.push("standalone".into());
+        disk.schema_since_ms = self.clock.now_ms() - 1000;
+    }
+
+    async fn run_database(&self, config: &Config) -> turmoil::Result {
+        let mut runs = self.runs_database.subscribe();
         loop {
+            runs.wait_for(|runs| *runs).await?;
+            let server = ModelServer::start(config, self.model.clone(), &SimulatedSockets).await;
+            tokio::select! {
+                () = self.run_writer() => {}
+                _ = runs.wait_for(|runs| !runs) => {}
+            }
+            server.stop().await;
+        }
+    }
+
+    async fn run_replicator(&self, config: &Config) -> turmoil::Result {
+        let mut runs = self.runs_replicator.subscribe();
+        loop {
+            runs.wait_for(|runs| *runs).await?;
             self.history.clocks.record_start();
             self.raft.restart();
             let environment = Environment {
@@ -201,131 +217,18 @@ impl SimulatedMachine {
                 clock: self.clock.clone(),
                 sockets: Arc::new(SimulatedSockets),
             };
-            let app = App::start(self.config.clone(), environment).await?;
+            let app = App::start(config.clone(), environment).await?;
             tokio::select! {
                 reason = app.wait_for_fatal_error() => return Err(reason.into()),
                 // The process restarts.
                 () = app.wait_until_outdated() => {}
-                () = self.run_client(&app.node) => {}
+                _ = runs.wait_for(|runs| !runs) => {}
+                () = self.run_schema_client(&app.node) => {}
+                () = self.history.command.serve(&app.node) => {}
             }
+            // A killed process closes its connections, but here they are tasks of the same runtime as the database.
             app.kill().await;
+            tokio::time::sleep(Duration::from_millis(50)).await;
         }
-    }
-
-    async fn run_client(&self, node: &Arc<Node>) {
-        loop {
-            let delay = Duration::from_millis(self.rng.below(300));
-            tokio::time::sleep(delay).await;
-            self.run_operator_command(node).await;
-            if self.history.is_stopped.load(Ordering::Relaxed) {
-                continue;
-            }
-            match self.rng.below(12) {
-                0 => self.create_database(node).await,
-                1 => self.delete(node).await,
-                // Simulates WAL truncation after a flush.
-                2 => self.model.truncate(self.model.acknowledged()),
-                _ => self.write(),
-            }
-        }
-    }
-
-    /// Runs the operator's pending command, unless this node is its target.
-    async fn run_operator_command(&self, node: &Arc<Node>) {
-        let mut pending = self.history.command.lock().clone();
-        let Some(command) =
-            pending.take_if(|command| command.index + 1 != self.model.node_id as usize)
-        else {
-            return;
-        };
-        let (node_id, cluster_addr) = (command.index as u32 + 1, address(command.index));
-        let request = if command.is_removal {
-            ChangeMembersRequest {
-                change: Some(change_members_request::Change::Remove(node_id)),
-                remove_addr: cluster_addr,
-            }
-        } else {
-            ChangeMembersRequest {
-                change: Some(change_members_request::Change::Add(ListedMember {
-                    node_id,
-                    cluster_addr,
-                })),
-                ..ChangeMembersRequest::default()
-            }
-        };
-        if change_members(node, request).await.is_ok() {
-            let mut pending = self.history.command.lock();
-            // Another node may have done it first.
-            pending.take_if(|current| current.is_removal == command.is_removal);
-        }
-    }
-
-    fn write(&self) {
-        if !self.model.clock.is_time_known() {
-            // Cluster time is not known yet, shortly after a start.
-            return;
-        }
-        let random_key = || PointKey {
-            series: self.rng.below(SERIES) as u8,
-            hour: self.rng.below(HOURS) as u8,
-            field: self.rng.below(FIELDS) as u8,
-        };
-        let count = 1 + self.rng.below(5);
-        let mut points: Vec<(PointKey, u64)> = (0..count)
-            .map(|_| (random_key(), self.rng.below(1000)))
-            .collect();
-        // A batch has only one value per key.
-        points.sort_unstable();
-        points.dedup_by_key(|(key, _)| *key);
-        let (position, values) = self.model.write_points(&points);
-        for (_, value) in &values {
-            self.history.clocks.check(self.model.node_id, value.version);
-        }
-        let writes = values.into_iter().map(|(key, value)| AcknowledgedWrite {
-            node_id: self.model.node_id,
-            position,
-            key,
-            value,
-            may_be_lost: false,
-        });
-        self.history.writes.lock().extend(writes);
-    }
-
-    async fn propose(&self, node: &Arc<Node>, kind: Kind) -> bool {
-        let request = ProposeRequest {
-            request_id: propose::new_request_id(node).into(),
-            version: self.model.next_version(),
-            change: Some(Change {
-                pins: Vec::new(),
-                kind: Some(kind),
-            }),
-            ..ProposeRequest::default()
-        };
-        propose::propose(node, request).await.is_ok()
-    }
-
-    async fn create_database(&self, node: &Arc<Node>) {
-        let number = self.history.change_attempts.fetch_add(1, Ordering::Relaxed);
-        let name = format!("d{number}");
-        let kind = Kind::CreateDatabase(CreateDatabase {
-            name: name.clone(),
-            policy: None,
-        });
-        if self.propose(node, kind).await {
-            self.history.changes.lock().insert(name);
-        }
-    }
-
-    async fn delete(&self, node: &Arc<Node>) {
-        let series = self.rng.below(SERIES).to_string();
-        let kind = Kind::Delete(Delete {
-            database: "db".into(),
-            measurements: Some(delete::Measurements::Measurement(series)),
-            min_time: i64::MIN,
-            max_time: i64::MAX,
-            ..Delete::default()
-        });
-        // The result is not needed, because the observer records every applied delete.
-        let _result = self.propose(node, kind).await;
     }
 }

@@ -1,10 +1,13 @@
 //! A cluster with a simulated network, simulated time and seeded random numbers.
 
+mod client;
+mod command;
 pub mod determinism;
 mod injected_bugs;
 mod invariants;
 mod machine;
 mod network;
+pub mod operator;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::Ordering;
@@ -12,13 +15,16 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use process_tests::random;
+use proto::v1::ListedMember;
 use replicator::random::Random;
 
+use client::ClientHistory;
+use command::OperatorCommand;
 pub use injected_bugs::InjectedBug;
 use invariants::wals::{WatermarkChecker, check_acknowledged, check_stored};
 use invariants::{points, schema};
 pub use machine::DiskLoss;
-use machine::{ClientHistory, MembershipCommand, SimulatedMachine};
+use machine::SimulatedMachine;
 
 pub const NODES: usize = 3;
 
@@ -81,13 +87,36 @@ fn host_name(index: usize) -> String {
     format!("n{}", index + 1)
 }
 
+/// A difference between nodes, if there is one. Panics if they have converged on the wrong data.
+fn find_difference(machines: &[SimulatedMachine], history: &ClientHistory) -> Option<String> {
+    let difference = points::find_difference(machines);
+    let difference = difference.or_else(|| schema::find_difference(machines, history));
+    if difference.is_none() {
+        points::check(machines, history);
+    }
+    difference
+}
+
 impl SimulatedCluster {
     pub fn new(seed: u64, bug: InjectedBug) -> Self {
+        let history = ClientHistory {
+            field_count: 2,
+            ..ClientHistory::default()
+        };
+        Self::with_machines(NODES, history, (seed, bug))
+    }
+
+    /// Creates machines. The first three are each other's peers.
+    fn with_machines(
+        count: usize,
+        history: ClientHistory,
+        (seed, bug): (u64, InjectedBug),
+    ) -> Self {
         // Without a real clock, every run would try the same random names. After three collisions with other runs,
         // tempfile draws from the seeded generator, which would change the rest of this run.
         let prefix = format!("simulation-{}-", std::process::id());
         let home = tempfile::TempDir::with_prefix(prefix).unwrap();
-        let history = Arc::new(ClientHistory::default());
+        let history = Arc::new(history);
         let mut sim = turmoil::Builder::new()
             .rng_seed(seed)
             .tick_duration(Duration::from_millis(5))
@@ -97,7 +126,7 @@ impl SimulatedCluster {
             .tcp_capacity(100_000)
             .build();
         let machine = |index| SimulatedMachine::new(index, (seed, bug), home.path(), &history);
-        let machines: Vec<SimulatedMachine> = (0..NODES).map(machine).collect();
+        let machines: Vec<SimulatedMachine> = (0..count).map(machine).collect();
         for (index, machine) in machines.iter().enumerate() {
             let machine = machine.clone();
             sim.host(host_name(index), move || machine.clone().run());
@@ -127,7 +156,8 @@ impl SimulatedCluster {
     }
 
     pub fn inject(&mut self, fault: &ClusterFault) {
-        let others = |index: usize| (0..NODES).filter(move |other| *other != index);
+        let count = self.machines.len();
+        let others = |index: usize| (0..count).filter(move |other| *other != index);
         match fault {
             ClusterFault::Partition(a, b) => self.sim.partition(host_name(*a), host_name(*b)),
             ClusterFault::PartitionOneWay(a, b) => {
@@ -143,7 +173,7 @@ impl SimulatedCluster {
                     .set_link_latency(host_name(*a), host_name(*b), *latency);
             }
             ClusterFault::Heal => {
-                for a in 0..NODES {
+                for a in 0..count {
                     if self.machines[a].clock.ahead_ms.load(Ordering::Relaxed) != 0 {
                         self.history.clocks.record_change(a, 0, self.elapsed());
                     }
@@ -168,7 +198,7 @@ impl SimulatedCluster {
             ClusterFault::Replace(a) => {
                 self.has_lost_disk = true;
                 self.leaving_node = Some(*a);
-                self.issue_command(*a, true);
+                self.issue_command(*a, OperatorCommand::Remove);
             }
             ClusterFault::SkewClock(a, ahead_ms) => {
                 let now = self.elapsed();
@@ -185,21 +215,27 @@ impl SimulatedCluster {
 
     fn lose_disks(&mut self, index: usize, loss: DiskLoss) {
         self.sim.crash(host_name(index));
-        self.machines[index].lose_disks(loss, &self.machines);
+        if loss != DiskLoss::Replicator {
+            self.machines[index].excuse_own_values(&self.machines);
+        }
+        self.machines[index].lose_disks(loss);
         self.sim.bounce(host_name(index));
     }
 
-    fn issue_command(&self, index: usize, is_removal: bool) {
-        *self.history.command.lock() = Some(MembershipCommand { index, is_removal });
+    /// Gives the next node a command about the one at `index`.
+    fn issue_command(&self, index: usize, command: fn(ListedMember) -> OperatorCommand) {
+        let asked = &self.machines[(index + 1) % NODES];
+        let command = command(self.machines[index].listed());
+        self.history.command.issue(asked.model.node_id, command);
     }
 
     /// Continues the replacement of a member.
     fn advance_replacement(&mut self) {
-        if self.history.command.lock().is_none()
+        if self.history.command.pending().is_none()
             && let Some(index) = self.leaving_node.take()
         {
             self.lose_disks(index, DiskLoss::Both);
-            self.issue_command(index, false);
+            self.issue_command(index, OperatorCommand::Add);
         }
     }
 
@@ -228,19 +264,8 @@ impl SimulatedCluster {
 
     /// A difference between the nodes, if there is one. Panics if they have converged on the wrong data.
     pub fn find_difference(&self) -> Option<String> {
-        if let Some(command) = &*self.history.command.lock() {
-            let node_id = command.index + 1;
-            return Some(format!(
-                "node {node_id} has not been removed and re-added yet"
-            ));
-        }
-        let points_difference = points::find_difference(&self.machines);
-        let difference =
-            points_difference.or_else(|| schema::find_difference(&self.machines, &self.history));
-        if difference.is_none() {
-            points::check(&self.machines, &self.history);
-        }
-        difference
+        let pending = self.history.command.pending();
+        pending.or_else(|| find_difference(&self.machines, &self.history))
     }
 
     /// A hash of the states seen at all checks so far.

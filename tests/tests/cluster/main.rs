@@ -9,9 +9,42 @@ mod clocks;
 mod dropped_fields;
 mod faults;
 mod iceberg;
+mod member_states;
 mod old_names;
+mod operator;
 mod partition;
+mod removal;
 mod renames;
 mod replication;
 mod restarts;
+mod roll_ups;
+mod rolling;
 mod schema_changes;
+mod two_clusters;
+
+use std::ops::Range;
+
+use process_tests::Cluster;
+
+const COUNT: &str = "SELECT count(v) FROM m";
+
+/// One point of the measurement `m` for each number, which is also its time.
+fn points(numbers: Range<u64>) -> String {
+    let lines = numbers.map(|number| format!("m v={number} {number}"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+/// Starts a cluster whose database `d` has `points(0..100)` on all nodes.
+fn start_with_points(cluster: Cluster) -> Cluster {
+    let cluster = cluster.start_all();
+    cluster.create_database_via(0, "d");
+    cluster.client(0).write("d", &points(0..100));
+    cluster.wait_for_count(COUNT, 100);
+    cluster.wait_for_voters();
+    cluster
+}
+
+#[track_caller]
+fn assert_mentions(text: &str, words: &str) {
+    assert!(text.contains(words), "no {words:?} in: {text}");
+}

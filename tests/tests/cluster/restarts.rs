@@ -10,10 +10,6 @@ use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::node::quote_path;
 use process_tests::{Client, Cluster, setting, wait};
 
-fn has_count(count: u64) -> impl Fn(&serde_json::Value) -> bool {
-    move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
-}
-
 /// The delay before the last node starts: `CLUSTER_PAUSE` seconds after the others elect a leader, 0 by default.
 fn start_delay() -> Duration {
     Duration::from_secs(setting::env_number("CLUSTER_PAUSE", 0))
@@ -34,10 +30,10 @@ fn nodes_start_in_any_order() {
         thread::sleep(start_delay());
         cluster.nodes[last].start();
         cluster.client(first).write("d", "m v=2 2");
-        cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
+        cluster.wait_for_count("SELECT count(v) FROM m", 2);
         cluster.change_schema(last, "", "CREATE DATABASE e");
         cluster.client(last).write("e", "m v=1 1");
-        cluster.wait_converged("e", "SELECT count(v) FROM m", has_count(1));
+        cluster.wait_for_count("SELECT count(v) FROM e..m", 1);
     }
 }
 
@@ -124,7 +120,7 @@ fn wiped_replicator_rejoins_as_new_member() {
     let directory = cluster.nodes[wiped].sandbox.path().join("replicator");
     fs::remove_dir_all(directory).unwrap();
     cluster.nodes[wiped].start_replicator();
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
+    cluster.wait_for_count("SELECT count(v) FROM m", 1);
     cluster.change_schema(wiped, "", "CREATE DATABASE e");
     // The wiped node must replace its old Raft membership. Until it has, one more failure would cost the majority.
     let third = &cluster.nodes[(wiped + 2) % 3].replicator_address;
@@ -180,5 +176,17 @@ fn no_write_is_lost_during_a_rolling_restart_with_client_failover() {
         writer.join().unwrap()
     });
     eprintln!("{write_count} writes, the longest took {longest:?}");
-    cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(write_count));
+    cluster.wait_for_count("SELECT count(v) FROM m", write_count);
+}
+
+#[test]
+fn database_and_replicator_work_together_over_tcp() {
+    let mut cluster = Cluster::new(1);
+    cluster.set("cluster", "secret", "\"shared\"");
+    for key in ["database_grpc_addr", "replicator_grpc_addr"] {
+        let address = process_tests::tools::free_address();
+        cluster.set("cluster", key, &format!("\"{address}\""));
+    }
+    let cluster = crate::start_with_points(cluster);
+    assert_eq!(cluster.client(0).rows("d", crate::COUNT)[0][1], 100);
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
-use process_tests::{Client, Node, Sandbox, tools, wait};
+use process_tests::{Node, Prometheus, Sandbox, tools, wait};
 use serde_json::json;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -73,7 +73,7 @@ fn exposed_metrics_match_documentation() {
     );
     let node = sandbox.start();
     generate_activity(&node);
-    let documented: BTreeMap<String, String> =
+    let mut documented: BTreeMap<String, String> =
         fs::read_to_string(process_tests::tests_path("../docs/metrics.md"))
             .unwrap()
             .split("## Replicator")
@@ -88,6 +88,8 @@ fn exposed_metrics_match_documentation() {
                 )
             })
             .collect();
+    // A standalone node has no member state.
+    assert!(documented.remove("hyperbytedb_member_state").is_some());
     // Scrape twice, because the per-route request counter only has a sample after the first scrape.
     let _first = scrape(&node);
     let text = scrape(&node);
@@ -155,46 +157,14 @@ fn metrics_pass_promtool_check() {
 
 #[test]
 fn prometheus_scrapes_node() {
-    let program = match tools::find_program("prometheus", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("Prometheus", &reason),
-    };
     let sandbox = Sandbox::new().with("cluster", "node_id", "7");
     let node = sandbox.start();
     generate_activity(&node);
-    let address = tools::free_address();
-    let config = sandbox.path().join("prometheus.yml");
-    let target = node.url().trim_start_matches("http://");
-    let text = format!(
-        "global: {{scrape_interval: 200ms}}\n\
-         scrape_configs: [{{job_name: node, scrape_timeout: 200ms, static_configs: [{{targets: ['{target}']}}]}}]\n"
-    );
-    fs::write(&config, text).unwrap();
-    let _running = tools::start(
-        Command::new(program)
-            .arg(format!("--config.file={}", config.display()))
-            .arg(format!(
-                "--storage.tsdb.path={}",
-                sandbox.path().join("tsdb").display()
-            ))
-            .arg(format!("--web.listen-address={address}")),
-        &sandbox.path().join("prometheus.log"),
-    );
-    let prometheus = Client::new(&format!("http://{address}"));
-    let query_prometheus = |query: &str| {
-        let target = format!("/api/v1/query?query={}", url_encode(query));
-        let reply = prometheus.send("GET", &target, &[], ()).ok()?;
-        if reply.status != 200 {
-            // Prometheus is still starting.
-            return None;
-        }
-        let sample = reply.json()["data"]["result"][0].clone();
-        sample.is_object().then_some(sample)
-    };
-    let info = wait::until("a scrape", TIMEOUT, || query_prometheus("hyperbytedb_info"));
+    let prometheus = Prometheus::start(&[("node", vec![node.address()])], "groups: []");
+    let info = prometheus.wait_for("hyperbytedb_info");
     assert_eq!(info["metric"]["node_id"], json!("7"));
     let writes = "histogram_quantile(0.9, hyperbytedb_write_duration_seconds_bucket)";
-    let sample = wait::until("a quantile", TIMEOUT, || query_prometheus(writes));
+    let sample = prometheus.wait_for(writes);
     let seconds: f64 = sample["value"][1].as_str().unwrap().parse().unwrap();
     assert!(seconds > 0.0 && seconds < 30.0, "{sample}");
 }

@@ -82,12 +82,13 @@ volumeMounts:
   {{- end }}
 {{ include "hyperbytedb.restartProbes" (list . "/ping" 8086) }}
 {{- /*
-/ready fails while a node cannot store points, and does not depend on other nodes. A node without peers stays in its
-Service even then, since it still answers queries and no other node could take the writes.
+/ready fails while a node cannot store points, or is not a member with all data. A new pod passes before it has joined,
+because the rolling update that tells the members about it waits for this pod. A node without peers stays in its Service,
+since no other could take its requests.
 */}}
 {{- $hasPeers := gt (int .Values.replicas) 1 }}
 readinessProbe:
-  httpGet: {path: {{ ternary "/ready" "/ping" $hasPeers }}, port: 8086, scheme: {{ include "hyperbytedb.scheme" . | upper }}}
+  httpGet: {path: {{ ternary "/ready?allow_unjoined=true" "/ping" $hasPeers | quote }}, port: 8086, scheme: {{ include "hyperbytedb.scheme" . | upper }}}
   periodSeconds: 5
   timeoutSeconds: 5
   failureThreshold: 3

@@ -1,5 +1,7 @@
 //! `hyperbytedb cluster`: shows the state of the nodes and changes the membership.
 
+mod removal;
+
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
@@ -10,7 +12,7 @@ use hyper::Method;
 use serde_json::{Value, json};
 
 /// Longer than the timeouts of requests between nodes.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a comparison. It is long because the nodes may have to read all their files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The delay between two comparisons.
@@ -35,7 +37,7 @@ enum ClusterSubcommand {
         /// Also compare the data of all nodes, and list the days that differ
         #[arg(long)]
         digests: bool,
-        /// Compare until all nodes have the same data, and fail if they still differ after SECS seconds
+        /// Wait until all nodes are members and have every write made so far; fail after SECS seconds
         #[arg(long, value_name = "SECS")]
         wait_equal: Option<u64>,
         /// Repeat every SECS seconds until interrupted
@@ -51,7 +53,7 @@ enum ClusterSubcommand {
         /// The node's `cluster.cluster_addr`
         addr: String,
     },
-    /// Remove a node permanently; it can only rejoin with empty directories
+    /// Remove a node permanently, after the other nodes have fetched its points
     RemoveNode {
         /// The node's `cluster.node_id`
         node_id: u32,
@@ -136,9 +138,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             (response, format!("node {node_id} at {addr} {outcome}\n"))
         }
         ClusterSubcommand::RemoveNode { node_id, addr } => {
-            let body = json!({ "node_id": node_id, "addr": addr });
-            let response = post("/cluster/membership/remove-node", body)?;
-            (response, format!("node {node_id} was removed\n"))
+            removal::remove_node(&command.connection, *node_id, addr.as_deref())?
         }
     };
     Ok(if command.json {
@@ -148,17 +148,21 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
     })
 }
 
-/// Compares the data of all nodes. While it differs, repeats the comparison for up to `wait_secs` seconds.
+/// Compares the writes that all nodes had at the start. While they differ, repeats the comparison for up to `wait_secs`
+/// seconds.
 fn compare(connection: &Connection, wait_secs: u64) -> Result<Value, ConnectionError> {
     let deadline = Instant::now() + Duration::from_secs(wait_secs);
+    let mut as_of = "0".to_string();
     loop {
-        let path = "/cluster/replicas?flush=true";
-        let comparison = connection.request_json(Method::GET, path, None, COMPARE_TIMEOUT);
+        let path = format!("/cluster/replicas?flush=true&as_of={as_of}");
+        let comparison = connection.request_json(Method::GET, &path, None, COMPARE_TIMEOUT);
         let comparison = comparison.and_then(|mut comparison| {
-            // A node that is still syncing lacks data, even if its last comparison found no difference.
+            as_of = comparison["as_of"].as_str().unwrap_or("0").to_string();
+            // A node that is not a member may lack data, even if its last comparison found no difference.
             let metrics =
                 connection.request_json(Method::GET, "/cluster/metrics", None, REQUEST_TIMEOUT)?;
             comparison["syncing"] = syncing_nodes(&metrics).into();
+            comparison["not_members"] = nodes_outside(&metrics).into();
             Ok(comparison)
         });
         let is_timed_out = Instant::now() >= deadline;
@@ -176,8 +180,9 @@ fn peers(comparison: &Value) -> impl Iterator<Item = &Value> {
 
 /// Returns true if all data was compared and is the same.
 fn all_equal(comparison: &Value) -> bool {
-    let none_syncing = comparison["syncing"].as_array().is_none_or(Vec::is_empty);
-    none_syncing
+    let lists_none = |key: &str| comparison[key].as_array().is_none_or(Vec::is_empty);
+    lists_none("syncing")
+        && lists_none("not_members")
         && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
 }
 
@@ -197,12 +202,31 @@ fn syncing_nodes(metrics: &Value) -> Vec<String> {
     syncing.map(|(_, addr)| format_value(addr)).collect()
 }
 
+/// Describes the nodes that are outside the cluster, or on their way out.
+fn nodes_outside(metrics: &Value) -> Vec<String> {
+    let local = (&metrics["member_state"], &metrics["node_addr"]);
+    let peers = metrics["peers"].as_array().into_iter().flatten();
+    let nodes = peers
+        .map(|peer| (&peer["state"], &peer["addr"]))
+        .chain([local]);
+    let states = [
+        "unjoined", "joining", "moved", "leaving", "excluded", "removed",
+    ];
+    let outside = nodes.filter(|(state, _)| states.iter().any(|name| *state == name));
+    outside
+        .map(|(state, addr)| format!("{}: {}", format_value(addr), format_value(state)))
+        .collect()
+}
+
 /// Formats `/cluster/replicas` as text.
 fn format_differences(comparison: &Value) -> String {
     let mut text = String::new();
     for addr in comparison["syncing"].as_array().into_iter().flatten() {
         // Writing to a string cannot fail.
         let _written = writeln!(text, "{}: initial sync in progress", format_value(addr));
+    }
+    for node in comparison["not_members"].as_array().into_iter().flatten() {
+        let _written = writeln!(text, "{}, so not a member", format_value(node));
     }
     for peer in peers(comparison) {
         let (addr, state) = (format_value(&peer["addr"]), format_value(&peer["state"]));
@@ -301,6 +325,10 @@ mod tests {
             syncing_nodes(&json!({ "state": "syncing", "node_addr": "a:1" })).into();
         assert!(!all_equal(&initial_sync));
         assert!(format_differences(&initial_sync).starts_with("a:1: initial sync"));
+        let mut removed = peer("equal", 0, "");
+        removed["not_members"] =
+            nodes_outside(&json!({ "member_state": "removed", "node_addr": "a:1" })).into();
+        assert!(!all_equal(&removed));
         let text = format_differences(&peer("differs", 2, ""));
         assert_eq!(
             text,

@@ -17,7 +17,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 /// Check the health of the configured node
 #[derive(Debug, Clone, Args)]
 pub struct HealthCommand {
-    /// Only check that the node responds to requests
+    /// Only check that the node is ready for queries and writes, even if it has lost data
     #[arg(long)]
     ready: bool,
     /// URL or HOST:PORT of another node (default: the node of the configuration)

@@ -5,11 +5,13 @@
 //! - `plan` decides which runs are due now.
 //! - `queries` tracks the state of each query.
 //! - `worker` starts the runs, and `runner` executes each one.
+//! - `late_points` repeats runs that have missed points of other nodes.
 //! - `sources` inspects the tables that queries read.
 //! - `backfill` computes past time ranges.
 
 mod backfill;
 mod definition;
+mod late_points;
 mod list;
 mod order;
 mod pattern;

@@ -54,6 +54,10 @@ pub struct TrackedQuery {
     pub error: Option<String>,
     /// The time range that was skipped because it was too old.
     pub skipped: Option<Range<i64>>,
+    /// When the first point was written that has arrived from another node after its run may have begun.
+    pub missed_since: Option<i64>,
+    /// While runs are being repeated, this takes the place of the recorded last run.
+    pub rewound_to: Option<i64>,
 }
 
 /// A successful run.
@@ -119,7 +123,30 @@ impl TrackedQuery {
             last_success: None,
             error: None,
             skipped: None,
+            missed_since: None,
+            rewound_to: None,
         }
+    }
+
+    /// Makes the runs since `missed_since` due again. A run in progress would undo that when it ends.
+    pub fn rewind_if_idle(&mut self) {
+        if let Some(written_ns) = self.missed_since.take_if(|_| !self.is_running) {
+            let checkpoint = self.definition.schedule.checkpoint_for(written_ns);
+            self.rewound_to = self.rewound_to.into_iter().chain([checkpoint]).min();
+        }
+    }
+
+    /// The time from which runs remain to be repeated.
+    #[must_use]
+    pub fn unsettled(&self) -> Option<i64> {
+        self.missed_since.into_iter().chain(self.rewound_to).min()
+    }
+
+    /// The recorded time of the last run.
+    #[must_use]
+    pub fn recorded_run(&self, engine: &Engine) -> Option<i64> {
+        let key = (self.id.database.clone(), self.id.query.name.clone());
+        engine.with_schema(|schema| schema.last_runs.get(&key).copied())
     }
 
     /// Records the end of a run. Returns false if the run will be retried.
@@ -231,12 +258,12 @@ impl QueryRegistry {
         let now = Instant::now();
         let candidates = self.runnable.iter().map(|tracked| {
             let id = &tracked.id;
-            let key = (id.database.clone(), id.query.name.clone());
+            let recorded = tracked.recorded_run(engine);
             let retention = SourceRetention::new(&tracked.definition, engine);
             RunCandidate {
                 schedule: tracked.definition.schedule,
                 created: id.created_ns(),
-                last_run: engine.with_schema(|schema| schema.last_runs.get(&key).copied()),
+                last_run: recorded.map(|time| time.min(tracked.rewound_to.unwrap_or(time))),
                 state: tracked.state(now),
                 failures: tracked.failures,
                 retained_since: retention.retained_since,

@@ -10,7 +10,7 @@ use influxql::ast::{Measurement, MeasurementName};
 use points::FieldType;
 use query::expression::compile_regex;
 use query::shard::type_changes;
-use storage::{Engine, Policy, Schema, Table, TimeSpan, shard_group};
+use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan, shard_group};
 
 use super::definition::QueryDefinition;
 use super::schedule::Schedule;
@@ -69,6 +69,10 @@ impl SourceTables {
                 .flatten()
                 .collect(),
         )
+    }
+
+    pub fn table_names(&self) -> impl Iterator<Item = Arc<TableName>> {
+        self.0.iter().map(|(table, _)| table.name())
     }
 
     pub fn names(&self) -> impl Iterator<Item = String> {

@@ -14,6 +14,7 @@ use storage::{Engine, LastRun};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
+use super::late_points;
 use super::plan::{PlannedRun, RunPlan, plan};
 use super::queries::{CompletedRun, ContinuousQueryId, QueryRegistry, RunFailure, TrackedQuery};
 use super::runner::{QueryRunner, classify_error};
@@ -46,6 +47,7 @@ pub struct ContinuousQueryWorker {
     running: JoinSet<FinishedRun>,
     finished: Vec<FinishedRun>,
     next_poll: Instant,
+    was_leader: bool,
 }
 
 /// A run that has finished, and its outcome.
@@ -80,6 +82,7 @@ impl ContinuousQueryWorker {
             running: JoinSet::new(),
             finished: Vec::new(),
             next_poll: Instant::now(),
+            was_leader: false,
         }
     }
 
@@ -119,7 +122,13 @@ impl ContinuousQueryWorker {
     fn plan(&mut self, queries: &mut QueryRegistry, is_leader: bool) {
         queries.update(&self.engine);
         let catch_up_max = i64::try_from(self.settings.catch_up_max.as_nanos()).unwrap_or(i64::MAX);
+        let takes_over = !std::mem::replace(&mut self.was_leader, is_leader);
         let plan = if is_leader {
+            if let Some(cluster) = &self.cluster {
+                // Going back further would make the planner report runs as skipped that were never missed.
+                let limit_ns = self.engine.now_ns().saturating_sub(catch_up_max / 2);
+                late_points::track(cluster, queries, takes_over.then_some(limit_ns));
+            }
             let candidates = queries.candidates(&self.engine);
             plan(
                 &candidates,
@@ -128,6 +137,11 @@ impl ContinuousQueryWorker {
                 catch_up_max,
             )
         } else {
+            // The leader repeats the runs that need it.
+            drop(self.engine.take_arrivals());
+            for tracked in &mut queries.runnable {
+                (tracked.missed_since, tracked.rewound_to) = (None, None);
+            }
             RunPlan::default()
         };
         let lag = u64::try_from(plan.lag).unwrap_or(0);
@@ -226,10 +240,15 @@ impl ContinuousQueryWorker {
             );
             tracked.skipped = Some(skipped);
         }
+        // A repeated run must not move the record back.
+        let recorded = tracked.rewound_to.and(tracked.recorded_run(&self.engine));
+        let ahead =
+            recorded.filter(|time| (run.checkpoint + 1..=self.engine.now_ns()).contains(time));
+        tracked.rewound_to = ahead.map(|_| run.checkpoint);
         LastRun {
             database: database.clone(),
             name: name.clone(),
-            at_ns: run.checkpoint,
+            at_ns: ahead.unwrap_or(run.checkpoint),
         }
     }
 

@@ -17,6 +17,7 @@ use points::calendar::DAY_NS;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{TableColumn, TableRange, scan_table};
+use replication::Duty;
 use sql::{SqlColumn, table_columns};
 use storage::{Database, Engine, ReadView, Schema, StorageError, Table, TimeSpan};
 use twox_hash::XxHash3_64;
@@ -53,9 +54,11 @@ impl NodeSource {
             return Err(IcebergError::Cancelled);
         }
         // The points that the node still lacks would be removed from the tables.
-        if self.engine.is_syncing() {
-            let reason = "the node is still copying its data from the cluster; export from another node, or later";
-            return Err(IcebergError::NodeUnavailable(reason.into()));
+        let readable = replication::check_duty(&self.engine, Duty::ReadPoints);
+        readable.map_err(|error| IcebergError::NodeUnavailable(error.into()))?;
+        if let Some(table) = self.engine.incomplete_tables().pop() {
+            let error = storage::StorageError::TableIncomplete(table);
+            return Err(IcebergError::NodeUnavailable(error.into()));
         }
         Ok(())
     }

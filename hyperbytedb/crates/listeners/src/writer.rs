@@ -66,6 +66,7 @@ impl Recovery {
                 ReplicationError::ReplicatorDown { .. }
                 | ReplicationError::Unavailable(_)
                 | ReplicationError::Syncing { .. }
+                | ReplicationError::NotMember { .. }
                 | ReplicationError::OutcomeUnknown(_),
             ) => Self::Wait,
             WriteError::Replication(ReplicationError::Rejected(_)) => Self::RereadSchema,

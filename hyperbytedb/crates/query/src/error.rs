@@ -56,9 +56,9 @@ impl From<StorageError> for QueryError {
             StorageError::DatabaseNotFound(name) => QueryError::DatabaseNotFound(name),
             StorageError::PolicyNotFound(name) => QueryError::PolicyNotFound(name),
             StorageError::InvalidPolicy(message) => QueryError::Invalid(message),
-            StorageError::ConcurrentRename(_) | StorageError::DatabaseReplaced(_) => {
-                QueryError::Unavailable(error.to_string())
-            }
+            StorageError::ConcurrentRename(_)
+            | StorageError::DatabaseReplaced(_)
+            | StorageError::TableIncomplete(_) => QueryError::Unavailable(error.to_string()),
             other if other.code().is_some() => QueryError::Invalid(other.to_string()),
             other => QueryError::Internal(other.to_string()),
         }

@@ -44,6 +44,18 @@ pub struct StatementKind {
     pub reads_points: bool,
 }
 
+/// Returns true if a statement lists a part of the schema, such as databases or users, rather than points or the state
+/// of this process.
+#[must_use]
+pub fn reads_schema(statement: &Statement) -> bool {
+    let is_about_process = matches!(
+        statement,
+        Statement::ShowDiagnostics { .. } | Statement::ShowQueries | Statement::ShowStats { .. }
+    );
+    let kind = statement_kind(statement);
+    kind.effect == StatementEffect::Reads && !kind.reads_points && !is_about_process
+}
+
 #[must_use]
 pub fn statement_kind(statement: &Statement) -> StatementKind {
     use StatementEffect::{Changes, Deletes, Explains, Reads};

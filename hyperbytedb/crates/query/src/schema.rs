@@ -97,6 +97,11 @@ pub trait SchemaView: Send + Sync {
     /// Returns true if [`SchemaView::measurements`] contains a measurement.
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool;
     fn table(&self, table: &TableName) -> Option<TableInfo>;
+    /// # Errors
+    /// When the table is known to lack points, so that even an empty result could be wrong.
+    fn check_complete(&self, _table: &TableName) -> Result<(), QueryError> {
+        Ok(())
+    }
     /// All fields with every type that they have in any shard group, sorted.
     fn field_types(&self, table: &TableName) -> Vec<(String, FieldType)> {
         self.table(table).map_or(Vec::new(), |info| info.fields)

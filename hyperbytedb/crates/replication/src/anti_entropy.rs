@@ -11,7 +11,7 @@ use proto::v1::{
     TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
-use storage::{DigestQuery, Engine, TableName, WalPosition};
+use storage::{DigestQuery, Engine, TableName, Version, WalPosition};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
@@ -38,6 +38,7 @@ fn decode_table_name(id: Option<TableId>) -> Result<TableName, Status> {
 /// # Errors
 /// When the memtables cannot be flushed.
 pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
+    let version = engine.write_position().1;
     if request.flush && engine.unflushed_bytes() > 0 {
         engine.flush().map_err(|error| storage_status(&error))?;
     }
@@ -57,6 +58,7 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
     Ok(TablesResponse {
         schema_index,
         tables: tables.collect(),
+        version: version.0,
     })
 }
 
@@ -71,6 +73,7 @@ pub fn digests(engine: &Engine, request: DigestsRequest) -> Result<DigestsRespon
             hours: (scope.from_hour, scope.to_hour),
             cell_hours: i64::from(scope.cell_hours),
             excluded_hours: scope.without_hours,
+            below: (scope.below != 0).then_some(Version(scope.below)),
         };
         let cells = engine.digests(&decode_table_name(scope.id)?, &query);
         let cells = cells.map_err(|error| storage_status(&error))?.into_iter();
@@ -197,7 +200,7 @@ pub async fn close_gaps(engine: Arc<Engine>, through: Vec<Watermark>) -> Result<
 
 #[cfg(test)]
 mod tests {
-    use storage::{EngineConfig, RaftEntry, RaftEntryContent, Version};
+    use storage::{EngineConfig, RaftEntry, RaftEntryContent};
 
     use super::*;
 

@@ -1,9 +1,7 @@
 //! Applies entries of the Raft log to the catalog.
 
 use proto::v1::log_entry::Payload;
-use proto::v1::{
-    ApplyRequest, ApplyResult, LogEntry, MemberList, RemovedMember, SetMembers, SnapshotHeader,
-};
+use proto::v1::{ApplyRequest, ApplyResult, LogEntry, MemberList, SnapshotHeader};
 use proto::{ClusterError, ErrorCode};
 use storage::migration::MigrationStep;
 use storage::{ChangeRejection, Engine, RaftEntry, RaftEntryContent, SchemaChange, Version};
@@ -13,9 +11,6 @@ use super::alter_message::decode_pin;
 use super::change_message::decode_change;
 use super::cluster::Cluster;
 use super::convert::{decode_from_catalog, encode_for_catalog, storage_status};
-
-/// The number of removed members to remember. Older ones are forgotten.
-const MAX_REMOVED_MEMBERS: usize = 1024;
 
 /// Applies entries in order, each exactly once.
 ///
@@ -113,7 +108,7 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
         Some(Kind::SetMembers(set)) => {
             let mut list: MemberList =
                 decode_from_catalog(engine.last_applied().members.as_deref())?;
-            update_member_list(&mut list, set);
+            list.update(set);
             (RaftEntryContent::Members(encode_for_catalog(&list)), None)
         }
         Some(Kind::PurgeTombstones(purge)) => (RaftEntryContent::Purge(Version(purge.below)), None),
@@ -126,31 +121,6 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
             ),
         },
     })
-}
-
-/// Adds and removes members. An address is never in both the added and the removed list. If a removed address is added
-/// again, the removed entry loses its address but stays in the list, so that the old member's disk cannot rejoin.
-fn update_member_list(list: &mut MemberList, set: SetMembers) {
-    for added in set.add {
-        for removed in &mut list.removed {
-            if removed.cluster_addr == added.cluster_addr {
-                removed.cluster_addr.clear();
-            }
-        }
-        list.removed
-            .retain(|removed| *removed != RemovedMember::default());
-        let is_other = |member: &proto::v1::ListedMember| member.cluster_addr != added.cluster_addr;
-        list.added.retain(is_other);
-        list.added.push(added);
-    }
-    for removed in set.remove {
-        let is_other =
-            |member: &proto::v1::ListedMember| member.cluster_addr != removed.cluster_addr;
-        list.added.retain(is_other);
-        list.removed.push(removed);
-    }
-    let excess = list.removed.len().saturating_sub(MAX_REMOVED_MEMBERS);
-    list.removed.drain(..excess);
 }
 
 /// Returns the name that a change frees by a drop or a rename. If the name is created again soon afterwards, that
@@ -183,7 +153,7 @@ mod tests {
 
     use super::*;
     use proto::limits::CheckLimits;
-    use proto::v1::{CreateDatabase, ListedMember, RaftPosition};
+    use proto::v1::{CreateDatabase, RaftPosition};
     use storage::EngineConfig;
 
     /// An unknown change may come from a later version, for example.
@@ -222,29 +192,5 @@ mod tests {
                 .engine
                 .with_schema(|schema| schema.database("d").is_ok())
         );
-    }
-
-    #[test]
-    fn old_disk_stays_removed_when_its_address_is_added_again() {
-        let added = |addr: &str| ListedMember {
-            node_id: 1,
-            cluster_addr: addr.into(),
-        };
-        let removed = |addr: &str| RemovedMember {
-            cluster_addr: addr.into(),
-            raft_id: 7,
-            ..RemovedMember::default()
-        };
-        let mut list = MemberList::default();
-        let mut change = |add: Vec<ListedMember>, remove: Vec<RemovedMember>| {
-            update_member_list(&mut list, SetMembers { add, remove });
-            list.clone()
-        };
-        change(vec![added("a:1"), added("b:1")], vec![]);
-        let result = change(vec![], vec![removed("a:1")]);
-        assert_eq!(result.added, [added("b:1")]);
-        let result = change(vec![added("a:1")], vec![]);
-        assert_eq!(result.added, [added("b:1"), added("a:1")]);
-        assert_eq!(result.removed, [removed("")], "its disk is still known");
     }
 }

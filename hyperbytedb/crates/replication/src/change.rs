@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use proto::member::Duty;
 use proto::v1::{self, ProposeRequest};
 use query::error::QueryError;
 use storage::migration::MigrationStep;
-use storage::{DatabasePin, Engine, MeasurementScope, Schema, SchemaChange, Version};
+use storage::{DatabasePin, Engine, MeasurementScope, PolicyChange, Schema, SchemaChange, Version};
 
 use super::alter_message::encode_pin;
 use super::change_message::encode_change;
@@ -73,19 +74,49 @@ impl SchemaChanger {
         }
     }
 
-    /// Checks that this node has finished its initial sync. Until then, queries would return incomplete results.
+    /// Creates a database. Agents do this whenever they start, so it succeeds without a majority if this node already
+    /// has the database. Blocks like [`SchemaChanger::apply`].
     ///
     /// # Errors
-    /// When the node is syncing.
-    pub fn check_synced(&self) -> Result<(), ReplicationError> {
-        match &self.cluster {
-            Some(cluster) if !cluster.config.read_while_syncing && self.engine.is_syncing() => {
-                Err(ReplicationError::Syncing {
-                    percent: cluster.progress.borrow().synced_percent,
-                })
-            }
-            _ => Ok(()),
+    /// The same as for [`SchemaChanger::apply`].
+    pub fn create_database(
+        &self,
+        name: String,
+        policy: Option<(String, PolicyChange)>,
+    ) -> Result<(), ReplicationError> {
+        // With a majority the change is proposed as usual, since another node may just have dropped the database.
+        if self.has_database(&name, policy.as_ref()) && self.catch_up().is_err() {
+            return Ok(());
         }
+        self.apply(&SchemaChange::CreateDatabase { name, policy })
+    }
+
+    /// Returns true if a `CREATE DATABASE` would change nothing in this node's copy of the cluster's schema.
+    #[must_use]
+    pub fn has_database(&self, name: &str, policy: Option<&(String, PolicyChange)>) -> bool {
+        let policy = policy.map(|(name, change)| (name.as_str(), change));
+        let now_ns = self.engine.now_ns();
+        let check = |schema: &Schema| {
+            schema
+                .write_target(name, now_ns)?
+                .check_created_with(policy)
+        };
+        self.check_duty(Duty::WritePoints).is_ok() && self.engine.with_schema(check).is_ok()
+    }
+
+    /// Returns true if changes are ordered by a cluster.
+    #[must_use]
+    pub fn is_clustered(&self) -> bool {
+        self.cluster.is_some()
+    }
+
+    /// Checks that this node's member state allows a duty.
+    ///
+    /// # Errors
+    /// The state, with its cause and the next step.
+    pub fn check_duty(&self, duty: Duty) -> Result<(), ReplicationError> {
+        let cluster = self.cluster.as_ref();
+        cluster.map_or(Ok(()), |cluster| cluster.check_duty(duty))
     }
 
     /// Waits until this node has applied all committed changes. Blocks like [`SchemaChanger::apply`].
@@ -104,6 +135,7 @@ impl SchemaChanger {
     /// # Errors
     /// When the cluster does not respond.
     pub fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
+        self.check_duty(Duty::ChangeSchema)?;
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.catch_up() {
@@ -148,6 +180,7 @@ impl Cluster {
         change: &SchemaChange,
         pins: &[DatabasePin],
     ) -> Result<(), ReplicationError> {
+        self.check_duty(Duty::ChangeSchema)?;
         self.wait_for_cluster_time().await;
         let request_id = uuid::Uuid::new_v4().into_bytes().to_vec();
         let mut request = tonic::Request::new(ProposeRequest {

@@ -55,7 +55,9 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
         SchemaChange::CreateUser { name, hash, admin } => {
             Kind::CreateUser(v1::CreateUser { name, hash, admin })
         }
-        SchemaChange::DropUser { name } => Kind::DropUser(v1::DropUser { name }),
+        SchemaChange::DropUser { name, keeps_admin } => {
+            Kind::DropUser(v1::DropUser { name, keeps_admin })
+        }
         SchemaChange::SetPassword {
             name,
             hash,
@@ -70,7 +72,8 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             user,
             database,
             privilege,
-        } => encode_revoke(user, database, privilege),
+            keeps_admin,
+        } => encode_revoke(user, database, privilege, keeps_admin),
         SchemaChange::CreateContinuousQuery { database, query } => {
             encode_continuous_query(database, query)
         }
@@ -90,16 +93,20 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             database,
             policy,
             name,
-        } => Kind::DropSubscription(v1::DropSubscription {
-            database,
-            policy,
-            name,
-        }),
+        } => encode_drop_subscription(database, policy, name),
         SchemaChange::Migration(step) => encode_migration(&step)?,
     };
     Ok(v1::Change {
         pins: Vec::new(),
         kind: Some(kind),
+    })
+}
+
+fn encode_drop_subscription(database: String, policy: String, name: String) -> Kind {
+    Kind::DropSubscription(v1::DropSubscription {
+        database,
+        policy,
+        name,
     })
 }
 
@@ -175,8 +182,14 @@ fn encode_set_password(name: String, hash: String, expected_hash: Option<String>
     })
 }
 
-fn encode_revoke(user: String, database: Option<String>, privilege: Privilege) -> Kind {
+fn encode_revoke(
+    user: String,
+    database: Option<String>,
+    privilege: Privilege,
+    keeps_admin: bool,
+) -> Kind {
     Kind::Revoke(v1::Revoke {
+        keeps_admin,
         user,
         database,
         privilege: encode_privilege(privilege),
@@ -314,7 +327,10 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
             hash: create.hash,
             admin: create.admin,
         },
-        Kind::DropUser(drop) => SchemaChange::DropUser { name: drop.name },
+        Kind::DropUser(drop) => SchemaChange::DropUser {
+            name: drop.name,
+            keeps_admin: drop.keeps_admin,
+        },
         Kind::SetPassword(set) => SchemaChange::SetPassword {
             name: set.name,
             hash: set.hash,
@@ -326,6 +342,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
             database: grant.database,
         },
         Kind::Revoke(revoke) => SchemaChange::Revoke {
+            keeps_admin: revoke.keeps_admin,
             privilege: decode_privilege(revoke.privilege)?,
             user: revoke.user,
             database: revoke.database,
@@ -466,7 +483,10 @@ mod tests {
                 hash: text("h"),
                 admin: true,
             },
-            SchemaChange::DropUser { name: text("u") },
+            SchemaChange::DropUser {
+                name: text("u"),
+                keeps_admin: true,
+            },
             SchemaChange::SetPassword {
                 name: text("u"),
                 hash: text("h"),
@@ -475,6 +495,7 @@ mod tests {
             grant(Privilege::Read),
             grant(Privilege::None),
             SchemaChange::Revoke {
+                keeps_admin: true,
                 user: text("u"),
                 database: None,
                 privilege: Privilege::All,

@@ -11,12 +11,16 @@ use parking_lot::Mutex;
 use proto::ClusterError;
 use proto::config::{self, REPLICATOR_SOCKET};
 use proto::limits::MAX_MESSAGE_BYTES;
+use proto::member::Duty;
 use proto::v1::replicator_client::ReplicatorClient;
 use proto::v1::{PeerProgress, StatusRequest, StatusResponse};
-use storage::Engine;
+use storage::{Engine, Version};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
 use tokio_util::either::Either;
+use tonic::metadata::{Ascii, MetadataValue};
+use tonic::service::Interceptor;
+use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 
 use super::error::ReplicationError;
@@ -47,15 +51,15 @@ pub struct ReplicatorProgress {
     pub synced_percent: u32,
     /// True once the replicator has reported the cluster time.
     pub has_cluster_time: bool,
-    /// The reason why other nodes no longer accept data from this one; empty if they do.
-    pub expulsion_reason: String,
+    /// Every member has all writes below this version; zero if that is not known.
+    pub replicated_below: Version,
 }
 
 /// This node's view of its cluster.
 pub struct Cluster {
     pub engine: Arc<Engine>,
     pub config: config::Cluster,
-    pub replicator: ReplicatorClient<Channel>,
+    pub replicator: ReplicatorClient<InterceptedService<Channel, SecretHeader>>,
     pub progress: watch::Sender<ReplicatorProgress>,
     /// The number of the current Follow stream. A newer stream ends the older one.
     pub follow_generation: watch::Sender<u64>,
@@ -64,6 +68,20 @@ pub struct Cluster {
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
     recently_dropped: Mutex<VecDeque<(Instant, String)>>,
     started: Instant,
+}
+
+/// Adds the cluster secret to each call, which the replicator requires over TCP.
+#[derive(Clone)]
+pub struct SecretHeader(Option<MetadataValue<Ascii>>);
+
+impl Interceptor for SecretHeader {
+    fn call(&mut self, mut call: tonic::Request<()>) -> Result<tonic::Request<()>, tonic::Status> {
+        if let Some(secret) = self.0.clone() {
+            let name = proto::frame::header::CLUSTER_SECRET;
+            call.metadata_mut().insert(name, secret);
+        }
+        Ok(call)
+    }
 }
 
 /// The address of this node's replicator process.
@@ -107,7 +125,9 @@ impl Cluster {
     /// Creates the state of a node from `config`, without connecting to the replicator.
     #[must_use]
     pub fn new(engine: Arc<Engine>, config: config::Cluster) -> Self {
-        let replicator = ReplicatorClient::new(ReplicatorAddress::from_config(&config).channel())
+        let channel = ReplicatorAddress::from_config(&config).channel();
+        let secret = SecretHeader(config.secret.parse().ok());
+        let replicator = ReplicatorClient::with_interceptor(channel, secret)
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Self {
@@ -172,6 +192,7 @@ impl Cluster {
     pub fn is_leader(&self) -> bool {
         let until = self.progress.borrow().lease_until;
         until.is_some_and(|until| Instant::now() < until)
+            && self.member_state().allows(Duty::WritePoints)
     }
 
     /// The number of nodes in the cluster, including this one. Before the replicator's first report, the configured
@@ -200,16 +221,37 @@ impl Cluster {
             tokio::time::timeout_at((self.started + CLUSTER_TIME_WAIT).into(), time_reported).await;
     }
 
-    /// Rejects writes that would not reach the other nodes.
-    ///
-    /// # Errors
-    /// When this node was expelled from the cluster.
-    pub fn check_member(&self) -> Result<(), ReplicationError> {
-        let progress = self.progress.borrow();
-        match progress.expulsion_reason.as_str() {
-            "" => Ok(()),
-            reason => Err(ReplicationError::Expelled(reason.to_string())),
+    /// The time before which every write to any member has reached this node, in nanoseconds since 1970.
+    #[must_use]
+    pub fn replicated_until_ns(&self) -> Option<i64> {
+        let version = self.progress.borrow().replicated_below;
+        // The replicator learns of a gap only after the database has recorded it.
+        let is_complete = !self.engine.is_syncing() && self.engine.gaps().is_empty();
+        (is_complete && version != Version::ZERO).then(|| version.time_ns())
+    }
+
+    /// Names the nodes that may have acknowledged writes below `version` which this node lacks. `None` if it has all.
+    #[must_use]
+    pub fn undelivered_from(&self, version: Version) -> Option<String> {
+        if self.replicated_until_ns() > Some(version.time_ns()) {
+            return None;
         }
+        let peers = self.progress.borrow().peers.clone();
+        let name = |peer: &PeerProgress| match peer.node_id {
+            0 => peer.cluster_addr.clone(),
+            id => format!("node {id} at {}", peer.cluster_addr),
+        };
+        // A silent node keeps the writes of all others from counting as replicated, so those are named only without one.
+        let has_silent_peer = peers.iter().any(|peer| !peer.alive);
+        let is_cause = |peer: &&PeerProgress| {
+            !peer.alive || !has_silent_peer && peer.settled_version <= version.0
+        };
+        let mut names: Vec<String> = peers.iter().filter(is_cause).map(name).collect();
+        if names.is_empty() {
+            // The points were acknowledged, but they fell into a gap that has yet to be repaired.
+            names = peers.iter().map(name).collect();
+        }
+        (!names.is_empty()).then(|| names.join(", "))
     }
 
     /// Records that a name was dropped.

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use proto::member::MemberState;
 use proto::{ClusterError, ErrorCode};
 use query::error::QueryError;
 use storage::StorageError;
@@ -50,8 +51,8 @@ pub enum ReplicationError {
          cluster.read_while_syncing"
     )]
     Syncing { percent: u32 },
-    #[error("this node rejects writes because they cannot be replicated: {0}")]
-    Expelled(String),
+    #[error("this node's state is {}: {reason}", state.name())]
+    NotMember { state: MemberState, reason: String },
     /// The change may have been applied, or may still be.
     #[error("outcome unknown: {0}")]
     OutcomeUnknown(String),

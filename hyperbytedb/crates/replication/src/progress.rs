@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use proto::limits::CheckLimits;
 use proto::v1::ProgressUpdate;
+use storage::Version;
 use tonic::{Status, Streaming};
 
 use super::cluster::Cluster;
@@ -49,7 +50,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         progress.has_cluster_time |= update.clock.is_some();
         progress.lease_until = lease_until;
         progress.synced_percent = update.synced_percent;
-        progress.expulsion_reason = update.put_out;
+        progress.replicated_below = Version(update.replicated_below);
         progress.consumed_bytes = progress.consumed_bytes.max(update.consumed);
         if is_current_wal {
             progress.peers = update.peers;
@@ -60,6 +61,16 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         run_blocking(move || {
             last_runs::merge_reported(&cluster, &update.last_runs)
                 .map_err(|error| storage_status(&error))
+        })
+        .await?;
+    }
+    if update.runs_settled_ns > engine.runs_settled_ns() {
+        let engine = engine.clone();
+        run_blocking(move || {
+            // A time in the future comes from a wrong clock.
+            let time_ns = update.runs_settled_ns.min(engine.now_ns());
+            let settled = engine.settle_runs(time_ns);
+            settled.map_err(|error| storage_status(&error))
         })
         .await?;
     }

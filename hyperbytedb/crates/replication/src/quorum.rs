@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proto::config::{MinAcks, ReplicationMode};
+use proto::member::Duty;
 use proto::v1::PeerProgress;
 
 use super::cluster::{Cluster, ReplicatorProgress};
@@ -65,11 +66,14 @@ impl Cluster {
     ///
     /// # Errors
     /// When too few nodes have stored it within `cluster.replication.ack_timeout_ms`. The write is kept.
+    /// Also when this node has stopped accepting writes meanwhile.
     pub async fn wait_for_nodes(
         &self,
         position: u64,
         level: ConsistencyLevel,
     ) -> Result<(), ReplicationError> {
+        // A node that was fenced during the write may already have handed over its points.
+        self.check_duty(Duty::WritePoints)?;
         let replication = &self.config.replication;
         let (mode, min_acks) = (replication.mode, replication.sync_quorum.min_acks);
         let timeout = Duration::from_millis(replication.ack_timeout_ms);

@@ -9,18 +9,20 @@ use proto::v1::{
     ApplyRequest, ApplyResponse, CloseGapsRequest, CloseGapsResponse, DigestsRequest,
     DigestsResponse, FollowItem, FollowRequest, Gap, InstallSnapshotResponse, MemberList,
     MergeRowsResponse, Positions, ProgressResponse, ProgressUpdate, RenewRequest, RenewResponse,
-    RowsChunk, RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetSyncingRequest,
-    SetSyncingResponse, SnapshotChunk, SnapshotRequest, StateRequest, StateResponse, TablesRequest,
-    TablesResponse, Watermark,
+    RowsChunk, RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest,
+    SetFenceResponse, SetSyncingRequest, SetSyncingResponse, SnapshotChunk, SnapshotRequest,
+    StateRequest, StateResponse, TablesRequest, TablesResponse, Watermark,
 };
-use storage::Version;
+use storage::{Engine, Version};
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::cluster::Cluster;
 use super::convert::{
-    cluster_id, decode_from_catalog, membership, raft_position, run_blocking, storage_status,
+    cluster_id, decode_from_catalog, encode_for_catalog, membership, raft_position, run_blocking,
+    storage_status,
 };
+use super::member::decode_fence;
 use super::{anti_entropy, apply, follow, last_runs, progress, snapshot};
 
 /// The format of WAL entries that this version reads and writes.
@@ -36,9 +38,15 @@ impl DatabaseService {
     pub fn new(cluster: Arc<Cluster>) -> Self {
         Self { cluster }
     }
-}
 
-impl DatabaseService {
+    async fn change_engine(
+        &self,
+        change: impl FnOnce(&Engine) -> storage::Result<()> + Send + 'static,
+    ) -> Result<(), Status> {
+        let engine = self.cluster.engine.clone();
+        run_blocking(move || change(&engine).map_err(|error| storage_status(&error))).await
+    }
+
     fn state_response(&self) -> Result<StateResponse, Status> {
         let engine = &self.cluster.engine;
         let applied = engine.last_applied();
@@ -54,8 +62,15 @@ impl DatabaseService {
         let identity = engine.identity();
         let watermarks = engine.watermarks();
         let (membership, membership_at) = membership(&applied)?;
-        let has_schema =
-            engine.with_schema(|schema| !schema.databases.is_empty() || !schema.users.is_empty());
+        let oldest_creation = engine.with_schema(|schema| {
+            let databases = schema.databases.values().map(|database| database.created);
+            databases
+                .chain(schema.users.iter().map(|user| user.created))
+                .min()
+        });
+        let syncing_round = engine.syncing_round();
+        let facts = engine.member_facts();
+        let purged_below = engine.purged_below();
         let gaps = watermarks.iter().flat_map(|origin| {
             origin.watermark.gaps.iter().map(|gap| Gap {
                 origin_node: origin.node as u32,
@@ -92,12 +107,17 @@ impl DatabaseService {
             member_list: Some(decode_from_catalog::<MemberList>(
                 applied.members.as_deref(),
             )?),
-            has_own_schema: applied.index == 0 && has_schema,
+            has_own_schema: applied.cluster_id.is_none() && oldest_creation.is_some(),
             schema_index: applied.schema_index,
             last_runs: last_runs::collect(&self.cluster),
             syncing: engine.is_syncing(),
             version: version.0,
-            purged_below: applied.purged_below.0,
+            purged_below: purged_below.map_err(|error| storage_status(&error))?.0,
+            fence: facts.as_ref().and_then(decode_fence),
+            syncing_round,
+            schema_since_ms: oldest_creation.map_or(0, |version| version.millis().max(1)),
+            runs_settled_ns: engine.runs_settled_ns(),
+            lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
         })
     }
 }
@@ -230,13 +250,15 @@ impl Database for DatabaseService {
         &self,
         request: Request<SetSyncingRequest>,
     ) -> Result<Response<SetSyncingResponse>, Status> {
-        let (engine, is_syncing) = (self.cluster.engine.clone(), request.into_inner().syncing);
-        let task = move || {
-            engine
-                .set_syncing(is_syncing)
-                .map_err(|error| storage_status(&error))
-        };
-        run_blocking(task).await?;
+        let SetSyncingRequest { syncing, round } = request.into_inner();
+        self.change_engine(move |engine| {
+            if syncing {
+                engine.start_syncing()
+            } else {
+                engine.finish_syncing(round)
+            }
+        })
+        .await?;
         Ok(Response::new(SetSyncingResponse {}))
     }
 
@@ -244,21 +266,30 @@ impl Database for DatabaseService {
         &self,
         _request: Request<RenewRequest>,
     ) -> Result<Response<RenewResponse>, Status> {
-        let engine = self.cluster.engine.clone();
-        run_blocking(move || {
-            engine
-                .reset_identity()
-                .map_err(|error| storage_status(&error))
-        })
-        .await?;
+        self.change_engine(Engine::reset_identity).await?;
         // The progress of other nodes refers to the previous WAL.
-        self.cluster
-            .progress
-            .send_modify(|progress| progress.peers.clear());
+        let progress = &self.cluster.progress;
+        progress.send_modify(|progress| progress.peers.clear());
         tracing::error!(
             "this node's disks were reset to an earlier state: it answers no queries until it has fetched the \
              missing data from other nodes"
         );
         Ok(Response::new(RenewResponse {}))
+    }
+
+    async fn set_fence(
+        &self,
+        request: Request<SetFenceRequest>,
+    ) -> Result<Response<SetFenceResponse>, Status> {
+        let fence = request.into_inner().fence;
+        let record = fence.as_ref().map(encode_for_catalog);
+        self.change_engine(|engine| engine.set_fence(record))
+            .await?;
+        let state = self.cluster.member_state().name();
+        match fence {
+            Some(fence) => tracing::error!("this node's state is {state}: {}", fence.reason),
+            None => tracing::info!("this node's state is {state}"),
+        }
+        Ok(Response::new(SetFenceResponse {}))
     }
 }

@@ -118,7 +118,10 @@ impl MigrationService {
                 }),
                 // If a client created a user with this name, it may have privileges, so it is dropped and recreated.
                 Ok(user) if user.admin || !user.privileges.is_empty() => {
-                    Some(SchemaChange::DropUser { name })
+                    Some(SchemaChange::DropUser {
+                        name,
+                        keeps_admin: false,
+                    })
                 }
                 Ok(user) if user.hash != hash => Some(SchemaChange::SetPassword {
                     name,
@@ -202,12 +205,11 @@ impl MigrationService {
         self.converge(|schema, has_client_points| {
             let mut plan = databases::plan_close(schema, has_client_points)?;
             let name = COPY_USER.to_string();
-            plan.changes.extend(
-                schema
-                    .user(COPY_USER)
-                    .ok()
-                    .map(|_| SchemaChange::DropUser { name }),
-            );
+            plan.changes
+                .extend(schema.user(COPY_USER).ok().map(|_| SchemaChange::DropUser {
+                    name,
+                    keeps_admin: false,
+                }));
             Ok(plan)
         })?;
         self.apply_step(MigrationStep::Close { is_finished })

@@ -79,6 +79,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         retain_bytes_max: config.cluster.feed_retain_max_mb << 20,
         retain_age_max: Duration::from_secs(config.cluster.feed_retain_max_age_secs),
         clock_bound_ms: config.cluster.max_clock_skew_ms,
+        reads_incomplete_tables: config.cluster.read_while_syncing,
         ..ReplicationConfig::default()
     });
     let compaction = &config.compaction;

@@ -132,10 +132,15 @@ impl Engine {
     /// contains every write that was acknowledged before the call.
     ///
     /// # Errors
-    /// When there is no such database, or the memtables cannot be flushed.
+    /// When there is no such database, the memtables cannot be flushed, or a table lacks the points of a lost file.
     pub fn backup(&self, database: Option<&str>) -> Result<Backup> {
         self.flush()?;
-        self.backup_without_flush(database)
+        let backup = self.backup_without_flush(database)?;
+        let tables = self.with_schema(|schema| schema.tables(database));
+        for table in &tables {
+            self.check_complete(table)?;
+        }
+        Ok(backup)
     }
 
     /// Like [`Engine::backup`], but without flushing: points in memory are left out.

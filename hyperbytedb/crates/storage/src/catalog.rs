@@ -29,6 +29,7 @@ mod commits;
 pub mod database;
 pub mod digests;
 pub mod file;
+pub mod membership;
 pub mod migration;
 pub mod names;
 pub mod pin;
@@ -63,6 +64,8 @@ const CLOCK: u8 = b'k';
 const RENAME: u8 = b'r';
 const MIGRATION: u8 = b'o';
 const VERIFIED: u8 = b'e';
+const FENCE: u8 = b'z';
+const RUNS_SETTLED: u8 = b'l';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_BASE: u64 = 2;
@@ -318,14 +321,6 @@ impl Catalog {
     /// When the record cannot be read.
     pub fn is_new(&self) -> Result<bool> {
         Ok(self.kv.get(&[NEW])?.is_some())
-    }
-
-    /// Returns true if this node has not finished its initial sync.
-    ///
-    /// # Errors
-    /// When the record cannot be read.
-    pub fn is_syncing(&self) -> Result<bool> {
-        Ok(self.kv.get(&[SYNCING])?.is_some())
     }
 
     /// The last applied change of the Raft log, and the results of the most recent changes.

@@ -57,6 +57,8 @@ pub struct ReplicationConfig {
     pub ring_bytes_max: usize,
     /// The maximum difference between a clock and cluster time, in milliseconds.
     pub clock_bound_ms: u64,
+    /// Whether a table that has lost a file may be read before its points have been fetched again.
+    pub reads_incomplete_tables: bool,
 }
 
 impl Default for ReplicationConfig {
@@ -66,6 +68,7 @@ impl Default for ReplicationConfig {
             retain_age_max: Duration::from_secs(86_400),
             ring_bytes_max: 16 << 20,
             clock_bound_ms: 10_000,
+            reads_incomplete_tables: false,
         }
     }
 }

@@ -13,6 +13,7 @@ use twox_hash::{XxHash3_64, XxHash3_128};
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
+use crate::clock::Version;
 use crate::rows::{Column, Rows};
 use crate::series::SeriesId;
 
@@ -37,11 +38,12 @@ pub fn field_hash(column: &ColumnDef) -> u64 {
 }
 
 /// Calls `visit` with a digest for each column, series and hour of `rows`. `series` and `fields` hold the hashes,
-/// indexed by series id and by column id.
+/// indexed by series id and by column id. With `below`, only values with a lower version count.
 pub fn visit_hourly_digests(
     rows: &Rows,
     series: &[u64],
     fields: &[u64],
+    below: Option<Version>,
     visit: &mut dyn FnMut(SeriesId, i64, Digest),
 ) {
     for column in &rows.columns {
@@ -52,6 +54,10 @@ pub fn visit_hourly_digests(
                 if column.values.is_null(row) {
                     continue;
                 }
+                let version = rows.value_version(column, row);
+                if below.is_some_and(|below| version >= below) {
+                    continue;
+                }
                 let time = rows.times[row];
                 let row_hour = time.div_euclid(HOUR_NS);
                 if row_hour != hour {
@@ -60,12 +66,11 @@ pub fn visit_hourly_digests(
                     }
                     (hour, digest) = (row_hour, Digest::default());
                 }
-                let version = rows.value_version(column, row).0;
                 let parts = [
                     series[id as usize],
                     field,
                     time.cast_unsigned(),
-                    version,
+                    version.0,
                     bits[row],
                 ];
                 digest.add(Digest {

@@ -4,6 +4,7 @@ mod anti_entropy;
 mod corrupt_wal;
 mod listing;
 mod local_files;
+mod membership;
 mod migration;
 mod recovery;
 mod replicate;
@@ -15,6 +16,7 @@ mod write;
 
 pub use anti_entropy::AntiEntropyTable;
 pub use listing::{DayFingerprint, FileList};
+pub use membership::MemberFacts;
 pub use replicate::{ReplicateRequest, ReplicateResult};
 pub use status::{ContentStats, EngineStatus};
 pub use wal_stream::{LocalEntries, ReplicationPosition};
@@ -169,7 +171,7 @@ impl Engine {
     /// Expired points are excluded.
     ///
     /// # Errors
-    /// When the policy does not exist.
+    /// When the policy does not exist, or the table has lost a file whose points are still being fetched.
     pub fn read_view(&self, name: &TableName, time_range: TimeSpan) -> Result<Option<ReadView>> {
         let now_ns = self.state.clock.now_ns();
         self.view_from(name, time_range, |policy| policy.cutoff(now_ns))
@@ -216,6 +218,7 @@ impl Engine {
         let Some(table) = table else {
             return Ok(None);
         };
+        self.check_complete(&table)?;
         let time = TimeSpan::new(
             time_range.first.max(earliest_time(&policy)),
             time_range.last,

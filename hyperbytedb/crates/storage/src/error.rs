@@ -34,6 +34,17 @@ pub enum StorageError {
     UserExists,
     #[error("user not found")]
     UserNotFound,
+    #[error(
+        "user {0:?} is the last administrator, without whom anyone could create one: grant all privileges to another \
+         user first"
+    )]
+    LastAdmin(String),
+    #[error(
+        "{:?}.{:?}.{:?} has lost a file on this node, and cannot be read until its points have been fetched from \
+         another node; query another node",
+        .0.database, .0.policy, .0.measurement
+    )]
+    TableIncomplete(std::sync::Arc<crate::TableName>),
     #[error("{0}")]
     InvalidPolicy(String),
     #[error("database {0:?} already exists: drop or rename it first")]
@@ -188,6 +199,7 @@ impl StorageError {
             StorageError::BackfillNotFound(_) => Some("backfill_not_found"),
             StorageError::SubscriptionExists => Some("subscription_exists"),
             StorageError::SubscriptionNotFound => Some("subscription_not_found"),
+            StorageError::LastAdmin(_) => Some("last_admin"),
             StorageError::UserExists => Some("user_exists"),
             StorageError::UserNotFound => Some("user_not_found"),
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
@@ -217,6 +229,7 @@ impl StorageError {
             | StorageError::Stopped(_)
             | StorageError::CorruptReplicatedEntry { .. }
             | StorageError::SchemaBehind { .. }
+            | StorageError::TableIncomplete(_)
             | StorageError::PointTooLarge { .. } => None,
         }
     }

@@ -76,8 +76,8 @@ pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, ContentStats, DayFingerprint, Engine, EngineStatus, Environment, FileList,
-    LocalEntries, ReplicateRequest, ReplicateResult, ReplicationPosition, WriteOptions,
-    WriteRequest,
+    LocalEntries, MemberFacts, ReplicateRequest, ReplicateResult, ReplicationPosition,
+    WriteOptions, WriteRequest,
 };
 pub use error::{MigrationError, Result, StorageError};
 pub use files::{FileHandle, PendingBytes, RemoteStore};
@@ -103,7 +103,7 @@ pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::tag_index::SeriesSet;
 pub use series::witness::TagListing;
 pub use series::{SeriesId, SeriesIndex, tag_pairs};
-pub use state::EnginePositions;
+pub use state::{Arrival, EnginePositions};
 pub use summary::Statistic;
 pub use table::Table;
 pub use table::schema::Schema;

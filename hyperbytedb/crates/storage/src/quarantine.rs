@@ -1,11 +1,11 @@
 //! Quarantines corrupt files on a cluster node. Because other nodes hold the same points, a corrupt file can be removed
-//! from the catalog, and anti-entropy then restores its points. The file itself is renamed and stays on disk.
+//! from the catalog, and anti-entropy then restores its points. Until then, reads of its table fail. The file itself is
+//! renamed and stays on disk.
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crate::catalog::CatalogTransaction;
 use crate::error::{Result, StorageError};
@@ -130,11 +130,11 @@ fn quarantine_file(
     }
     let mut changes = CatalogTransaction::default();
     changes.remove_file_entry(&table.stored_name, file);
-    // The node must sync before it serves queries again, since its results would be incomplete.
-    changes.set_syncing(true);
-    state.catalog.commit(changes)?;
+    let replication = &state.replication;
+    let missing = replication.missing.read().clone();
+    let missing = missing.and_table(table.stored_name.clone());
+    replication.commit_missing(&state.catalog, changes, missing)?;
     table.write().files.retain(|other| other.id != file.id);
-    state.replication.syncing.store(true, Ordering::Relaxed);
     state.data_files.release(file);
     crate::metrics::record_quarantined_file();
     Ok(())

@@ -68,6 +68,7 @@ pub(crate) use compaction::CompactionState;
 pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
 pub(crate) use flush::FlushState;
 pub(crate) use inventory::FileInventory;
+pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;
 

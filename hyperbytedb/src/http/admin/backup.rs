@@ -199,6 +199,16 @@ pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
     // response just contains no points.
     let policy = selection.policy.as_deref().filter(|_| format != "parquet");
     check_exists(engine, &selection.database, policy)?;
+    // A table that has lost all its files would be left out without an error.
+    let mut incomplete = engine.incomplete_tables().into_iter();
+    if let Some(table) = incomplete.find(|table| {
+        let is_selected = |filter: &Option<String>, name| filter.as_ref().is_none_or(|f| f == name);
+        table.database == selection.database
+            && is_selected(&selection.policy, &table.policy)
+            && is_selected(&selection.measurement, &table.measurement)
+    }) {
+        return Err(storage_error(storage::StorageError::TableIncomplete(table)));
+    }
     if selection.time.is_empty() {
         return Err(HttpError::Parameter("start is after end".to_string()));
     }

@@ -1,10 +1,11 @@
 //! `/cluster/…` and `/internal/drain`: the cluster's interface for operators.
 
+mod membership;
+
 use hyper::StatusCode;
-use proto::v1::change_members_request::Change;
 use proto::v1::{
-    ChangeMembersRequest, CompareRequest, Comparison, DrainRequest, ListedMember, MembersRequest,
-    NodeState, PeerStatus, RaftRole, StatusResponse, TableId,
+    CompareRequest, Comparison, DrainRequest, MembersRequest, NodeState, PeerStatus, RaftRole,
+    StatusResponse, TableId,
 };
 use replication::{Cluster, ReplicationError};
 use serde_json::{Value, json};
@@ -30,8 +31,8 @@ pub async fn handle(
         ClusterOperation::Nodes => nodes(cluster).await?,
         ClusterOperation::Leader => leader(cluster).await?,
         ClusterOperation::Replicas => replicas(cluster, request).await?,
-        ClusterOperation::AddNode => add_node(cluster, request).await?,
-        ClusterOperation::RemoveNode => remove_node(cluster, request).await?,
+        ClusterOperation::AddNode => membership::add_node(cluster, request).await?,
+        ClusterOperation::RemoveNode => membership::remove_node(cluster, request).await?,
         ClusterOperation::Drain => {
             let response = cluster.replicator.clone().drain(DrainRequest {}).await;
             let response = response
@@ -53,6 +54,9 @@ fn state_name(state: i32) -> &'static str {
         NodeState::Disconnected => "disconnected",
         NodeState::Draining => "draining",
         NodeState::Leaving => "leaving",
+        NodeState::Moved => "moved",
+        NodeState::Excluded => "excluded",
+        NodeState::Removed => "removed",
     }
 }
 
@@ -68,7 +72,7 @@ fn raft_role_name(role: i32) -> &'static str {
 /// reports it as down.
 async fn metrics(cluster: &Cluster) -> Value {
     let status = cluster.status().await;
-    let (status, replicator) = match status {
+    let (mut status, replicator) = match status {
         Ok(status) => (status, "up"),
         Err(error) => {
             tracing::debug!(%error, "replicator is unreachable");
@@ -76,6 +80,7 @@ async fn metrics(cluster: &Cluster) -> Value {
         }
     };
     let peers: Vec<Value> = status.peers.iter().map(peer_json).collect();
+    status.degraded.extend(cluster.unconfirmed_warning());
     json!({
         "mode": "master-master",
         "node_id": cluster.config.node_id,
@@ -84,6 +89,7 @@ async fn metrics(cluster: &Cluster) -> Value {
             "up" => state_name(status.state),
             _ => "disconnected",
         },
+        "member_state": cluster.member_state().name(),
         "replicator": replicator,
         "membership_version": status.membership_index,
         "schema_index": cluster.engine.last_applied().schema_index,
@@ -125,6 +131,8 @@ async fn nodes(cluster: &Cluster) -> Result<Value, ReplicationError> {
                 "last_heartbeat": 0,
                 "raft": raft_role_name(RaftRole::None.into()),
                 "db_id": format!("{:016x}", cluster.engine.identity().db_id),
+                // Peers ask this before they found a cluster without this node.
+                "empty": cluster.is_empty(),
             });
             return Ok(json!({ "replicator": "down", "nodes": [local_node] }));
         }
@@ -150,9 +158,11 @@ async fn nodes(cluster: &Cluster) -> Result<Value, ReplicationError> {
 }
 
 /// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
-/// includes points in memory.
-async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, ReplicationError> {
+/// includes points in memory, and compares the writes up to now, or up to the `as_of` of an earlier response.
+async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, HttpError> {
     let parameters = &request.parameters;
+    let below = parameters.get("as_of").map_or(Ok(0), str::parse);
+    let below = below.map_err(|_| HttpError::Body("as_of: expected a number".to_string()))?;
     let name = parameters.get("database").unwrap_or_default();
     let stored_name = |schema: &Schema| {
         schema
@@ -163,6 +173,7 @@ async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, Rep
     let compare_request = CompareRequest {
         database: cluster.engine.with_schema(stored_name),
         flush: parameters.get("flush") == Some("true"),
+        below,
     };
     let response = cluster.replicator.clone().compare(compare_request).await;
     let response = response
@@ -175,7 +186,9 @@ async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, Rep
             .map(|peer| comparison_json(peer, schema))
             .collect()
     });
-    Ok(json!({ "schema_index": response.schema_index, "peers": peers }))
+    // As text, because the number is too large for some readers of JSON.
+    let as_of = response.below.to_string();
+    Ok(json!({ "schema_index": response.schema_index, "as_of": as_of, "peers": peers }))
 }
 
 /// Returns the name by which users know a table. `id` holds the stored names, which nodes use when comparing tables.
@@ -239,70 +252,5 @@ async fn leader(cluster: &Cluster) -> Result<Value, ReplicationError> {
         "this_node_id": cluster.config.node_id,
         "is_leader": leader_id == Some(cluster.config.node_id),
         "term": status.term,
-    }))
-}
-
-/// Parses a body as JSON.
-async fn parse_json_body(request: &mut HttpRequest) -> Result<Value, HttpError> {
-    let body = request.decompressed_body().await?;
-    serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("invalid JSON: {error}")))
-}
-
-fn parse_node_id(body: &Value) -> Result<u32, HttpError> {
-    let id = body["node_id"]
-        .as_u64()
-        .and_then(|id| u32::try_from(id).ok());
-    id.ok_or_else(|| HttpError::Body("node_id: expected a number".to_string()))
-}
-
-async fn change_members(
-    cluster: &Cluster,
-    request: ChangeMembersRequest,
-) -> Result<proto::v1::ChangeMembersResponse, ReplicationError> {
-    let response = cluster.replicator.clone().change_members(request).await;
-    Ok(response
-        .map_err(|status| cluster.convert_error(status))?
-        .into_inner())
-}
-
-async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
-    let body = parse_json_body(request).await?;
-    let node_id = parse_node_id(&body)?;
-    let addr = body["addr"].as_str().unwrap_or_default().to_string();
-    if addr.is_empty() {
-        return Err(HttpError::Body("addr: expected host:port".to_string()));
-    }
-    let member = ListedMember {
-        node_id,
-        cluster_addr: addr.clone(),
-    };
-    let request = ChangeMembersRequest {
-        change: Some(Change::Add(member)),
-        ..ChangeMembersRequest::default()
-    };
-    let response = change_members(cluster, request).await?;
-    Ok(json!({
-        "node_id": node_id,
-        "addr": addr,
-        "added_as_learner": !response.was_member,
-        "promoted_to_voter": response.remaining_voters.contains(&node_id),
-        "leader_id": response.leader_node_id,
-        "heard": response.is_heard,
-    }))
-}
-
-async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
-    let body = parse_json_body(request).await?;
-    let node_id = parse_node_id(&body)?;
-    let request = ChangeMembersRequest {
-        change: Some(Change::Remove(node_id)),
-        remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),
-    };
-    let response = change_members(cluster, request).await?;
-    Ok(json!({
-        "node_id": node_id,
-        "removed_from_voters": response.was_member,
-        "leader_id": response.leader_node_id,
-        "remaining_voters": response.remaining_voters,
     }))
 }

@@ -389,7 +389,7 @@ fn replication_status(error: &ReplicationError) -> StatusCode {
         ReplicationError::ReplicatorDown { .. }
         | ReplicationError::Unavailable(_)
         | ReplicationError::Syncing { .. }
-        | ReplicationError::Expelled(_)
+        | ReplicationError::NotMember { .. }
         | ReplicationError::OutcomeUnknown(_)
         | ReplicationError::TooFewNodes { .. } => StatusCode::SERVICE_UNAVAILABLE,
     }

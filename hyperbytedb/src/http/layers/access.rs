@@ -10,7 +10,7 @@ use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
-use replication::Cluster;
+use replication::{Cluster, Duty};
 use services::monitor::Statistics;
 use storage::Engine;
 
@@ -114,7 +114,16 @@ impl HttpGate {
         };
         let result = Box::pin(cluster.catch_up()).await;
         result.map_err(|error| AuthError::NoAdminYet(error.to_string()))?;
-        Ok(self.authenticator.identify(request, query).await?)
+        let identity = self.authenticator.identify(request, query).await?;
+        if identity == Identity::Anonymous {
+            // The cluster that has the users may be another one.
+            let refusal = cluster.check_duty(Duty::ReadSchema).err();
+            let refusal = refusal.map(|error| error.to_string());
+            if let Some(reason) = refusal.or_else(|| cluster.unconfirmed_warning()) {
+                return Err(AuthError::NoAdminYet(reason).into());
+            }
+        }
+        Ok(identity)
     }
 }
 
@@ -157,7 +166,8 @@ impl AuthGate<ResponseBody> for HttpGate {
             && error.is_database_not_found()
         {
             // The database may have been created through another node.
-            result = match Box::pin(cluster.catch_up()).await {
+            let caught_up = Box::pin(cluster.catch_up()).await;
+            result = match cluster.check_duty(Duty::WritePoints).and(caught_up) {
                 Ok(()) => check_head(request, &admission, &self.engine),
                 Err(error) => Err(error.into()),
             };

@@ -1,6 +1,7 @@
 //! The routes, each with its section of the manual.
 
 use http_server::layers::RequestClass;
+use replication::Duty;
 
 use super::{ClusterOperation, Route, RouteAccess, RouteAction};
 
@@ -73,15 +74,16 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         ..Route::probe("/status", "GET, HEAD", RouteAction::Status)
     },
     Route {
-        description: "Reports whether this node can store writes and has lost no data. A healthy node returns 200 with \
-        the status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause \
-        and the remedy.",
+        description: "Reports whether this node is ready and has lost no data. A healthy node returns 200 with the \
+        status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause and \
+        the remedy. In a cluster, `member_state` is the node's [member state](clustering.md#member-states).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
         ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
     },
     Route {
-        description: "Returns the start time and uptime of this node. While the node cannot store writes, it returns \
-        503.",
+        description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
+        writes, or its [member state](clustering.md#member-states) allows no queries. With `allow_unjoined=true`, a \
+        node that has not joined its cluster yet counts as ready.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
@@ -112,6 +114,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
+        duty: Some(Duty::ReadSchema),
         ..Route::new("/api/v2/buckets", "GET, POST", RouteAction::BucketsV2)
     },
     Route {
@@ -119,6 +122,7 @@ curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
         example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
     '{"retentionRules": [{"everySeconds": 63072000}]}'
 curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
+        duty: Some(Duty::ReadSchema),
         ..Route::new(
             "/api/v2/buckets/{id}",
             "GET, PATCH, DELETE",
@@ -160,7 +164,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::new(REMOTE_WRITE_PATH, "POST", RouteAction::PrometheusWrite)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         counter: Some(|statistics| &statistics.prometheus_reads),
         description: "Answers Prometheus remote read requests from the database named by `db`. Example: `remote_read: \
         [{url: \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
@@ -204,6 +208,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
         failed. `last_run` is the time at which the run was due. If it is before `created`, the query has not run yet.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
+        duty: Some(Duty::ReadSchema),
         ..Route::for_admins(
             "/api/v1/continuous_queries",
             "GET",
@@ -227,14 +232,14 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/compact", "POST", RouteAction::Compact)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` \
         with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup.",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         description: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
@@ -290,7 +295,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::new("/iceberg/v1/{id}", "GET, HEAD", RouteAction::IcebergCatalog)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         description: "Returns a digest of `db`: the number of values and the sum of their hashes. The response has one \
         JSON line per measurement. With `by=field`, it has one line for each field of each series. Two databases with \
         equal digests contain the same points. The parameters `rp`, `measurement`, `start` and `end` select which \
@@ -299,7 +304,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/digest", "GET", RouteAction::Digest)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
         last path segment is the operation. The `status` operation reports whether a migration is in progress and \
         which databases it copies. The other operations may change between versions, so use a CLI of the same version \
@@ -365,10 +370,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         policy, and `top` sets the maximum number of entries in each list (default: 50). The request does not read any \
         points.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/cardinality?db=home&measurement=weather""#,
+        duty: Some(Duty::ReadPoints),
         ..Route::for_admins("/api/v1/cardinality", "GET", RouteAction::Cardinality)
     },
     Route {
-        returns_points: true,
+        duty: Some(Duty::ReadPoints),
         description: "Lists the Parquet files that currently contain the points of `measurement` in `db`. `rp`, `start` and \
         `end` filter the list.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/files?db=home&measurement=weather""#,
@@ -418,7 +424,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
-        `flush=true` also compares points that have not been flushed yet.",
+        `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
+        same moment again, pass the `as_of` of the response.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",
@@ -435,7 +442,10 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Removes a node permanently. Example body: `{\"node_id\": 4}`.",
+        description: "[Removes a node](membership.md#remove-a-node) permanently. Example body: `{\"node_id\": 4}`, \
+        with `addr` as for `cluster remove-node`. Responds when the node has been removed; `warning` says \
+        what may be lost. With `\"progress\": true`, it responds at once: repeat it until the response has no \
+        `progress`.",
         ..Route::for_admins(
             "/cluster/membership/remove-node",
             "POST",

@@ -4,8 +4,9 @@ use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
+use replication::{Cluster, Duty, MemberState};
 use services::monitor::Diagnostics;
-use storage::Engine;
+use storage::{Engine, StorageError};
 
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
@@ -20,27 +21,65 @@ pub fn ping(parameters: &RequestParameters) -> HttpResponse {
     }
 }
 
-/// `/health`: whether this node can store points and still has all its data.
-pub fn health(
-    engine: &Engine,
-    panicked_workers: &PanickedWorkers,
-    mirror: &MirrorStatus,
-) -> HttpResponse {
-    let problem =
-        write_failure_reason(engine, panicked_workers).or_else(|| data_loss_message(engine));
-    let (status, verdict) = match problem {
-        None => (StatusCode::OK, "pass"),
-        Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
-    };
-    let message = problem.unwrap_or_else(|| ready_message(engine, mirror));
-    let body = serde_json::json!({
-        "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
-    });
-    json(status, &body)
+/// The parts of a node that `/health` and `/ready` look at.
+pub struct HealthProbe<'a> {
+    pub engine: &'a Engine,
+    /// `None` for a standalone node.
+    pub cluster: Option<&'a Cluster>,
+    pub panicked_workers: &'a PanickedWorkers,
+    pub mirror: &'a MirrorStatus,
 }
 
-fn ready_message(engine: &Engine, mirror: &MirrorStatus) -> String {
+impl HealthProbe<'_> {
+    /// `/health`: whether this node is ready and still has all its data.
+    pub fn health(&self) -> HttpResponse {
+        let problem = self
+            .unready_reason()
+            .or_else(|| data_loss_message(self.engine));
+        let (status, verdict) = match problem {
+            None => (StatusCode::OK, "pass"),
+            Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
+        };
+        let message = problem.unwrap_or_else(|| ready_message(self));
+        let mut body = serde_json::json!({
+            "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
+        });
+        if let Some(cluster) = self.cluster {
+            body["member_state"] = cluster.member_state().name().into();
+        }
+        json(status, &body)
+    }
+
+    /// `/ready` of InfluxDB 2.x: reports this node's start time and uptime, or why clients should use another node.
+    pub fn ready(&self, parameters: &RequestParameters, diagnostics: &Diagnostics) -> HttpResponse {
+        // A rolling update restarts the members that will admit a new node only after that node is ready.
+        let is_excused = parameters.get("allow_unjoined") == Some("true")
+            && self.cluster.map(Cluster::member_state) == Some(MemberState::Unjoined)
+            && write_failure_reason(self.engine, self.panicked_workers).is_none();
+        if !is_excused && self.unready_reason().is_some() {
+            return self.health();
+        }
+        let body = serde_json::json!({
+            "status": "ready",
+            "started": diagnostics.started(),
+            "up": format!("{}s", diagnostics.uptime_seconds()),
+        });
+        json(StatusCode::OK, &body)
+    }
+
+    fn unready_reason(&self) -> Option<String> {
+        let refusal = || self.cluster?.check_duty(Duty::ReadPoints).err();
+        write_failure_reason(self.engine, self.panicked_workers)
+            .or_else(|| Some(refusal()?.to_string()))
+    }
+}
+
+fn ready_message(probe: &HealthProbe<'_>) -> String {
+    let (engine, mirror) = (probe.engine, probe.mirror);
     let mut message = "ready for queries and writes".to_string();
+    if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
+        message = format!("{message}; warning: {warning}");
+    }
     if let Some(problem) = mirror.last_error() {
         message = format!("{message}; files are not being mirrored to S3: {problem}");
     }
@@ -68,6 +107,9 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
             copy_path.display()
         ));
     }
+    if let Some(table) = engine.incomplete_tables().pop() {
+        return Some(StorageError::TableIncomplete(table).to_string());
+    }
     let (file_count, first_error) = engine.corrupt_files()?;
     Some(format!(
         "{file_count} data file(s) cannot be read, and queries over them fail: {first_error}"
@@ -91,24 +133,6 @@ fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> 
     }
     let error = engine.flush_error()?;
     Some(format!("flush failed: {error}"))
-}
-
-/// `/ready` of InfluxDB 2.x: reports this node's start time and uptime, or the reason why it cannot store points.
-pub fn ready(
-    engine: &Engine,
-    panicked_workers: &PanickedWorkers,
-    mirror: &MirrorStatus,
-    diagnostics: &Diagnostics,
-) -> HttpResponse {
-    if write_failure_reason(engine, panicked_workers).is_some() {
-        return health(engine, panicked_workers, mirror);
-    }
-    let body = serde_json::json!({
-        "status": "ready",
-        "started": diagnostics.started(),
-        "up": format!("{}s", diagnostics.uptime_seconds()),
-    });
-    json(StatusCode::OK, &body)
 }
 
 /// The response to OPTIONS.

@@ -3,6 +3,8 @@
 use proto::config::SeedSet;
 use proto::v1::RaftPhase;
 
+use crate::heartbeat::admission::KEEP_POINTS;
+
 /// A peer that has responded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerView {
@@ -13,6 +15,8 @@ pub struct PeerView {
     pub is_rejoining: bool,
     /// Whether the peer has databases from before it was in a cluster.
     pub has_schema: bool,
+    /// Whether the peer's cluster has stopped serving, because it yields to another cluster or to older data.
+    pub is_outranked: bool,
     /// The addresses in the peer's configuration, without its own.
     pub peers: Vec<String>,
 }
@@ -26,9 +30,10 @@ pub struct FormationView<'a> {
     pub is_rejoining: bool,
     /// Whether this node has databases from before it was in a cluster.
     pub has_schema: bool,
-    /// True once this node has tried to contact every peer, and each peer that responded has reported whether it has
-    /// databases. Also true once the wait for these reports has timed out.
+    /// True once this node has tried to contact every peer.
     pub has_contacted_all: bool,
+    /// The peers that respond, but of which it is not known whether they have data, each with the reason.
+    pub unknown_peers: Vec<(String, String)>,
     /// Whether bootstrapping needs all nodes of the seed set, not only a majority.
     pub requires_all_seeds: bool,
     pub peers: Vec<PeerView>,
@@ -68,7 +73,9 @@ const REJOIN_TIMEOUT_MS: u64 = 15_000;
 /// Decides the next step of cluster formation.
 #[must_use]
 pub fn next_step(view: &FormationView<'_>) -> FormationStep {
-    let has_cluster = |peer: &PeerView| matches!(peer.phase, RaftPhase::Begun | RaftPhase::Formed);
+    let has_cluster = |peer: &PeerView| {
+        !peer.is_outranked && matches!(peer.phase, RaftPhase::Begun | RaftPhase::Formed)
+    };
     match view.phase {
         RaftPhase::Undecided if view.has_schema => plan_standalone_bootstrap(view),
         RaftPhase::Undecided if view.peers.iter().any(has_cluster) => FormationStep::Join,
@@ -106,6 +113,7 @@ fn has_majority(view: &FormationView<'_>) -> bool {
     let hash = view.seeds.hash();
     let agrees = |peer: &&PeerView| {
         let is_ready = match peer.phase {
+            _ if peer.is_outranked => view.has_schema,
             RaftPhase::Undecided => !peer.is_rejoining,
             RaftPhase::Founding => peer.founding_hash == hash,
             RaftPhase::Begun | RaftPhase::Formed => false,
@@ -115,9 +123,33 @@ fn has_majority(view: &FormationView<'_>) -> bool {
     view.peers.iter().filter(agrees).count() + 1 >= required_founders(view)
 }
 
+/// Returns the step to take if a reachable peer may have data of an existing cluster. Founding another one next to it
+/// would split the nodes.
+fn wait_for_possible_members(view: &FormationView<'_>) -> Option<FormationStep> {
+    let unknown = view.unknown_peers.iter();
+    let unknown = unknown.map(|(address, reason)| format!("{address} may have data, but {reason}"));
+    let former_members = view.peers.iter().filter(|peer| {
+        peer.phase == RaftPhase::Undecided && peer.is_rejoining && !peer.is_outranked
+    });
+    let former_members = former_members.map(|peer| {
+        let address = &peer.address;
+        format!("{address} was a member of a cluster: its log says how to rebuild that cluster")
+    });
+    let reasons: Vec<String> = unknown.chain(former_members).collect();
+    match (view.has_contacted_all, reasons.is_empty()) {
+        (true, true) => None,
+        (true, false) => Some(FormationStep::Blocked(reasons)),
+        (false, _) => Some(FormationStep::Wait),
+    }
+}
+
 fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
-    // If a peer has a schema, wait for it to bootstrap the cluster and add this node.
-    if !view.has_contacted_all || view.peers.iter().any(|peer| peer.has_schema) {
+    if let Some(step) = wait_for_possible_members(view) {
+        return step;
+    }
+    // If a peer has a schema, wait for it to bootstrap the cluster and add this node. An outranked peer knows of one.
+    let knows_of_data = |peer: &PeerView| peer.has_schema || peer.is_outranked;
+    if view.peers.iter().any(knows_of_data) {
         return FormationStep::Wait;
     }
     if has_majority(view) {
@@ -130,28 +162,30 @@ fn plan_bootstrap(view: &FormationView<'_>) -> FormationStep {
 /// Only one node may contribute its schema to a new cluster. Nodes that join later receive the cluster's schema and
 /// would lose their own.
 fn plan_standalone_bootstrap(view: &FormationView<'_>) -> FormationStep {
-    let remedy = "export the data you need, and start this node with empty directories";
-    let describe_conflict = |peer: &PeerView, reason: &str| {
-        format!(
-            "this node has databases or users from before it joined a cluster, and {} {reason}: {remedy}",
-            peer.address
-        )
-    };
-    let peers = view.peers.iter();
-    let conflicts: Vec<String> = peers
-        .filter_map(|peer| match peer.phase {
-            RaftPhase::Undecided if peer.has_schema => {
-                Some(describe_conflict(peer, "also has some"))
+    let describe_conflict = |peer: &PeerView| {
+        let conflict = match peer.phase {
+            _ if peer.is_outranked => return None,
+            RaftPhase::Undecided if !peer.has_schema => return None,
+            RaftPhase::Undecided => {
+                "also has some, but only one node may found a cluster with data"
             }
-            RaftPhase::Undecided => None,
-            _ => Some(describe_conflict(peer, "already belongs to a cluster")),
-        })
-        .collect();
-    match (conflicts.is_empty(), has_majority(view)) {
-        (false, _) => FormationStep::Blocked(conflicts),
-        (true, true) if !view.has_contacted_all => FormationStep::Wait,
-        (true, true) => FormationStep::BootstrapStandalone,
-        (true, false) => report_seed_mismatch(view),
+            _ => "already belongs to a cluster",
+        };
+        Some(format!(
+            "this node has databases or users from before it joined a cluster, and {} {conflict}. If the other nodes \
+             have nothing that you need, restart them all with empty directories. Otherwise, to keep this node's \
+             points, {KEEP_POINTS}",
+            peer.address
+        ))
+    };
+    let conflicts: Vec<String> = view.peers.iter().filter_map(describe_conflict).collect();
+    if !conflicts.is_empty() {
+        return FormationStep::Blocked(conflicts);
+    }
+    match wait_for_possible_members(view) {
+        Some(step) => step,
+        None if has_majority(view) => FormationStep::BootstrapStandalone,
+        None => report_seed_mismatch(view),
     }
 }
 
@@ -268,6 +302,7 @@ mod tests {
             },
             is_rejoining: false,
             has_schema: false,
+            is_outranked: false,
             peers: ["a", "b", "c"]
                 .into_iter()
                 .filter(|other| *other != address)
@@ -284,6 +319,7 @@ mod tests {
             is_rejoining: false,
             has_schema: false,
             has_contacted_all: true,
+            unknown_peers: Vec::new(),
             requires_all_seeds: false,
             peers: peers.to_vec(),
             ready_ms: 0,
@@ -348,10 +384,11 @@ mod tests {
         assert!(messages[0].contains("--force-new-cluster"), "{messages:?}");
         let mut other_peer = peer("a", Undecided);
         other_peer.is_rejoining = true;
-        assert_eq!(
-            next_step(&view(&seeds, Undecided, &[other_peer])),
-            FormationStep::Wait
-        );
+        let with_former_member = view(&seeds, Undecided, &[other_peer, peer("c", Undecided)]);
+        assert!(matches!(
+            next_step(&with_former_member),
+            FormationStep::Blocked(_)
+        ));
         let mut excluded = view(&seeds, Founding, &[peer("a", Formed)]);
         assert_eq!(next_step(&excluded), FormationStep::Wait);
         excluded.excluded_ms = 15_000;
@@ -393,6 +430,33 @@ mod tests {
             next_step(&view(&seeds, Undecided, &[other_peer])),
             FormationStep::Join
         );
+    }
+
+    #[test]
+    fn reachable_peer_that_may_have_data_prevents_founding() {
+        let seeds = seeds();
+        for has_schema in [false, true] {
+            let majority = FormationView {
+                has_schema,
+                unknown_peers: vec![("a".into(), "its replicator does not respond".into())],
+                ..view(&seeds, Undecided, &[peer("c", Undecided)])
+            };
+            assert!(matches!(next_step(&majority), FormationStep::Blocked(_)));
+        }
+    }
+
+    #[test]
+    fn outranked_cluster_is_not_joined_and_lets_the_older_data_found_a_new_one() {
+        let seeds = seeds();
+        let outranked = PeerView {
+            is_outranked: true,
+            ..peer("a", Formed)
+        };
+        let mut view = view(&seeds, Undecided, &[outranked, peer("c", Undecided)]);
+        assert_eq!(next_step(&view), FormationStep::Wait);
+        view.has_schema = true;
+        view.peers.pop();
+        assert_eq!(next_step(&view), FormationStep::BootstrapStandalone);
     }
 
     #[test]

@@ -8,8 +8,12 @@ use openraft::{CommittedLeaderId, EntryPayload, LogId, Membership, Vote};
 use prost::Message;
 use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
-use proto::v1::{ApplyRequest, Blank, Change, LogEntry, RaftPosition, SetClusterId};
+use proto::v1::{
+    ApplyRequest, Change, ListedMember, LogEntry, PurgeTombstones, RaftPosition, SetClusterId,
+    SetMembers,
+};
 
+use super::founding;
 use crate::cluster::RaftStartError;
 use crate::node::Node;
 use crate::raft::error::RaftStoreError;
@@ -31,13 +35,14 @@ pub async fn bootstrap(
     node: &Arc<Node>,
     directory: &Path,
     raft_log: &LogStore,
+    unseen: Vec<String>,
 ) -> Result<RaftIdentity, RaftStartError> {
     let raft_id = node.random.next().max(1);
     let state = node.database.state().await;
     let state = state.map_err(RaftStartError::Database)?;
     let applied = match state.applied.as_ref().and_then(to_log_id) {
         Some(applied) => applied,
-        None => apply_first_entry(node, raft_id).await?,
+        None => apply_first_entry(node, raft_id, state.purged_below).await?,
     };
     let vote = raft_log.vote()?.unwrap_or_default();
     let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
@@ -49,21 +54,31 @@ pub async fn bootstrap(
     };
     let membership = Membership::new(vec![[raft_id].into()], BTreeMap::from([(raft_id, member)]));
     let cluster_id = [node.random.next(), node.random.next()].map(u64::to_be_bytes);
-    let set_cluster_id = Change {
-        pins: Vec::new(),
-        kind: Some(Kind::SetClusterId(SetClusterId {
-            cluster_id: cluster_id.concat().into(),
-            replaces: state.cluster_id,
-        })),
+    let list_change = SetMembers {
+        founding: Some(founding::record(&state, node.clock.now_ms(), unseen)),
+        // The old cluster may have removed this node.
+        add: vec![ListedMember {
+            node_id: node.config.cluster.node_id,
+            cluster_addr: node.address().to_string(),
+        }],
+        ..SetMembers::default()
+    };
+    let set_cluster_id = SetClusterId {
+        cluster_id: cluster_id.concat().into(),
+        replaces: state.cluster_id,
+    };
+    let proposal = |kind| {
+        EntryPayload::Normal(Proposal {
+            request_id: new_request_id(node),
+            version: 0,
+            change: change(kind).encode_to_vec(),
+        })
     };
     // The new cluster id comes before the membership entry, so that any node that knows the new members already rejects
     // the nodes of the old cluster.
     let payloads = [
-        EntryPayload::Normal(Proposal {
-            request_id: new_request_id(node),
-            version: 0,
-            change: set_cluster_id.encode_to_vec(),
-        }),
+        proposal(Kind::SetMembers(list_change)),
+        proposal(Kind::SetClusterId(set_cluster_id)),
         EntryPayload::Membership(membership),
     ];
     let leader = CommittedLeaderId::new(term, raft_id);
@@ -82,16 +97,32 @@ pub async fn bootstrap(
             directory: directory.to_owned(),
             error,
         })?;
+    let lifted = node.database.set_fence(None).await;
+    lifted.map_err(RaftStartError::Database)?;
     Ok(identity)
 }
 
-/// Applies an empty first entry, after which the Raft log can begin.
-async fn apply_first_entry(node: &Node, raft_id: u64) -> Result<LogId<u64>, RaftStartError> {
+fn change(kind: Kind) -> Change {
+    Change {
+        pins: Vec::new(),
+        kind: Some(kind),
+    }
+}
+
+/// Applies a first entry, after which the Raft log can begin. It records that the database has forgotten its deletes
+/// below a version. Its WAL may still have points that they removed, and other nodes must not take those.
+async fn apply_first_entry(
+    node: &Node,
+    raft_id: u64,
+    below: u64,
+) -> Result<LogId<u64>, RaftStartError> {
     let log_id = LogId::new(CommittedLeaderId::new(1, raft_id), 0);
     let position: RaftPosition = to_position(&log_id);
     let entry = LogEntry {
         at: Some(position),
-        payload: Some(Payload::Blank(Blank {})),
+        payload: Some(Payload::Change(change(Kind::PurgeTombstones(
+            PurgeTombstones { below },
+        )))),
         ..LogEntry::default()
     };
     let request = ApplyRequest {

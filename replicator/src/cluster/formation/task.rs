@@ -1,23 +1,22 @@
 //! The task that carries out the steps of cluster formation.
 
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::throttle::WarningThrottle;
 use proto::config::fingerprint;
-use proto::v1::RaftPhase;
+use proto::v1::{Introduction, RaftPhase};
 use tokio::time::Instant;
 
 use super::plan::{FormationStep, FormationView, PeerView, has_enough_founders, next_step};
-use super::standalone;
+use super::{founding::unseen_peers, standalone};
 use crate::cluster::{RaftStartError, restart, start, stop};
 use crate::database_monitor::refresh_state;
 use crate::database_monitor::was_rolled_back;
-use crate::heartbeat::introduction::local_introduction;
+use crate::heartbeat::introduction::{is_outranked, local_introduction, sender_address};
 use crate::node::Node;
-use crate::peer::directory::Heartbeat;
 use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
 use crate::raft::log_store::LogStore;
@@ -25,8 +24,8 @@ use crate::raft::types::RaftNode;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3);
-/// Longest wait for peers to report whether they have databases.
-const PEER_DISCOVERY_TIMEOUT: Duration = Duration::from_secs(15);
+/// Processes that are started together take this long to find each other, which is not worth an error in the log.
+const STARTUP_GRACE_PERIOD: Duration = Duration::from_secs(3);
 
 /// The times at which the conditions of a [`FormationView`] began to hold.
 #[derive(Debug, Default)]
@@ -85,6 +84,13 @@ pub async fn run(
     let mut identity = RaftIdentity::load(&directory)?;
     let applied = state.applied.map_or(0, |applied| applied.index);
     let mut is_rejoining = !state.cluster_id.is_empty();
+    if identity.is_some() && applied == 0 && state.has_own_schema {
+        tracing::warn!(
+            "the database was restored from a backup, so the Raft log no longer describes it"
+        );
+        discard_identity(&directory, &raft_log)?;
+        identity = None;
+    }
     if identity.is_some() && applied < raft_log.purged_index()? {
         tracing::error!(
             "the database has lost schema changes that are no longer in the Raft log: this node joins the \
@@ -94,8 +100,8 @@ pub async fn run(
         identity = None;
         is_rejoining = true;
     }
-    let is_empty = applied == 0 && !state.has_own_schema;
-    if is_empty && identity.is_some() && raft_log.is_initialized()? {
+    let is_empty = state.cluster_id.is_empty() && !state.has_own_schema;
+    if is_empty && applied == 0 && identity.is_some() && raft_log.is_initialized()? {
         // The Raft log restores the schema, but only other nodes have the points.
         start_initial_sync(&node).await;
     }
@@ -114,42 +120,66 @@ pub async fn run(
         }
         restart(&node, identity, &raft_log).await?;
     }
+    take_steps(
+        &node,
+        (&directory, &raft_log),
+        identity,
+        is_rejoining,
+        is_empty,
+    )
+    .await
+}
+
+async fn take_steps(
+    node: &Arc<Node>,
+    (directory, raft_log): (&Path, &LogStore),
+    mut identity: Option<RaftIdentity>,
+    mut is_rejoining: bool,
+    is_empty: bool,
+) -> Result<(), RaftStartError> {
     let (mut timers, mut throttle) = (FormationTimers::default(), WarningThrottle::default());
     let started_at = Instant::now();
     loop {
-        let phase = current_phase(identity.as_ref(), &raft_log)?;
-        publish_phase(&node, identity.as_ref(), phase, is_rejoining);
-        let mut view = build_view(&node, phase, is_rejoining);
-        view.has_contacted_all |= started_at.elapsed() >= PEER_DISCOVERY_TIMEOUT;
+        let phase = current_phase(identity.as_ref(), raft_log)?;
+        publish_phase(node, identity.as_ref(), phase, is_rejoining);
+        let mut view = build_view(node, phase, is_rejoining);
         timers.update(&mut view);
-        match next_step(&view) {
+        let step = next_step(&view);
+        *node.formation_problems.lock() = match &step {
+            FormationStep::Blocked(messages) => messages.clone(),
+            _ => Vec::new(),
+        };
+        match step {
             FormationStep::Wait => {}
+            // The database may be restored, or emptied, while it is down.
+            FormationStep::Join if node.database_status.state.borrow().is_none() => {}
             FormationStep::Join => {
                 if is_empty {
-                    start_initial_sync(&node).await;
+                    start_initial_sync(node).await;
                 }
                 let new_identity = RaftIdentity::new(node.random.next().max(1), "");
-                identity = Some(adopt_identity(&node, &directory, new_identity, &raft_log).await?);
+                identity = Some(adopt_identity(node, directory, new_identity, raft_log).await?);
             }
             FormationStep::Bootstrap => {
                 let new_identity =
                     RaftIdentity::new(founding_id(node.address()), &node.seeds.text());
-                identity = Some(adopt_identity(&node, &directory, new_identity, &raft_log).await?);
+                identity = Some(adopt_identity(node, directory, new_identity, raft_log).await?);
             }
             FormationStep::BootstrapStandalone => {
-                let new_identity = standalone::bootstrap(&node, &directory, &raft_log).await?;
-                restart(&node, &new_identity, &raft_log).await?;
+                let new_identity =
+                    standalone::bootstrap(node, directory, raft_log, unseen_peers(node)).await?;
+                restart(node, &new_identity, raft_log).await?;
                 identity = Some(new_identity);
             }
-            FormationStep::Initialize => initialize(&node, identity.as_ref()).await,
+            FormationStep::Initialize => initialize(node, identity.as_ref()).await,
             FormationStep::DiscardIdentity => {
-                stop(&node).await;
-                discard_identity(&directory, &raft_log)?;
+                stop(node).await;
+                discard_identity(directory, raft_log)?;
                 identity = None;
                 is_rejoining = true;
             }
             FormationStep::Blocked(messages) => {
-                if throttle.is_due() {
+                if started_at.elapsed() >= STARTUP_GRACE_PERIOD && throttle.is_due() {
                     for message in messages {
                         tracing::error!("this node is not in a cluster: {message}");
                     }
@@ -162,7 +192,7 @@ pub async fn run(
 
 /// Marks the database as incomplete before it applies any schema change.
 async fn start_initial_sync(node: &Node) {
-    while let Err(error) = node.database.set_syncing(true).await {
+    while let Err(error) = node.database.set_syncing(true, 0).await {
         tracing::warn!(%error, "cannot mark the database as needing an initial sync");
         tokio::time::sleep(POLL_INTERVAL).await;
     }
@@ -212,13 +242,27 @@ fn publish_phase(
 
 fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationView<'_> {
     let heartbeats = node.directory.heartbeats_within(MAX_HEARTBEAT_AGE);
-    let has_db_id = |heartbeat: &Heartbeat| {
-        let sender = heartbeat.introduction.sender.as_ref();
-        sender.is_some_and(|sender| sender.db_id != 0)
+    let introductions = heartbeats
+        .into_iter()
+        .map(|heartbeat| heartbeat.introduction);
+    let introductions: Vec<Introduction> = introductions
+        .filter(|peer| peer.log_id != 0)
+        .filter(|peer| node.directory.block_reason(&sender_address(peer)).is_none())
+        .collect();
+    let is_known = |address: &String| {
+        let mut peers = introductions.iter();
+        peers.any(|peer| sender_address(peer) == *address)
     };
-    let all_have_db_id = heartbeats.iter().all(has_db_id);
-    let peers = heartbeats.into_iter().filter_map(|heartbeat| {
-        let peer = heartbeat.introduction;
+    let reachable = node.directory.reachable_peers().into_iter();
+    let unknown_peers = reachable
+        .filter(|address| !is_known(address))
+        .map(|address| {
+            let reason = node.directory.block_reason(&address);
+            let reason = reason.unwrap_or_else(|| "only one of its two processes responds, or it runs with cluster.enabled = false".into());
+            (address, reason)
+        });
+    let unknown_peers = unknown_peers.collect();
+    let peers = introductions.into_iter().filter_map(|peer| {
         let address = peer.sender.as_ref()?.cluster_addr.clone();
         Some(PeerView {
             phase: peer.phase(),
@@ -226,31 +270,30 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
             founding_hash: peer.founding_hash,
             is_rejoining: peer.rejoining,
             has_schema: peer.has_own_schema,
+            is_outranked: is_outranked(&peer),
             peers: peer.peers,
             address,
         })
     });
+    let local = local_introduction(node);
     FormationView {
         address: node.address(),
         phase,
         seeds: &node.seeds,
         is_rejoining,
-        has_schema: local_introduction(node).has_own_schema,
-        has_contacted_all: all_have_db_id && node.directory.has_contacted_all(),
+        has_schema: local.has_own_schema,
+        // What this node has itself is not known while its database is down.
+        has_contacted_all: local.log_id != 0 && node.directory.has_contacted_all(),
+        unknown_peers,
         requires_all_seeds: node.config.cluster.found_with_all,
-        peers: peers
-            .filter(|peer| node.directory.block_reason(&peer.address).is_none())
-            .collect(),
+        peers: peers.collect(),
         ready_ms: 0,
         excluded_ms: 0,
         rejoin_wait_ms: 0,
     }
 }
 
-fn discard_identity(
-    directory: &std::path::Path,
-    raft_log: &LogStore,
-) -> Result<(), RaftStoreError> {
+fn discard_identity(directory: &Path, raft_log: &LogStore) -> Result<(), RaftStoreError> {
     // Discard the identity before the Raft log. If only the identity survived a crash, this node would resume under
     // its old id without remembering its votes.
     RaftIdentity::discard(directory)?;
@@ -259,7 +302,7 @@ fn discard_identity(
 
 async fn adopt_identity(
     node: &Arc<Node>,
-    directory: &std::path::Path,
+    directory: &Path,
     identity: RaftIdentity,
     raft_log: &LogStore,
 ) -> Result<RaftIdentity, RaftStartError> {

@@ -29,6 +29,8 @@ pub struct MembershipView {
     pub allowed: BTreeSet<String>,
     /// Addresses that were removed.
     pub removed: BTreeSet<String>,
+    /// The new address of each node that has moved, by its removed one.
+    pub moves: BTreeMap<String, String>,
     /// True if this leader helped to bootstrap the cluster, and enough time has passed since for every running founder
     /// to have sent a heartbeat.
     pub may_drop_founders: bool,
@@ -96,10 +98,15 @@ fn plan_address_change(view: &MembershipView) -> Option<MembershipStep> {
 }
 
 fn plan_removal(view: &MembershipView) -> Option<MembershipStep> {
-    let removed_nodes = view
-        .nodes
-        .iter()
-        .filter(|(_, address)| view.removed.contains(*address));
+    // A node that has moved stays a member throughout. Otherwise tombstones would be purged without regard to its
+    // undelivered writes, which could then no longer be replicated.
+    let is_moving = |address: &String| {
+        let new_address = view.moves.get(address);
+        new_address.is_some_and(|new| view.nodes.values().all(|known| known != new))
+    };
+    let nodes = view.nodes.iter();
+    let removed_nodes =
+        nodes.filter(|(_, address)| view.removed.contains(*address) && !is_moving(address));
     let (id, _) = removed_nodes.min_by_key(|(id, _)| **id == view.leader)?;
     Some(match (*id == view.leader, view.voters.contains(id)) {
         (true, _) => MembershipStep::HandOver,
@@ -266,6 +273,24 @@ mod tests {
         assert_eq!(next_step(&view), set_address(3));
         view.nodes.insert(3, "d".into());
         assert_eq!(next_step(&view), MembershipStep::Wait);
+    }
+
+    #[test]
+    fn moved_member_is_not_dropped_before_it_responds_at_its_new_address() {
+        let mut view = view();
+        view.live_nodes.pop();
+        view.allowed.insert("d".into());
+        view.removed.insert("c".into());
+        view.moves.insert("c".into(), "d".into());
+        assert_eq!(next_step(&view), MembershipStep::Wait);
+        // It has lost its Raft log on the way.
+        view.live_nodes.push(live_node(9, "d"));
+        assert!(matches!(
+            next_step(&view),
+            MembershipStep::AddLearner { .. }
+        ));
+        view.nodes.insert(9, "d".into());
+        assert_eq!(next_step(&view), MembershipStep::SetVoters([1, 2].into()));
     }
 
     #[test]

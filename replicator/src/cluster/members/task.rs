@@ -6,10 +6,14 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ChangeMembers;
-use proto::v1::{CampaignRequest, Change, NodeState, ProposeRequest, SetClusterId, change::Kind};
+use proto::v1::{
+    CampaignRequest, FenceKind, Member, MemberList, NodeState, RemovedMember, SetClusterId,
+    SetMembers, StateResponse, change::Kind,
+};
 use tokio::time::Instant;
 
 use super::plan::{LiveNode, MembershipStep, MembershipView, next_step};
+use crate::cluster::formation::founding;
 use crate::cluster::formation::task::founding_id;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::caught_up;
@@ -69,6 +73,7 @@ pub async fn run(node: Arc<Node>) {
         }
         // Refresh the state, because the cached one may date from before the cluster id was assigned.
         refresh_state(&node).await;
+        update_member_list(&node).await;
         let view = build_view(&node, &raft, elected_at, &seen_raft_ids);
         let result = tokio::time::timeout(
             MEMBERSHIP_CHANGE_TIMEOUT,
@@ -88,6 +93,9 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
     if node.is_draining.load(Ordering::Relaxed) {
         // Keep handing over while draining, because the node chosen last time may not have been elected.
         return Some("this node is being drained".to_string());
+    }
+    if node.fence_kind() == Some(FenceKind::Leaving) {
+        return Some("this node is leaving the cluster".to_string());
     }
     let offset = node.directory.cluster_offset_ms();
     if offset.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
@@ -111,24 +119,72 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
 async fn assign_cluster_id(node: &Arc<Node>) {
     let mut cluster_id = node.random.next().to_be_bytes().to_vec();
     cluster_id.extend_from_slice(&node.random.next().to_be_bytes());
-    let change = Change {
-        pins: Vec::new(),
-        kind: Some(Kind::SetClusterId(SetClusterId {
-            cluster_id: cluster_id.into(),
-            ..SetClusterId::default()
-        })),
-    };
-    let request = ProposeRequest {
-        request_id: propose::new_request_id(node).into(),
-        change: Some(change),
-        ..ProposeRequest::default()
-    };
-    if let Err(error) = propose::propose(node, request).await {
-        tracing::warn!(%error, "the cluster has no id yet");
-        tokio::time::sleep(CLUSTER_ID_RETRY_DELAY).await;
-        return;
+    let (nothing, unseen) = (StateResponse::default(), founding::unseen_peers(node));
+    let record = Kind::SetMembers(SetMembers {
+        founding: Some(founding::record(&nothing, node.clock.now_ms(), unseen)),
+        ..SetMembers::default()
+    });
+    let id = Kind::SetClusterId(SetClusterId {
+        cluster_id: cluster_id.into(),
+        ..SetClusterId::default()
+    });
+    // The record comes first, so that no node serves without knowing that the cluster is unconfirmed.
+    for change in [record, id] {
+        if let Err(error) = propose::propose_internal(node, change).await {
+            tracing::warn!(%error, "the cluster has no id yet");
+            tokio::time::sleep(CLUSTER_ID_RETRY_DELAY).await;
+            return;
+        }
     }
-    refresh_state(node).await;
+}
+
+/// Records the nodes that the cluster sees for the first time since it was founded, and the addresses that were left.
+async fn update_member_list(node: &Arc<Node>) {
+    let mut seen = founding::seen_peers(node);
+    seen.push(node.address().to_string());
+    let list = node.member_list();
+    seen.retain(|address| list.unseen().contains(address));
+    let change = SetMembers {
+        seen,
+        remove: abandoned_addresses(node, &list),
+        ..SetMembers::default()
+    };
+    if change != SetMembers::default()
+        && let Err(error) = propose::propose_internal(node, Kind::SetMembers(change)).await
+    {
+        tracing::debug!(%error, "cannot update the list of members; will retry");
+    }
+}
+
+/// The old addresses of members that an operator has added at a new one. `add-node` removes the old address only if the
+/// new one responds, and the node that runs the command has heard from the old one since its start.
+fn abandoned_addresses(node: &Node, list: &MemberList) -> Vec<RemovedMember> {
+    let members = node.raft.view.borrow().members.clone();
+    let peers = node.live_cluster_peers().into_iter();
+    let senders = peers.filter_map(|peer| peer.sender).chain([node.sender()]);
+    let abandoned = senders.filter_map(|sender| {
+        let mut added = list.added.iter();
+        added.find(|it| it.node_id == sender.node_id && it.cluster_addr == sender.cluster_addr)?;
+        let is_same_node = |member: &&Member| {
+            let heartbeat = node.directory.last_heartbeat(&member.cluster_addr);
+            match heartbeat.and_then(|heartbeat| heartbeat.introduction.sender) {
+                Some(last) => last.node_id == sender.node_id,
+                None => member.raft_id == sender.raft_id,
+            }
+        };
+        let mut candidates = members.iter().filter(is_same_node);
+        let old = candidates.find(|member| {
+            let address = member.cluster_addr.as_str();
+            ![sender.cluster_addr.as_str(), node.address()].contains(&address)
+                && !list.has_removed_address(address)
+        })?;
+        Some(RemovedMember {
+            cluster_addr: old.cluster_addr.clone(),
+            node_id: sender.node_id,
+            ..RemovedMember::default()
+        })
+    });
+    abandoned.collect()
 }
 
 /// The peers of this cluster that have sent a heartbeat recently and are not blocked.
@@ -162,13 +218,7 @@ fn build_view(
     let metrics = raft.metrics().borrow().clone();
     let stored_membership = metrics.membership_config.clone();
     let membership = stored_membership.membership();
-    let state = node
-        .database_status
-        .state
-        .borrow()
-        .clone()
-        .unwrap_or_default();
-    let member_list = state.member_list.unwrap_or_default();
+    let member_list = node.member_list();
     let removed = member_list
         .removed
         .iter()
@@ -189,6 +239,10 @@ fn build_view(
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let matched_log_ids = metrics.replication.clone().unwrap_or_default();
     let mut live_nodes = live_peers(node);
+    if node.fence_kind() == Some(FenceKind::Outranked) {
+        // Nodes that have started over are on their way to the older cluster, and must not be added again.
+        live_nodes.retain(|live| membership.get_node(&live.raft_id).is_some());
+    }
     live_nodes.push(LiveNode {
         address: node.address().to_string(),
         raft_id: metrics.id,
@@ -234,8 +288,19 @@ fn build_view(
             .chain([node.address().to_string()])
             .collect(),
         removed: removed.filter(|address| !address.is_empty()).collect(),
+        moves: moves(&member_list),
         may_drop_founders,
     }
+}
+
+/// The new address of each node that has moved, by its old one. The removal of an old address names no disks.
+fn moves(list: &MemberList) -> BTreeMap<String, String> {
+    let old_addresses = (list.removed.iter()).filter(|old| (old.raft_id, old.db_id) == (0, 0));
+    let moves = old_addresses.filter_map(|old| {
+        let new = list.added.iter().find(|new| new.node_id == old.node_id)?;
+        Some((old.cluster_addr.clone(), new.cluster_addr.clone()))
+    });
+    moves.collect()
 }
 
 async fn apply_step(node: &Arc<Node>, raft: &Raft, step: MembershipStep) -> Result<(), String> {
@@ -328,7 +393,7 @@ async fn request_election(node: &Arc<Node>) {
     candidates.sort_by_key(|(heartbeat, _)| {
         let peer = &heartbeat.introduction;
         std::cmp::Reverse((
-            peer.state() != NodeState::Draining,
+            !matches!(peer.state(), NodeState::Draining | NodeState::Leaving),
             caught_up::is_caught_up(peer, &introductions),
             peer.is_whole,
             peer.applied_index,

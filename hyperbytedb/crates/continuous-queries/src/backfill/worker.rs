@@ -25,6 +25,9 @@ use crate::worker::ContinuousQuerySettings;
 /// How often a running step checks whether its backfill was cancelled.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// The time that a healthy cluster may need to learn that a write has reached all members.
+const REPLICATION_ALLOWANCE: Duration = Duration::from_secs(5);
+
 /// The worker that computes the backfills of continuous queries.
 pub struct BackfillWorker {
     engine: Arc<Engine>,
@@ -80,6 +83,27 @@ impl BackfillWorker {
             .is_none_or(|cluster| cluster.is_leader())
     }
 
+    /// Returns false if a backfill should not begin yet, because points that were acknowledged before it have not
+    /// arrived. It waits only until a silent member counts as disconnected, and is then marked as incomplete.
+    fn may_begin(&self, backfill: &mut Backfill) -> bool {
+        let Some(cluster) = &self.cluster else {
+            return true;
+        };
+        let Some(nodes) = cluster.undelivered_from(backfill.created) else {
+            return true;
+        };
+        let age_ns = self.engine.now_ns() - backfill.created.time_ns();
+        let age = Duration::from_nanos(u64::try_from(age_ns).unwrap_or(0));
+        if age < cluster.config.peer_timeout() + REPLICATION_ALLOWANCE {
+            return false;
+        }
+        backfill.progress.rejection = Some(format!(
+            "points that were written to {nodes} may be missing, because they had not arrived when the backfill \
+             began: repeat it when `hyperbytedb cluster status --wait-equal` succeeds"
+        ));
+        true
+    }
+
     /// Starts a round with the backfills that are neither backing off nor waiting for another backfill.
     fn start_round(&mut self) {
         let mut queries = self.queries.lock();
@@ -126,6 +150,9 @@ impl BackfillWorker {
             else {
                 continue;
             };
+            if backfill.progress.times.is_none() && !self.may_begin(&mut backfill) {
+                continue;
+            }
             let interval_count = self.pacing.entry(backfill.created).or_default().intervals;
             let step = prepare(&definition, &mut backfill, interval_count, &self.engine);
             let step = step.map_err(|error| classify_error(&error));

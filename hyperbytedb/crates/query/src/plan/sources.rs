@@ -25,6 +25,7 @@ impl Planner<'_> {
                 }
                 AstSource::Measurement(measurement) => {
                     for name in resolve_tables(measurement, self.schema, self.context)? {
+                        self.schema.check_complete(&name)?;
                         if let Some(table) = self.resolve_table(name) {
                             out.push(PlanSource::Table(table));
                         }

@@ -138,6 +138,11 @@ impl SchemaView for EngineSchema {
         })
     }
 
+    fn check_complete(&self, name: &TableName) -> Result<(), QueryError> {
+        let table = self.find_table(name);
+        Ok(table.map_or(Ok(()), |table| self.engine.check_complete(&table))?)
+    }
+
     fn field_types(&self, name: &TableName) -> Vec<(String, FieldType)> {
         let Some(table) = self.find_table(name) else {
             return Vec::new();

@@ -58,6 +58,7 @@ pub fn plan(
                     (true, false) => demotions.push((
                         *user,
                         SchemaChange::Revoke {
+                            keeps_admin: false,
                             user: user_name,
                             database: None,
                             privilege,
@@ -88,6 +89,7 @@ pub fn plan(
         (
             user,
             SchemaChange::DropUser {
+                keeps_admin: false,
                 name: user.name.clone(),
             },
         )

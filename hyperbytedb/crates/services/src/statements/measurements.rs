@@ -83,7 +83,7 @@ fn alter_field(
     let (name, type_name) = (&field.name, field.data_type.name());
     let field_type = FieldType::from_name(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
-    changes.check_synced()?;
+    changes.check_duty(replication::Duty::ReadPoints)?;
     let started = Instant::now();
     let tables = changes.resolve(|schema| {
         check_fields_exist(schema, (database, measurement), std::slice::from_ref(name))?;

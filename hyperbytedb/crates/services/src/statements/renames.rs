@@ -55,7 +55,7 @@ pub fn rename_measurement(
 ) -> Result<(), QueryError> {
     check_measurement_name(to)?;
     // A node that is not fully synced cannot know whether the name is free.
-    changes.check_synced()?;
+    changes.check_duty(replication::Duty::ReadPoints)?;
     changes.catch_up()?;
     let rename = changes.resolve(|schema| {
         let renames = &schema.database(database)?.measurement_names;

@@ -94,14 +94,12 @@ pub fn apply(
             name: name.clone(),
         })?,
         Statement::CreateUser(create) => users::create(create, engine, changes)?,
-        Statement::DropUser { name } => {
-            changes.apply(&SchemaChange::DropUser { name: name.clone() })?;
-        }
+        Statement::DropUser { name } => users::drop(name, identity, changes)?,
         Statement::SetPassword { user, password } => {
             users::set_password(user, password, engine, changes)?;
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
-        Statement::Revoke(revoke) => users::revoke(revoke, changes)?,
+        Statement::Revoke(revoke) => users::revoke(revoke, identity, changes)?,
         Statement::DropShard { id } => schema_context.shards.drop_shard(*id, engine, changes)?,
         other => apply_schema_change(other, schema_context, context)?,
     }
@@ -182,15 +180,24 @@ fn apply_schema_change(
 
 fn create_database(create: &CreateDatabase, changes: &SchemaChanger) -> Result<(), QueryError> {
     check_name(&create.name)?;
-    let mut policy = None;
-    if let Some(options) = &create.policy {
-        let name = options.name.as_deref().filter(|name| !name.is_empty());
-        let name = name.unwrap_or("autogen");
+    let policy = default_policy(create);
+    if let Some((name, _)) = &policy {
         check_name(name)?;
-        policy = Some((name.to_string(), policy_change(options, true)));
     }
-    let name = create.name.clone();
-    Ok(changes.apply(&SchemaChange::CreateDatabase { name, policy })?)
+    Ok(changes.create_database(create.name.clone(), policy)?)
+}
+
+/// Returns true for a `CREATE DATABASE` of a database that this node already has.
+pub fn creates_existing_database(statement: &Statement, changes: &SchemaChanger) -> bool {
+    matches!(statement, Statement::CreateDatabase(create)
+        if changes.has_database(&create.name, default_policy(create).as_ref()))
+}
+
+fn default_policy(create: &CreateDatabase) -> Option<(String, PolicyChange)> {
+    let options = create.policy.as_ref()?;
+    let name = options.name.as_deref().filter(|name| !name.is_empty());
+    let name = name.unwrap_or("autogen").to_string();
+    Some((name, policy_change(options, true)))
 }
 
 fn policy_change(options: &PolicyOptions, default: bool) -> PolicyChange {

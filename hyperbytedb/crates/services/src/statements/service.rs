@@ -14,13 +14,13 @@ use query::context::QueryContext;
 use query::encode::Encode;
 use query::error::QueryError;
 use query::execute::execute_select;
-use query::kind::{StatementExecutor, statement_kind};
+use query::kind::{StatementExecutor, reads_schema, statement_kind};
 use query::output::SeriesChunk;
 use query::scan::ScanReader;
 use query::scan_budget::ScanBudget;
 use query::scan_stats::ScanStats;
 use query::schema::SchemaView;
-use replication::SchemaChanger;
+use replication::{Duty, SchemaChanger};
 use storage::Engine;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::mpsc;
@@ -182,12 +182,12 @@ impl QueryService {
         task.await.unwrap_or(Err(QueryError::Killed))
     }
 
-    /// Checks that this node has completed its initial sync.
+    /// Checks that this node's member state allows a duty.
     ///
     /// # Errors
-    /// When other nodes are still copying points to it.
-    pub fn check_synced(&self) -> Result<(), QueryError> {
-        Ok(self.changes.check_synced()?)
+    /// The state, with its cause and the next step.
+    pub fn check_duty(&self, duty: Duty) -> Result<(), QueryError> {
+        Ok(self.changes.check_duty(duty)?)
     }
 
     /// Executes a `SELECT` on the calling thread and passes its rows to `visit`.
@@ -285,11 +285,19 @@ impl QueryService {
         identity: &Identity,
         statements: &[Statement],
     ) -> Result<(), QueryError> {
-        let is_change = |statement| statement_kind(statement).executor == StatementExecutor::Change;
-        if identity.name().is_some() && statements.iter().any(is_change) {
-            self.changes.catch_up_for_change()?;
+        let is_change = |statement: &&Statement| {
+            statement_kind(statement).executor == StatementExecutor::Change
+        };
+        let mut changes = statements.iter().filter(is_change).peekable();
+        if identity.name().is_none() || changes.peek().is_none() {
+            return Ok(());
         }
-        Ok(())
+        if changes.all(|change| schema::creates_existing_database(change, &self.changes)) {
+            // Without a majority these statements change nothing, so stale privileges do no harm.
+            let _unavailable = self.changes.catch_up();
+            return Ok(());
+        }
+        Ok(self.changes.catch_up_for_change()?)
     }
 
     /// Authorizes a statement that is about to run.
@@ -448,9 +456,12 @@ impl Service<QueryRequest> for QueryService {
         );
         let running = RunningQuery::new(request, cancelled, guard);
         Box::pin(async move {
-            let mut statements = running.request.query.statements.iter();
-            if statements.any(|statement| statement_kind(statement).reads_points) {
-                service.check_synced()?;
+            for statement in &running.request.query.statements {
+                if statement_kind(statement).reads_points {
+                    service.check_duty(Duty::ReadPoints)?;
+                } else if reads_schema(statement) {
+                    service.check_duty(Duty::ReadSchema)?;
+                }
             }
             let permit = service.admission.admit().await?;
             service.statistics.queries_executed.add(1);

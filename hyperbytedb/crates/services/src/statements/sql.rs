@@ -106,7 +106,7 @@ impl SqlService {
 
     async fn start(self, request: SqlRequest) -> Result<SqlResponse, SqlError> {
         let pool = self.pool.clone().ok_or(SqlError::Disabled)?;
-        self.queries.check_synced()?;
+        self.queries.check_duty(replication::Duty::ReadPoints)?;
         let cancelled = Arc::new(AtomicBool::new(false));
         let statement = &request.statement;
         let text = RunningText::Sql(statement.text.clone());

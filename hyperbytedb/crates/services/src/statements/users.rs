@@ -1,5 +1,6 @@
 //! The statements about users and their privileges.
 
+use auth::Identity;
 use influxql::ast::{CreateUser, Grant, Privilege as AstPrivilege};
 use influxql::quote_ident;
 use query::error::QueryError;
@@ -84,13 +85,44 @@ pub fn grant(grant: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
 /// Revokes a privilege on a database, or all privileges.
 ///
 /// # Errors
-/// When the user or database does not exist.
-pub fn revoke(revoke: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
+/// When the user or database does not exist, or the last admin would be demoted.
+pub fn revoke(
+    revoke: &Grant,
+    identity: &Identity,
+    changes: &SchemaChanger,
+) -> Result<(), QueryError> {
+    let keeps_admin =
+        revoke.database.is_none() && must_keep_admin(&revoke.user, identity, changes)?;
     Ok(changes.apply(&SchemaChange::Revoke {
         user: revoke.user.clone(),
         database: revoke.database.clone(),
         privilege: to_storage_privilege(revoke.privilege),
+        keeps_admin,
     })?)
+}
+
+/// # Errors
+/// When the user does not exist, or is the last admin.
+pub fn drop(name: &str, identity: &Identity, changes: &SchemaChanger) -> Result<(), QueryError> {
+    Ok(changes.apply(&SchemaChange::DropUser {
+        name: name.to_string(),
+        keeps_admin: must_keep_admin(name, identity, changes)?,
+    })?)
+}
+
+/// Returns true if a change must leave an admin, which is so in a cluster with authentication. A standalone node allows
+/// dropping the last one, as InfluxDB does. The change checks the rule when it is applied. It is also checked here,
+/// because nodes of earlier releases would apply it regardless.
+fn must_keep_admin(
+    user: &str,
+    identity: &Identity,
+    changes: &SchemaChanger,
+) -> Result<bool, QueryError> {
+    if *identity == Identity::Server || !changes.is_clustered() {
+        return Ok(false);
+    }
+    changes.resolve(|schema| Ok(schema.check_not_last_admin(user)?))?;
+    Ok(true)
 }
 
 /// Returns a warning if any continuous queries run as `user`, because they will fail once the user is dropped.

@@ -11,7 +11,7 @@ use http_server::layers::Authorizable;
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
-use replication::{Cluster, ConsistencyLevel};
+use replication::{Cluster, ConsistencyLevel, Duty};
 use storage::{Engine, MeasurementNames, MigratedWrite, OldNamePolicy, WriteOrigin, WriteReport};
 use tokio::runtime::Handle;
 use tower::Service;
@@ -197,12 +197,14 @@ impl WriteState {
         origin: WriteOrigin,
     ) -> Result<Option<MeasurementNames>, WriteError> {
         if let Some(cluster) = &self.cluster {
-            if is_new_to_cluster(origin) {
-                cluster.check_member()?;
-            }
             let (database, policy) = (&destination.database, destination.policy.as_deref());
             // Boxed, so that it does not enlarge the future that every write allocates.
-            Box::pin(self.ensure_schema_known(cluster, database, policy)).await?;
+            let is_known = Box::pin(self.ensure_schema_known(cluster, database, policy)).await;
+            // This comes second, so that a node which is just joining has had the time to do so.
+            if is_new_to_cluster(origin) {
+                cluster.check_duty(Duty::WritePoints)?;
+            }
+            is_known?;
         }
         let now_ns = self.engine.now_ns();
         self.engine.with_schema(|schema| {

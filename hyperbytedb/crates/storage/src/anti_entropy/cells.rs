@@ -9,6 +9,7 @@ use points::calendar::HOUR_NS;
 
 use super::spans::{HourSpan, split_into_spans};
 use super::{TableSnapshot, hours_to_time_range};
+use crate::clock::Version;
 use crate::digest::cache::{DigestCache, SpanDigests};
 use crate::digest::{Digest, field_hash, hour_range, series_hash, visit_hourly_digests};
 use crate::error::Result;
@@ -31,6 +32,8 @@ pub struct DigestQuery {
     pub cell_hours: i64,
     /// Hours that are left out.
     pub excluded_hours: Vec<i64>,
+    /// If set, only values with a lower version count.
+    pub below: Option<Version>,
 }
 
 /// A time range of a measurement, with its digest.
@@ -66,7 +69,16 @@ pub(crate) fn digest_cells(
         let is_single_cell = cell_start(hours.0) == cell_start(hours.1)
             && hours == span.hours
             && !query.excluded_hours.iter().any(&is_within);
-        let span_digest = span_digests(snapshot, cache, &span, hours, !is_single_cell)?;
+        let files = span.files.iter().map(|file| snapshot.files[*file].clone());
+        let files: Vec<Arc<FileHandle>> = files.collect();
+        let span_digest = match query.below {
+            // These digests are of no use to a later comparison, so they are not cached.
+            Some(below) if files.iter().any(|file| file.max_version >= below) => {
+                snapshot.verify(&files)?;
+                from_hourly(compute_digests(snapshot, &files, hours, Some(below))?)
+            }
+            _ => span_digests(snapshot, cache, (&span, &files), hours, !is_single_cell)?,
+        };
         match &span_digest.hours {
             Some(by_hour) if !is_single_cell => {
                 let included = by_hour.iter();
@@ -91,20 +103,18 @@ pub(crate) fn digest_cells(
 fn span_digests(
     snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
-    span: &HourSpan,
+    (span, files): (&HourSpan, &[Arc<FileHandle>]),
     hours: (i64, i64),
     by_hour: bool,
 ) -> Result<SpanDigests> {
-    let files = span.files.iter().map(|file| snapshot.files[*file].clone());
-    let files: Vec<Arc<FileHandle>> = files.collect();
-    let key = cache_key(snapshot, &files, span.hours);
+    let key = cache_key(snapshot, files, span.hours);
     if let Some(cached) = cache.get(key)
         && (!by_hour || cached.hours.is_some())
     {
         return Ok(cached);
     }
     // Set if a single file covers exactly this span.
-    let sole_file = match files.as_slice() {
+    let sole_file = match files {
         [file] if span.hours == hour_range(file) => Some(file),
         _ => None,
     };
@@ -115,26 +125,19 @@ fn span_digests(
     // need no check, because S3 verifies its own data.
     let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data_files.is_evicted(file);
     if stored.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_evicted) {
-        snapshot.verify(&files)?;
+        snapshot.verify(files)?;
     }
     let hourly = match stored.flatten() {
         Some(stored) => stored,
         None => {
-            let hourly: Vec<_> = compute_digests(snapshot, &files, hours)?
-                .into_iter()
-                .collect();
+            let hourly = compute_digests(snapshot, files, hours, None)?;
             if let Some(file) = sole_file.filter(|_| hours == span.hours) {
                 snapshot.store_digests(file, &hourly)?;
             }
             hourly
         }
     };
-    let mut total = Digest::default();
-    hourly.iter().for_each(|(_, digest)| total.add(*digest));
-    let digests = SpanDigests {
-        total,
-        hours: Some(Arc::new(hourly)),
-    };
+    let digests = from_hourly(hourly);
     if hours == span.hours {
         let newest = snapshot.files.iter().map(|file| hour_range(file).1).max();
         let is_recent = hours.1
@@ -142,12 +145,21 @@ fn span_digests(
                 .unwrap_or(i64::MAX)
                 .saturating_sub(RECENT_HOURS_CACHED);
         let cache_entry = SpanDigests {
-            total,
+            total: digests.total,
             hours: digests.hours.clone().filter(|_| is_recent),
         };
         cache.put(key, cache_entry);
     }
     Ok(digests)
+}
+
+fn from_hourly(hourly: Vec<(i64, Digest)>) -> SpanDigests {
+    let mut total = Digest::default();
+    hourly.iter().for_each(|(_, digest)| total.add(*digest));
+    SpanDigests {
+        total,
+        hours: Some(Arc::new(hourly)),
+    }
 }
 
 /// The cache key: a hash of everything that a digest depends on.
@@ -171,17 +183,24 @@ fn compute_digests(
     snapshot: &TableSnapshot<'_>,
     files: &[Arc<FileHandle>],
     hours: (i64, i64),
-) -> Result<BTreeMap<i64, Digest>> {
+    below: Option<Version>,
+) -> Result<Vec<(i64, Digest)>> {
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
     let mut merger = snapshot.merge_rows(files, hours_to_time_range(hours), None)?;
     let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
-        visit_hourly_digests(&chunk.rows, &series, &fields, &mut |_, hour, digest| {
-            digests.entry(hour).or_default().add(digest);
-        });
+        visit_hourly_digests(
+            &chunk.rows,
+            &series,
+            &fields,
+            below,
+            &mut |_, hour, digest| {
+                digests.entry(hour).or_default().add(digest);
+            },
+        );
     }
-    Ok(digests)
+    Ok(digests.into_iter().collect())
 }
 
 /// Computes the digest of each series over an inclusive range of hours. The result is keyed by series hash.
@@ -197,7 +216,7 @@ pub(crate) fn series_digests(
     let mut digests: BTreeMap<u64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
-        visit_hourly_digests(&chunk.rows, &series, &fields, &mut |id, _, digest| {
+        visit_hourly_digests(&chunk.rows, &series, &fields, None, &mut |id, _, digest| {
             let total = digests.entry(series[id as usize]).or_default();
             total.add(digest);
         });

@@ -97,6 +97,11 @@ impl AppliedState {
         self.inner.lock().applied.index
     }
 
+    #[must_use]
+    pub fn has_cluster_id(&self) -> bool {
+        self.inner.lock().applied.cluster_id.is_some()
+    }
+
     /// The Raft index of the last schema change.
     #[must_use]
     pub fn schema_index(&self) -> u64 {

@@ -70,6 +70,9 @@ pub enum SchemaChange {
     },
     DropUser {
         name: String,
+        /// If set, the change is rejected when no administrator would remain.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_admin: bool,
     },
     SetPassword {
         name: String,
@@ -88,6 +91,9 @@ pub enum SchemaChange {
         user: String,
         database: Option<String>,
         privilege: Privilege,
+        /// If set, the change is rejected when no administrator would remain.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        keeps_admin: bool,
     },
     CreateContinuousQuery {
         database: String,

@@ -270,6 +270,21 @@ impl Database {
         self.stored_as.as_deref().unwrap_or(&self.name)
     }
 
+    /// Checks that a `CREATE DATABASE` with this default policy asks for what the database already is.
+    ///
+    /// # Errors
+    /// When the policy is invalid, or the default policy is a different one.
+    pub fn check_created_with(&self, policy: Option<(&str, &PolicyChange)>) -> Result<()> {
+        let Some((name, change)) = policy else {
+            return Ok(());
+        };
+        Policy::new(name, change, self.created)?;
+        match self.policy(None) {
+            Ok(current) if current.name == name && current.matches(change) => Ok(()),
+            _ => Err(StorageError::PolicyNotDefault),
+        }
+    }
+
     /// Changes the name by which users know the database.
     pub fn set_name(&mut self, name: &str) {
         self.stored_as = Some(self.stored_name().to_string());

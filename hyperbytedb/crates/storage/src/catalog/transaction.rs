@@ -13,7 +13,7 @@ use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
     APPLIED, CLOCK, CatalogIdentity, DATABASE, DIGESTS, FILE, FORMAT_ALTERED, FORMAT_FIELD_DELETES,
     FORMAT_RENAME_RECORDS, FlushPosition, GARBAGE, GarbageRecord, IDENTITY, LAST_RUN, NEW,
-    POSITION, RENAME, RESULT, SERIES, SYNCING, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
+    POSITION, RENAME, RESULT, SERIES, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
 use crate::clock::trust::ClockRecord;
 use crate::wal::Watermarks;
@@ -89,15 +89,6 @@ impl CatalogTransaction {
             self.batch.put([NEW], []);
         } else {
             self.batch.delete([NEW]);
-        }
-    }
-
-    /// Records whether this node has yet to finish its initial sync.
-    pub fn set_syncing(&mut self, is_syncing: bool) {
-        if is_syncing {
-            self.batch.put([SYNCING], []);
-        } else {
-            self.batch.delete([SYNCING]);
         }
     }
 

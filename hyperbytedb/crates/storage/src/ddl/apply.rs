@@ -15,9 +15,10 @@ use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::ddl::delete::DeleteRequest;
+use crate::ddl::measurement::drop_measurement;
 use crate::ddl::{
-    ChangeContext, backfill, continuous_query, database, delete, field, measurement, migration,
-    policy, rename, subscription, user,
+    ChangeContext, backfill, continuous_query, database, delete, field, migration, policy, rename,
+    subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -51,9 +52,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
     match change {
         Migration(step) => migration::apply_step(state, context, step),
         CreateDatabase { name, policy } => {
-            let policy = policy
-                .as_ref()
-                .map(|(name, change)| (name.as_str(), change));
+            let policy = policy.as_ref().map(|(name, change)| (&**name, change));
             database::create_database(state, context, name, policy)
         }
         DropDatabase { name } => database::drop_database(state, context, name),
@@ -86,9 +85,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
             };
             delete::delete(state, context, &request)
         }
-        DropMeasurement { database, name } => {
-            measurement::drop_measurement(state, context, database, name)
-        }
+        DropMeasurement { database, name } => drop_measurement(state, context, database, name),
         DropFields {
             database,
             measurement,
@@ -100,7 +97,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         CreateUser { name, hash, admin } => {
             user::create_user(state, context, name, hash.clone(), *admin)
         }
-        DropUser { name } => user::drop_user(state, context, name),
+        DropUser { name, keeps_admin } => user::drop_user(state, context, name, *keeps_admin),
         SetPassword {
             name,
             hash,
@@ -115,7 +112,11 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
             user,
             database,
             privilege,
-        } => user::revoke(state, context, user, database.as_deref(), *privilege),
+            keeps_admin,
+        } => match database {
+            Some(database) => user::revoke(state, context, user, database, *privilege),
+            None => user::demote(state, context, user, *keeps_admin),
+        },
         CreateContinuousQuery { database, query } => {
             continuous_query::create_continuous_query(state, context, database, query)
         }

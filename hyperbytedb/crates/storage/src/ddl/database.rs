@@ -5,7 +5,7 @@ use crate::catalog::database::{Database, Policy, PolicyChange};
 use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
 use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
-use crate::error::{Result, StorageError};
+use crate::error::Result;
 use crate::state::EngineState;
 
 /// Creates a database. An existing one stays as it is, unless `policy` describes another default policy.
@@ -26,19 +26,7 @@ pub(crate) fn create_database(
         .write_target(name, created.time_ns())
         .cloned();
     if let Ok(existing) = existing {
-        let Some((policy_name, change)) = policy else {
-            return Ok(());
-        };
-        // Reject an invalid policy, even though the database already exists.
-        Policy::new(policy_name, change, existing.created)?;
-        let is_same = existing
-            .policy(None)
-            .is_ok_and(|current| current.name == policy_name && current.matches(change));
-        return if is_same {
-            Ok(())
-        } else {
-            Err(StorageError::PolicyNotDefault)
-        };
+        return existing.check_created_with(policy);
     }
     let policy = match policy {
         None => Policy::autogen(created),

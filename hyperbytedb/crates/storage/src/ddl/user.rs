@@ -38,9 +38,13 @@ pub(crate) fn drop_user(
     state: &EngineState,
     context: &ChangeContext<'_>,
     name: &str,
+    keeps_admin: bool,
 ) -> Result<()> {
     let _positions = state.positions.lock();
     state.schema.read().user(name)?;
+    if keeps_admin {
+        state.schema.read().check_not_last_admin(name)?;
+    }
     let mut transaction = CatalogTransaction::default();
     transaction.remove_user(name);
     context.commit(state, transaction)?;
@@ -83,24 +87,35 @@ pub(crate) fn grant(
     })
 }
 
-/// Revokes a privilege on a database. Without a database, revokes admin rights.
+/// Revokes a privilege on a database.
 pub(crate) fn revoke(
     state: &EngineState,
     context: &ChangeContext<'_>,
     name: &str,
-    database: Option<&str>,
+    database: &str,
     privilege: Privilege,
 ) -> Result<()> {
     change_user(state, context, name, |schema, user| {
-        match database {
-            None => user.admin = false,
-            Some(database) => {
-                schema.database(database)?;
-                let current = user.privileges.get(database).copied();
-                let remaining = current.unwrap_or(Privilege::None).without(privilege);
-                user.privileges.insert(database.to_string(), remaining);
-            }
+        schema.database(database)?;
+        let current = user.privileges.get(database).copied();
+        let remaining = current.unwrap_or(Privilege::None).without(privilege);
+        user.privileges.insert(database.to_string(), remaining);
+        Ok(())
+    })
+}
+
+/// Revokes admin rights.
+pub(crate) fn demote(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    name: &str,
+    keeps_admin: bool,
+) -> Result<()> {
+    change_user(state, context, name, |schema, user| {
+        if keeps_admin {
+            schema.check_not_last_admin(name)?;
         }
+        user.admin = false;
         Ok(())
     })
 }

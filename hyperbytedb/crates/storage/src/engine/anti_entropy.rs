@@ -1,7 +1,6 @@
 //! Anti-entropy: the digests of this node's data, the rows that it sends to other nodes, and the rows that it receives.
 
 use std::collections::{BTreeMap, HashSet};
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use points::TimeSpan;
@@ -12,11 +11,9 @@ use crate::anti_entropy::{
     visit_rows,
 };
 use crate::catalog::record::TableName;
-use crate::catalog::{CatalogIdentity, CatalogTransaction};
 use crate::clock::Version;
 use crate::digest::Digest;
 use crate::engine::Engine;
-use crate::engine::recovery::random_id;
 use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
@@ -113,6 +110,7 @@ impl Engine {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
             return Ok(());
         };
+        self.check_complete(table)?;
         let cutoff = policy.cutoff(self.state.clock.now_ns());
         let snapshot = TableSnapshot::new(table, &self.state);
         visit_points(
@@ -195,55 +193,6 @@ impl Engine {
             .watermarks
             .lock()
             .close_gaps(position);
-    }
-
-    /// Returns true if this node started empty in a cluster that had data, and is still syncing. A node that merely has
-    /// gaps in its peers' WALs does not count, since it still has its earlier data.
-    #[must_use]
-    pub fn is_syncing(&self) -> bool {
-        self.state.replication.syncing.load(Ordering::Relaxed)
-    }
-
-    /// Records durably whether this node has yet to finish its initial sync.
-    ///
-    /// # Errors
-    /// When the catalog cannot be written.
-    pub fn set_syncing(&self, is_syncing: bool) -> Result<()> {
-        let mut transaction = CatalogTransaction::default();
-        transaction.set_syncing(is_syncing);
-        // The cluster existed before this node joined it.
-        transaction.set_new(false);
-        self.state.catalog.commit(transaction)?;
-        self.state
-            .replication
-            .syncing
-            .store(is_syncing, Ordering::Relaxed);
-        Ok(())
-    }
-
-    /// Gives this catalog and its WAL new ids, and schedules an initial sync. This is needed after the disks were
-    /// rolled back to an earlier state, because peers then have entries that this node's own WAL has lost.
-    ///
-    /// # Errors
-    /// When the catalog or the WAL cannot be written; the call must then be retried.
-    pub fn reset_identity(&self) -> Result<()> {
-        let _positions = self.state.positions.lock();
-        // Set the flag first: once the ids have changed, nothing else shows that data is missing.
-        self.set_syncing(true)?;
-        let identity = CatalogIdentity {
-            db_id: random_id(),
-            wal_id: random_id(),
-        };
-        self.state.wal.set_id(identity.wal_id)?;
-        let mut transaction = CatalogTransaction::default();
-        transaction.put_identity(&identity);
-        self.state.catalog.commit(transaction)?;
-        *self.state.identity.write() = identity;
-        if let Some(stream) = &self.state.replication.source {
-            // No other node has entries of a WAL with the new id.
-            stream.acknowledged.store(0, Ordering::Release);
-        }
-        Ok(())
     }
 
     /// The highest version of any point of a measurement, or of a whole database; zero if there are no points.

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use rocksdb_files::CORRUPT_COPY_SUFFIX;
 
 use crate::catalog::CatalogTransaction;
+use crate::catalog::membership::MissingPoints;
 use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -65,10 +66,10 @@ pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()
         return Ok(());
     }
     if state.replication.source.is_some() {
-        let mut transaction = CatalogTransaction::default();
-        transaction.set_syncing(true);
-        state.catalog.commit(transaction)?;
-        state.replication.syncing.store(true, Ordering::Relaxed);
+        let (transaction, missing) = (CatalogTransaction::default(), MissingPoints::Anywhere);
+        state
+            .replication
+            .commit_missing(&state.catalog, transaction, missing)?;
     }
     for copy in copies {
         std::fs::remove_file(&copy)

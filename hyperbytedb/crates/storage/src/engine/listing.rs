@@ -58,6 +58,7 @@ impl Engine {
         let Some(table) = table else {
             return Ok(FileList::default());
         };
+        self.check_complete(&table)?;
         let inner = table.read();
         let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time_range);
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();

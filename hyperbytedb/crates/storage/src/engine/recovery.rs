@@ -102,11 +102,15 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
     state.applied.set(applied, results);
     state.applied.notify_waiters();
     *state.replication.watermarks.lock() = state.catalog.watermarks()?;
-    let is_syncing = state.catalog.is_syncing()?;
-    state
-        .replication
-        .syncing
-        .store(is_syncing, Ordering::Relaxed);
+    let replication = &state.replication;
+    *replication.missing.write() = state.catalog.missing_points()?;
+    *replication.fence.write() = state.catalog.fence()?;
+    replication
+        .syncing_round
+        .store(random_id(), Ordering::Relaxed);
+    replication
+        .runs_settled_ns
+        .store(state.catalog.runs_settled_ns()?, Ordering::Relaxed);
     state.clock.observe(position.version);
     state
         .inventory

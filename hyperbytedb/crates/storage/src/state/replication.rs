@@ -1,10 +1,17 @@
 //! The state that only cluster nodes have.
 
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
+use points::TimeSpan;
 
+use crate::catalog::membership::MissingPoints;
+use crate::catalog::record::TableName;
+use crate::catalog::{Catalog, CatalogTransaction};
 use crate::config::ReplicationConfig;
+use crate::error::Result;
 use crate::wal::{EntryRing, Watermarks};
 
 /// The WAL entries that a cluster node replicates to its peers.
@@ -32,9 +39,23 @@ pub(crate) struct ReplicationState {
     /// The positions up to which the WALs of other nodes have been applied here. Changed only under the `positions`
     /// lock.
     pub watermarks: Mutex<Watermarks>,
-    /// True while this node lacks data and must sync, for example because it joined the cluster empty, quarantined a
-    /// file, or found its WAL corrupt.
-    pub syncing: AtomicBool,
+    /// Changed only under the `positions` lock, as is the fence.
+    pub missing: RwLock<MissingPoints>,
+    /// Changes whenever points are found to be missing, so that a sync that began earlier cannot declare them fetched.
+    pub syncing_round: AtomicU64,
+    pub fence: RwLock<Option<String>>,
+    /// By the current name of the table.
+    pub arrivals: Mutex<HashMap<Arc<TableName>, Arrival>>,
+    pub runs_settled_ns: AtomicI64,
+}
+
+/// The points of one table that have arrived from other nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Arrival {
+    /// Their timestamps.
+    pub times: TimeSpan,
+    /// When the first of them was written to another node, in nanoseconds since 1970.
+    pub written_ns: i64,
 }
 
 impl ReplicationState {
@@ -42,7 +63,35 @@ impl ReplicationState {
         Self {
             source: config.map(ReplicationSource::new),
             watermarks: Mutex::default(),
-            syncing: AtomicBool::new(false),
+            missing: RwLock::default(),
+            syncing_round: AtomicU64::new(0),
+            fence: RwLock::default(),
+            arrivals: Mutex::default(),
+            runs_settled_ns: AtomicI64::new(0),
         }
+    }
+
+    /// Commits a transaction together with a new record of the missing points.
+    pub fn commit_missing(
+        &self,
+        catalog: &Catalog,
+        mut transaction: CatalogTransaction,
+        missing: MissingPoints,
+    ) -> Result<()> {
+        transaction.put_missing_points(&missing);
+        catalog.commit(transaction)?;
+        self.syncing_round.fetch_add(1, Ordering::Relaxed);
+        *self.missing.write() = missing;
+        Ok(())
+    }
+
+    pub fn record_arrival(&self, table: Arc<TableName>, arrival: Arrival) {
+        let mut arrivals = self.arrivals.lock();
+        let merged = arrivals.entry(table).or_insert(arrival);
+        merged.written_ns = merged.written_ns.min(arrival.written_ns);
+        merged.times = TimeSpan::new(
+            merged.times.first.min(arrival.times.first),
+            merged.times.last.max(arrival.times.last),
+        );
     }
 }

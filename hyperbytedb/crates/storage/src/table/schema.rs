@@ -231,6 +231,16 @@ impl Schema {
         self.users.iter().any(|user| user.admin)
     }
 
+    /// # Errors
+    /// When the user is the only admin.
+    pub fn check_not_last_admin(&self, name: &str) -> Result<()> {
+        let mut admins = self.users.iter().filter(|user| user.admin);
+        match (admins.next(), admins.next()) {
+            (Some(admin), None) if admin.name == name => Err(StorageError::LastAdmin(name.into())),
+            _ => Ok(()),
+        }
+    }
+
     /// Returns true if there is a continuous query with that name.
     #[must_use]
     pub fn has_continuous_query(&self, database: &str, name: &str) -> bool {

@@ -36,6 +36,7 @@
 //! is bounded, and blocks writers when it is full.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::{Receiver, RecvTimeoutError};
@@ -47,7 +48,7 @@ use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
-use crate::state::{EnginePositions, EngineState};
+use crate::state::{Arrival, EnginePositions, EngineState};
 use crate::table::Table;
 use crate::wal::{self, WriteOrigin};
 use crate::write::admit::{self, Admission};
@@ -298,7 +299,7 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
     };
     let mut mergeable = Vec::new();
     for prepared in pending.rows {
-        if apply_rows(state, &prepared.table, prepared.rows, header.row_version()) {
+        if apply_rows(state, &prepared.table, prepared.rows, &header) {
             mergeable.push(prepared.table);
         }
     }
@@ -435,9 +436,37 @@ fn append(state: &EngineState, first: u64, group: &[CommitRequest], sync: bool) 
 
 /// Gives rows their version, unless each has its own, and makes them visible. Returns true if the table has runs to
 /// merge.
-fn apply_rows(state: &EngineState, table: &Arc<Table>, mut rows: Rows, version: Version) -> bool {
+fn apply_rows(
+    state: &EngineState,
+    table: &Arc<Table>,
+    mut rows: Rows,
+    header: &wal::EntryHeader,
+) -> bool {
     if rows.versions == Versions::Uniform(Version::ZERO) {
-        rows.versions = Versions::Uniform(version);
+        rows.versions = Versions::Uniform(header.row_version());
     }
-    SortedRun::new(rows).is_some_and(|run| state.push_run(table, run))
+    let Some(run) = SortedRun::new(rows) else {
+        return false;
+    };
+    let arrival = header.replicated.then(|| arrival(state, &run, header));
+    let has_runs_to_merge = state.push_run(table, run);
+    // This comes after the rows are visible, so that a continuous query which takes the arrival also reads them.
+    if let Some(arrival) = arrival {
+        state.replication.record_arrival(table.name(), arrival);
+    }
+    has_runs_to_merge
+}
+
+fn arrival(state: &EngineState, run: &SortedRun, header: &wal::EntryHeader) -> Arrival {
+    let written_ns = if header.has_versions {
+        // A repair also brings rows that this node already had, whose age says nothing.
+        let settled_ns = state.replication.runs_settled_ns.load(Ordering::Relaxed);
+        run.versions().0.time_ns().max(settled_ns)
+    } else {
+        header.stamp.version.time_ns()
+    };
+    Arrival {
+        times: run.time_span(),
+        written_ns,
+    }
 }

@@ -20,6 +20,7 @@ const ALL_HOURS: DigestQuery = DigestQuery {
     hours: (i64::MIN, i64::MAX),
     cell_hours: 0,
     excluded_hours: Vec::new(),
+    below: None,
 };
 
 /// Returns a version that is later than the creation of the test databases. A higher `step` gives a higher version.
@@ -70,6 +71,7 @@ fn repair(engine: &Engine, peer: &Engine) {
         block_on(engine.write_repair_rows(entries)).unwrap();
     }
     engine.flush().unwrap();
+    engine.finish_syncing(engine.syncing_round()).unwrap();
 }
 
 /// A write that reached one of the nodes or both.
@@ -216,6 +218,7 @@ fn excluded_hours_are_left_out_of_digests() {
             hours,
             cell_hours: 0,
             excluded_hours: excluded_hours.to_vec(),
+            below: None,
         };
         let cells = engine.digests(&table("m"), &query).unwrap();
         cells.iter().map(|cell| cell.digest.values).sum::<u64>()
@@ -305,7 +308,9 @@ fn corrupt_file_is_quarantined_and_repaired() {
         [],
         "the file was removed from the catalog"
     );
-    assert!(engine.is_syncing(), "queries would miss points");
+    assert!(engine.is_syncing());
+    let view = engine.read_view(&table("m"), TimeSpan::new(0, 9));
+    assert!(view.is_err(), "queries would miss points");
     repair(&engine, &healthy_peer);
     assert_eq!(visible_values(&engine, "m").len(), 1);
     drop(engine);

@@ -119,7 +119,10 @@ pub trait ApplyChanges {
     }
 
     fn drop_user(&self, name: &str) -> Result<()> {
-        self.apply_change(&SchemaChange::DropUser { name: name.into() })
+        self.apply_change(&SchemaChange::DropUser {
+            name: name.into(),
+            keeps_admin: false,
+        })
     }
 }
 

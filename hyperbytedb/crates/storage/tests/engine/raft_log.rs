@@ -91,6 +91,7 @@ fn creation_changes() -> Vec<SchemaChange> {
             privilege: Privilege::All,
         },
         SchemaChange::Revoke {
+            keeps_admin: false,
             user: string("u"),
             database: Some(string("db")),
             privilege: Privilege::Read,
@@ -154,7 +155,10 @@ fn removal_changes() -> Vec<SchemaChange> {
             database: string("db"),
             name: string("two"),
         },
-        SchemaChange::DropUser { name: string("u") },
+        SchemaChange::DropUser {
+            name: string("u"),
+            keeps_admin: false,
+        },
         SchemaChange::DropDatabase { name: string("db") },
         SchemaChange::CreateDatabase {
             name: string("db"),

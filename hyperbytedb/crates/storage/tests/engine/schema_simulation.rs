@@ -360,6 +360,7 @@ fn table_digests(engine: &Engine) -> BTreeSet<(TableName, u128)> {
         hours: (i64::MIN, i64::MAX),
         cell_hours: 0,
         excluded_hours: Vec::new(),
+        below: None,
     };
     let digests = engine
         .anti_entropy_tables()

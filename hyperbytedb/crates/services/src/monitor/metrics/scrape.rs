@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use metrics::{counter, gauge};
 use metrics_exporter_prometheus::PrometheusHandle;
+use replication::{Cluster, MemberState};
 use storage::{ContentStats, Engine, EngineStatus};
 
 use super::IcebergMetrics;
@@ -37,6 +38,9 @@ pub(super) mod names {
     pub const FLUSHING: &str = "hyperbytedb_flush_running";
     pub const COMPACTIONS_RUNNING: &str = "hyperbytedb_compaction_running";
     pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged";
+    pub const MEMBER_STATE: &str = "hyperbytedb_member_state";
+    pub const CLUSTER_UNCONFIRMED: &str = "hyperbytedb_cluster_unconfirmed";
+    pub const TABLES_INCOMPLETE: &str = "hyperbytedb_tables_incomplete";
     pub const WAL_ENTRIES_LOST: &str = "hyperbytedb_wal_entries_lost";
     pub const FILES_ORPHANED: &str = "hyperbytedb_files_orphaned";
     pub const CLOCK_SUSPECT: &str = "hyperbytedb_clock_doubted";
@@ -105,6 +109,8 @@ pub struct QueryLoad {
 #[derive(Clone)]
 pub struct MetricSources {
     pub engine: Arc<Engine>,
+    /// `None` for a standalone node.
+    pub cluster: Option<Arc<Cluster>>,
     /// Returns the current load of queries.
     pub query_load: Arc<dyn Fn() -> QueryLoad + Send + Sync>,
     /// Returns the state of the Iceberg export, if there is one.
@@ -141,6 +147,9 @@ impl ScrapeHandler {
         update_counters(&sources.statistics);
         update_engine_metrics(&sources.engine.status());
         update_query_metrics(sources);
+        if let Some(cluster) = &sources.cluster {
+            update_cluster_metrics(cluster);
+        }
         if let Some(iceberg) = (sources.iceberg)() {
             iceberg.publish();
         }
@@ -285,6 +294,17 @@ fn update_data_metrics(contents: &ContentStats) {
     set_gauge(names::TOMBSTONES, contents.tombstones);
     set_gauge(names::TOMBSTONE_FILES, contents.tombstone_files);
     set_gauge(names::TOMBSTONE_BYTES, contents.tombstone_file_bytes);
+}
+
+fn update_cluster_metrics(cluster: &Cluster) {
+    let current = cluster.member_state();
+    for state in MemberState::ALL {
+        gauge!(names::MEMBER_STATE, "state" => state.name()).set(u8::from(state == current));
+    }
+    let is_unconfirmed = cluster.unconfirmed_warning().is_some();
+    set_gauge(names::CLUSTER_UNCONFIRMED, u64::from(is_unconfirmed));
+    let incomplete_count = cluster.engine.incomplete_tables().len();
+    set_gauge(names::TABLES_INCOMPLETE, incomplete_count as u64);
 }
 
 fn update_query_metrics(sources: &MetricSources) {

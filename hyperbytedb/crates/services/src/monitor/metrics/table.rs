@@ -298,6 +298,20 @@ const METRICS: &[Metric] = &[
         names::FILES_CORRUPT,
         "Files that compaction could not read. They are skipped for an hour, and their paths are logged.",
     ),
+    metric(
+        names::MEMBER_STATE,
+        MetricKind::Gauge,
+        &["state"],
+        "In a cluster: 1 for this node's [member state](clustering.md#member-states), and 0 for the others.",
+    ),
+    gauge(
+        names::CLUSTER_UNCONFIRMED,
+        "In a cluster: 1 while a configured node has not been seen since the cluster was founded.",
+    ),
+    gauge(
+        names::TABLES_INCOMPLETE,
+        "In a cluster: tables that cannot be read until the points of a lost file have been fetched from another node.",
+    ),
     gauge(
         names::WAL_ENTRIES_LOST,
         "WAL entries lost to corruption at the last startup.",

@@ -173,7 +173,7 @@ impl Migration {
         };
         match change {
             SchemaChange::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
-            SchemaChange::DropUser { name } => *self.user(name) = reset(Ownership::Dropped),
+            SchemaChange::DropUser { name, .. } => *self.user(name) = reset(Ownership::Dropped),
             // If `expected_hash` is set, a login is only rehashing the same password, which is not a client change.
             SchemaChange::SetPassword {
                 name,
@@ -206,6 +206,7 @@ impl Migration {
                 user,
                 database: Some(database),
                 privilege,
+                ..
             } => {
                 let edit = self.user(user).privileges.entry(database.clone());
                 edit.and_modify(|edit| *edit = edit.then_revoke(*privilege))

@@ -1,0 +1,99 @@
+//! The routes that change the members of a cluster.
+
+use std::time::Duration;
+
+use proto::v1::change_members_request::Change;
+use proto::v1::{ChangeMembersRequest, ChangeMembersResponse, ListedMember};
+use replication::{Cluster, ReplicationError};
+use serde_json::{Value, json};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::request::HttpRequest;
+
+/// The delay between two steps of a change.
+const STEP_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Parses a body as JSON.
+async fn parse_json_body(request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = request.decompressed_body().await?;
+    serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("invalid JSON: {error}")))
+}
+
+fn parse_node_id(body: &Value) -> Result<u32, HttpError> {
+    let id = body["node_id"]
+        .as_u64()
+        .and_then(|id| u32::try_from(id).ok());
+    id.ok_or_else(|| HttpError::Body("node_id: expected a number".to_string()))
+}
+
+fn parse_flag(body: &Value, name: &str) -> Result<bool, HttpError> {
+    match &body[name] {
+        Value::Null => Ok(false),
+        Value::Bool(flag) => Ok(*flag),
+        _ => Err(HttpError::Body(format!("{name}: expected true or false"))),
+    }
+}
+
+async fn change_members(
+    cluster: &Cluster,
+    request: ChangeMembersRequest,
+) -> Result<ChangeMembersResponse, ReplicationError> {
+    let response = cluster.replicator.clone().change_members(request).await;
+    Ok(response
+        .map_err(|status| cluster.convert_error(status))?
+        .into_inner())
+}
+
+pub async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = parse_json_body(request).await?;
+    let node_id = parse_node_id(&body)?;
+    let addr = body["addr"].as_str().unwrap_or_default().to_string();
+    if addr.is_empty() {
+        return Err(HttpError::Body("addr: expected host:port".to_string()));
+    }
+    let member = ListedMember {
+        node_id,
+        cluster_addr: addr.clone(),
+    };
+    let request = ChangeMembersRequest {
+        change: Some(Change::Add(member)),
+        ..ChangeMembersRequest::default()
+    };
+    let response = change_members(cluster, request).await?;
+    Ok(json!({
+        "node_id": node_id,
+        "addr": addr,
+        "added_as_learner": !response.was_member,
+        "promoted_to_voter": response.remaining_voters.contains(&node_id),
+        "leader_id": response.leader_node_id,
+        "heard": response.is_heard,
+    }))
+}
+
+/// Responds when the node has been removed. With `"progress": true`, responds at once with what the removal is waiting
+/// for, and the client repeats the request.
+pub async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+    let body = parse_json_body(request).await?;
+    let (node_id, wants_progress) = (parse_node_id(&body)?, parse_flag(&body, "progress")?);
+    let request = ChangeMembersRequest {
+        change: Some(Change::Remove(node_id)),
+        remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),
+    };
+    let mut response = change_members(cluster, request.clone()).await?;
+    let was_member = response.was_member;
+    while !response.progress.is_empty() {
+        if wants_progress {
+            return Ok(json!({ "node_id": node_id, "progress": response.progress }));
+        }
+        tokio::time::sleep(STEP_INTERVAL).await;
+        response = change_members(cluster, request.clone()).await?;
+    }
+    Ok(json!({
+        "node_id": node_id,
+        "removed_from_voters": was_member,
+        "leader_id": response.leader_node_id,
+        "remaining_voters": response.remaining_voters,
+        "warning": (!response.warning.is_empty()).then_some(response.warning),
+        "member_addr": (!response.member_addr.is_empty()).then_some(response.member_addr),
+    }))
+}

@@ -1,0 +1,94 @@
+//! How a node enters and leaves the service of a cluster.
+//!
+//! # The fence
+//!
+//! A database derives its member state from what it stores (`proto::member`). The one part that it cannot know by itself
+//! is the *fence*: the reason why it must not serve although it has a cluster id. `standing` decides the fence from the
+//! responses to heartbeats. Silence never changes it, so a partition neither fences a node nor lifts a fence.
+//!
+//! # Leaving
+//!
+//! A node gives up its place only after the other members have fetched its points (`leave`, `fetch`). It is fenced
+//! throughout, so that it cannot acknowledge a write that would stay behind.
+//!
+//! One `task` decides the fence and does that job, so the fence cannot be lifted meanwhile. An operator's command only
+//! polls (`removal`), and can be interrupted and repeated at any time.
+
+pub mod addition;
+pub mod fetch;
+pub mod leave;
+pub mod removal;
+pub mod rivalry;
+pub mod standing;
+pub mod task;
+
+use std::sync::Arc;
+
+use proto::v1::change_members_request::Change;
+use proto::v1::{ChangeMembersRequest, ChangeMembersResponse, Fence, Sender};
+use proto::{ClusterError, ErrorCode};
+
+use crate::database_monitor::refresh_state;
+use crate::node::Node;
+
+/// Takes the next step in adding or removing a node. The change is complete when the response has no progress.
+///
+/// # Errors
+/// When the change is impossible or would lose points, or there is no leader.
+pub async fn change_members(
+    node: &Arc<Node>,
+    request: ChangeMembersRequest,
+) -> Result<ChangeMembersResponse, ClusterError> {
+    let mut response = match request.change.clone() {
+        Some(Change::Add(member)) => addition::add(node, member).await?,
+        Some(Change::Remove(node_id)) => removal::step(node, node_id, &request).await?,
+        None => return Err(refusal("the request names no node to add or remove")),
+    };
+    let view = node.raft.view.borrow().clone();
+    let (node_id_at, list) = (
+        |address: &str| sender_at(node, address).map_or(0, |sender| sender.node_id),
+        node.member_list(),
+    );
+    let voters = view.members.iter().filter(|member| member.voter);
+    let remaining = voters.filter(|member| !list.has_removed_address(&member.cluster_addr));
+    response.leader_node_id = node_id_at(&view.leader_addr);
+    response.remaining_voters = remaining
+        .map(|member| node_id_at(&member.cluster_addr))
+        .collect();
+    Ok(response)
+}
+
+fn refusal(message: impl Into<String>) -> ClusterError {
+    ClusterError::new(ErrorCode::MembersRefused, message)
+}
+
+/// The identity that the node at an address has last reported.
+fn sender_at(node: &Node, address: &str) -> Option<Sender> {
+    if address == node.address() {
+        return Some(node.sender());
+    }
+    node.directory.last_heartbeat(address)?.introduction.sender
+}
+
+/// Finds a node by id among this node, the peers that have sent a heartbeat, and the nodes that an operator has added.
+/// An address that was removed comes last, because the node may have moved.
+fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
+    let (list, peers) = (node.member_list(), node.directory.peers());
+    let addresses = peers.iter().map(|peer| peer.address.as_str());
+    let heard = std::iter::once(node.address())
+        .chain(addresses)
+        .filter_map(|address| sender_at(node, address));
+    let added = list.added.iter().map(|member| Sender {
+        cluster_addr: member.cluster_addr.clone(),
+        node_id: member.node_id,
+        ..Sender::default()
+    });
+    let with_id = heard.chain(added).filter(|found| found.node_id == node_id);
+    with_id.min_by_key(|found| list.has_removed_address(&found.cluster_addr))
+}
+
+async fn set_fence(node: &Node, fence: Option<Fence>) -> Result<(), ClusterError> {
+    let stored = node.database.set_fence(fence).await;
+    refresh_state(node).await;
+    stored
+}

@@ -1,0 +1,51 @@
+//! Makes the other members fetch all points of this node.
+
+use std::time::Duration;
+
+use proto::member::MemberState;
+use proto::v1::{FetchRequest, FetchResponse};
+use proto::{ClusterError, ErrorCode};
+
+use super::refusal;
+use crate::anti_entropy::replica::peer_client;
+use crate::anti_entropy::session::RepairSession;
+use crate::node::Node;
+
+/// A member may have to copy all data. A connection that breaks is noticed within seconds regardless.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
+
+/// Returns when a member has every point of this node, and whether that member is complete and stays in the cluster.
+///
+/// # Errors
+/// When the member does not respond or cannot fetch the points.
+pub async fn request(node: &Node, member: &str) -> Result<bool, ClusterError> {
+    let message = FetchRequest {
+        sender: Some(node.sender()),
+    };
+    let request = node.directory.request(message, FETCH_TIMEOUT);
+    let response = peer_client(node, member)?.fetch(request).await;
+    match response.map_err(ClusterError::from) {
+        Ok(response) => Ok(response.into_inner().is_complete_member),
+        Err(error) if error.code == ErrorCode::Protocol => Err(refusal(format!(
+            "{member} runs an earlier release, which cannot take over points: upgrade it first"
+        ))),
+        Err(error) => Err(ClusterError::new(
+            ErrorCode::NotReady,
+            format!("{member} could not fetch the points: {error}"),
+        )),
+    }
+}
+
+/// Fetches every point that a peer has.
+///
+/// # Errors
+/// When either node does not respond.
+pub async fn serve(node: &Node, peer: &str) -> Result<FetchResponse, ClusterError> {
+    RepairSession::run(node, peer, true).await?;
+    // The state is read afresh and after the session. Of two nodes that leave at once, each is fenced before it asks
+    // the other, so at least one of them learns that the other does not stay.
+    let state = node.database.state().await?;
+    Ok(FetchResponse {
+        is_complete_member: MemberState::of(&state) == MemberState::Member,
+    })
+}

@@ -1,0 +1,147 @@
+//! The clients of a simulated node, and the record of what was acknowledged to them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use proto::member::Duty;
+use proto::v1::{Change, CreateDatabase, Delete, ProposeRequest, change::Kind, delete};
+use replicator::node::Node;
+use replicator::schema::propose;
+
+use super::command::CommandSlot;
+use super::invariants::clocks::ClockChecker;
+use super::machine::SimulatedMachine;
+use crate::common::database::ClusterObserver;
+use crate::common::points::{PointKey, VersionedValue};
+
+const SERIES: u64 = 4;
+const HOURS: u64 = 5;
+
+/// A value whose write was acknowledged to a client.
+#[derive(Debug, Clone, Copy)]
+pub struct AcknowledgedWrite {
+    pub key: PointKey,
+    pub value: VersionedValue,
+    /// Whether its only copy was on a disk that was lost.
+    pub may_be_lost: bool,
+}
+
+/// The writes and changes that were acknowledged to clients, and the operator's command.
+#[derive(Default)]
+pub struct ClientHistory {
+    pub command: CommandSlot,
+    pub changes: Mutex<BTreeSet<String>>,
+    pub writes: Mutex<Vec<AcknowledgedWrite>>,
+    pub change_attempts: AtomicU64,
+    pub is_stopped: AtomicBool,
+    pub clocks: ClockChecker,
+    pub observer: Arc<ClusterObserver>,
+    /// With few fields, different nodes write to the same keys. With many, no later write hides the loss of a value.
+    pub field_count: u8,
+}
+
+impl SimulatedMachine {
+    /// Writes points for as long as the database runs.
+    pub async fn run_writer(&self) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(self.rng.below(400))).await;
+            let has_database = self.model.disk.lock().schema_since_ms != 0;
+            let takes_writes = self.model.member_state().allows(Duty::WritePoints);
+            if self.history.is_stopped.load(Ordering::Relaxed) {
+                continue;
+            }
+            if self.rng.below(10) == 0 {
+                // Simulates WAL truncation after a flush.
+                self.model.truncate(self.model.acknowledged());
+            } else if has_database && takes_writes && self.model.clock.is_time_known() {
+                self.write();
+            }
+        }
+    }
+
+    /// Changes the schema for as long as the replicator runs.
+    pub async fn run_schema_client(&self, node: &Arc<Node>) {
+        loop {
+            tokio::time::sleep(Duration::from_millis(self.rng.below(1800))).await;
+            let has_database = self.model.disk.lock().schema_since_ms != 0;
+            let takes_changes = self.model.member_state().allows(Duty::ChangeSchema);
+            let is_in_main_cluster = !self.may_be_apart.load(Ordering::Relaxed);
+            if self.history.is_stopped.load(Ordering::Relaxed) || !takes_changes {
+                continue;
+            }
+            if !has_database {
+                self.create_database(node, is_in_main_cluster).await;
+            } else if is_in_main_cluster && self.rng.below(2) == 0 {
+                self.create_database(node, true).await;
+            } else if is_in_main_cluster {
+                self.delete(node).await;
+            }
+        }
+    }
+
+    pub fn write(&self) {
+        let random_key = || PointKey {
+            series: self.rng.below(SERIES) as u8,
+            hour: self.rng.below(HOURS) as u8,
+            field: self.rng.below(self.history.field_count.into()) as u8,
+        };
+        let count = 1 + self.rng.below(5);
+        let mut points: Vec<(PointKey, u64)> = (0..count)
+            .map(|_| (random_key(), self.rng.below(1000)))
+            .collect();
+        // A batch has only one value per key.
+        points.sort_unstable();
+        points.dedup_by_key(|(key, _)| *key);
+        let (_, values) = self.model.write_points(&points);
+        for (_, value) in &values {
+            self.history.clocks.check(self.model.node_id, value.version);
+        }
+        let writes = values.into_iter().map(|(key, value)| AcknowledgedWrite {
+            key,
+            value,
+            may_be_lost: false,
+        });
+        self.history.writes.lock().extend(writes);
+    }
+
+    async fn propose(&self, node: &Arc<Node>, kind: Kind) -> bool {
+        let request = ProposeRequest {
+            request_id: propose::new_request_id(node).into(),
+            version: self.model.next_version(),
+            change: Some(Change {
+                pins: Vec::new(),
+                kind: Some(kind),
+            }),
+            ..ProposeRequest::default()
+        };
+        propose::propose(node, request).await.is_ok()
+    }
+
+    async fn create_database(&self, node: &Arc<Node>, must_last: bool) {
+        let number = self.history.change_attempts.fetch_add(1, Ordering::Relaxed);
+        let name = format!("d{number}");
+        let kind = Kind::CreateDatabase(CreateDatabase {
+            name: name.clone(),
+            policy: None,
+        });
+        if self.propose(node, kind).await && must_last {
+            self.history.changes.lock().insert(name);
+        }
+    }
+
+    async fn delete(&self, node: &Arc<Node>) {
+        let series = self.rng.below(SERIES).to_string();
+        let kind = Kind::Delete(Delete {
+            database: "db".into(),
+            measurements: Some(delete::Measurements::Measurement(series)),
+            min_time: i64::MIN,
+            max_time: i64::MAX,
+            ..Delete::default()
+        });
+        // The result is not needed, because the observer records every applied delete.
+        let _result = self.propose(node, kind).await;
+    }
+}

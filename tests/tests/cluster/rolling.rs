@@ -1,0 +1,102 @@
+//! Restarts or upgrades one node at a time, while clients write.
+
+use std::path::PathBuf;
+
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::{Cluster, Prometheus, WriterPool, wait};
+
+use crate::{COUNT, assert_mentions, start_with_points};
+
+const WAIT_EQUAL: &str = "cluster status --wait-equal 60";
+
+fn start_writers(cluster: &Cluster) -> WriterPool {
+    WriterPool::start(2, &cluster.urls(), "d", |_, number| {
+        format!("live v={number}i {number}")
+    })
+}
+
+fn stop_writers_and_check(writers: WriterPool, cluster: &Cluster) {
+    let acknowledged = writers.stop().acknowledged;
+    cluster.nodes[0].run(WAIT_EQUAL);
+    cluster.assert_contains("d", "SELECT v FROM live", &acknowledged);
+}
+
+fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
+    node.database.take().unwrap().stop();
+    node.kill();
+    change(node);
+    node.start();
+}
+
+#[test]
+fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
+    let mut cluster = start_with_points(Cluster::new(3));
+    let writers = start_writers(&cluster);
+    for index in 0..3 {
+        restart(&mut cluster.nodes[index], |_| {});
+        cluster.nodes[index].run(WAIT_EQUAL);
+    }
+    cluster.nodes[2].kill_replicator();
+    cluster.client(2).write("d", "held v=1 1");
+    let refusal = cluster.nodes[0].refusal("cluster status --wait-equal 1");
+    assert_mentions(&refusal, &cluster.nodes[2].address);
+    cluster.nodes[2].start_replicator();
+    stop_writers_and_check(writers, &cluster);
+}
+
+#[test]
+fn status_names_a_wrong_secret() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("cluster", "secret", "\"old\"");
+    let mut cluster = start_with_points(cluster);
+    restart(&mut cluster.nodes[1], |node| {
+        node.sandbox.set("cluster", "secret", "\"new\"");
+    });
+    Prometheus::with_alerts(&cluster).wait_for_alert("PeerRejected");
+    for node in &cluster.nodes {
+        wait::until("the status names the secret", RECOVERY_TIMEOUT, || {
+            let status = node.run("cluster status");
+            status.contains("cluster.secret").then_some(())
+        });
+    }
+    let refusal = cluster.nodes[1].refusal("cluster status --wait-equal 1");
+    assert_mentions(&refusal, "cluster.secret");
+}
+
+#[test]
+#[ignore = "needs another build: make rolling"]
+fn upgrade_and_rollback_under_writes_lose_nothing() {
+    let earlier = std::env::var_os("EARLIER_BUILD").map(PathBuf::from);
+    assert!(earlier.is_some(), "set EARLIER_BUILD (docs/testing.md)");
+    let mut cluster = Cluster::new(3);
+    for node in &mut cluster.nodes {
+        node.sandbox.other_build.clone_from(&earlier);
+    }
+    let mut cluster = start_with_points(cluster);
+    let mut remaining = 100;
+    // The last round shows that the rollback has left nothing behind that a later upgrade trips over.
+    for build in [None, earlier, None] {
+        let writers = start_writers(&cluster);
+        for index in 0..3 {
+            cluster.nodes[index].run("cluster drain");
+            restart(&mut cluster.nodes[index], |node| {
+                node.sandbox.other_build.clone_from(&build);
+            });
+            // Only this version can compare nodes that are receiving writes.
+            let mut nodes = cluster.nodes.iter();
+            if let Some(node) = nodes.find(|node| node.sandbox.other_build.is_none()) {
+                node.run(WAIT_EQUAL);
+            }
+            for asked in 0..3 {
+                remaining -= 1;
+                cluster.change_schema(
+                    asked,
+                    "d",
+                    &format!("DELETE FROM m WHERE time = {remaining}"),
+                );
+                cluster.wait_for_count(COUNT, remaining);
+            }
+        }
+        stop_writers_and_check(writers, &cluster);
+    }
+}
