@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::clock::FakeClock;
 use process_tests::compare::{json_equal, nearly_equal};
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
 use serde_json::Value;
 
@@ -364,5 +365,69 @@ fn run_computes_every_interval_when_the_field_type_differs_between_them() {
     for (time, value) in [(first, Value::from(1.5)), (second, "text".into())] {
         let rows = client.rows("db", &format!("SELECT v FROM o WHERE time = {time}"));
         assert_eq!(rows, [[time.into(), value]]);
+    }
+}
+
+/// The reference gets the statements that punctual runs would execute, one after another.
+#[test]
+fn run_over_many_intervals_writes_what_one_run_for_each_would() {
+    const MINUTE: u64 = 60_000_000_000;
+    // The select list, what follows GROUP BY, and the intervals that a run covers.
+    let queries = [
+        ("cumulative_sum(non_negative_difference(last(v)))", "", 1),
+        ("cumulative_sum(sum(v))", "", 3),
+        ("count(v)", ", host", 1),
+        ("count(v), max(w)", ", host", 1),
+        ("mean(v)", ", host fill(previous)", 1),
+        ("mean(v)", ", host fill(linear)", 2),
+        ("max(v)", " LIMIT 1", 1),
+        ("percentile(v, 20)", "", 1),
+        ("integral(v)", "", 1),
+    ];
+    let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let clock = FakeClock::install(&mut sandbox);
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let first = now().as_secs() / 60 + 5;
+    let mut rng = SeededRng::new(seed_or(1));
+    let mut lines = Vec::new();
+    for minute in first..first + 30 {
+        for second in 0..rng.between(0, 4) {
+            let (host, field) = (rng.below(2), ["v", "v", "v", "w"][rng.below(4)]);
+            let time = minute * MINUTE + second * MINUTE / 6;
+            lines.push(format!("m,host=h{host} {field}={} {time}", lines.len()));
+        }
+    }
+    client.write("db", &lines.join("\n"));
+    for (number, (fields, rest, covered)) in queries.iter().enumerate() {
+        let select = |target, condition| {
+            format!(
+                "SELECT {fields} INTO {target}{number} FROM m {condition} GROUP BY time(1m){rest}"
+            )
+        };
+        let late = select("late", String::new());
+        let _created = client.query(
+            "db",
+            &format!(
+                "CREATE CONTINUOUS QUERY q{number} ON db RESAMPLE FOR {covered}m BEGIN {late} END"
+            ),
+        );
+        for end in first..first + 40 {
+            let condition = format!("WHERE time >= {}m AND time < {end}m", end - covered);
+            let _written = client.query("db", &select("punctual", condition));
+        }
+    }
+    clock.set(3600);
+    for (number, query) in queries.iter().enumerate() {
+        let points = |name: &str| client.rows("db", &format!("SELECT * FROM {name}{number}"));
+        let expected = points("punctual");
+        assert!(!expected.is_empty(), "{query:?}");
+        let is_equal = wait::within(TIMEOUT, || (points("late") == expected).then_some(()));
+        assert!(
+            is_equal.is_some(),
+            "{query:?}\n{expected:?}\n{:?}",
+            points("late")
+        );
     }
 }

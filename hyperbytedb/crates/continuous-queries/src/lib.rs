@@ -8,9 +8,12 @@
 //! - `late_points` repeats runs that have missed points of other nodes.
 //! - `sources` inspects the tables that queries read.
 //! - `backfill` computes past time ranges.
+//! - `join` decides whether runs may share a statement, and `batches` builds the statements.
 
 mod backfill;
+mod batches;
 mod definition;
+mod join;
 mod late_points;
 mod list;
 mod order;

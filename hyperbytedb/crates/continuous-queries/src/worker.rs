@@ -19,6 +19,7 @@ use super::plan::{PlannedRun, RunPlan, plan};
 use super::queries::{CompletedRun, ContinuousQueryId, QueryRegistry, RunFailure, TrackedQuery};
 use super::runner::{QueryRunner, classify_error};
 use super::sources::SourceTables;
+use crate::batches::{build_batches, statement_ranges};
 
 /// The limits and intervals of continuous queries.
 #[derive(Debug, Clone, Copy)]
@@ -159,17 +160,15 @@ impl ContinuousQueryWorker {
         self.save_last_runs(&empty_runs);
     }
 
-    fn start_run(&mut self, tracked: &mut TrackedQuery, run: PlannedRun) {
+    fn start_run(&mut self, tracked: &mut TrackedQuery, mut run: PlannedRun) {
         tracked.is_running = true;
         let (id, runner) = (tracked.id.clone(), self.runner.clone());
+        let ranges = statement_ranges(&tracked.definition, &mut run);
         let times = run.times.clone().unwrap_or_default();
         let (definition, now) = (&tracked.definition, self.engine.now_ns());
         let sources = SourceTables::new(definition, &self.engine);
         let parts = sources.split_by_types(&definition.schedule, times.clone());
-        let batches = parts
-            .iter()
-            .map(|part| Ok(vec![definition.select_for_range(part, now)?]));
-        let batches: Result<Vec<_>, _> = batches.collect();
+        let batches = build_batches(definition, &ranges, &parts, now);
         self.statistics.continuous_running.add(1);
         self.running.spawn(async move {
             let start = Instant::now();

@@ -2,14 +2,16 @@
 
 use std::ops::Range;
 
-use influxql::ast::{Fill, SelectStatement};
+use influxql::ast::SelectStatement;
 use points::calendar::rfc3339;
 use query::error::QueryError;
 use storage::{Backfill, Engine};
 
 use super::step::{aligned_range, next_step, scheduled_runs};
-use super::{join, target};
+use super::target;
+use crate::batches::build_batches;
 use crate::definition::QueryDefinition;
+use crate::join::can_join;
 use crate::sources::{SourceRetention, SourceTables};
 
 /// A safety margin that is added to the target's expiry cutoff. A step rarely takes longer than this.
@@ -96,8 +98,13 @@ pub fn prepare(
         .flat_map(|times| sources.split_by_types(schedule, times));
     // now() in a condition must have the same value in all steps.
     let start_ns = backfill.created.time_ns();
+    let runs = if can_join(definition.statement(), schedule) {
+        vec![times.clone()]
+    } else {
+        scheduled_runs(schedule, &times)
+    };
     Ok(PreparedStep {
-        batches: build_batches(definition, &times, &parts.collect::<Vec<_>>(), start_ns)?,
+        batches: build_batches(definition, &runs, &parts.collect::<Vec<_>>(), start_ns)?,
         times: Some(times),
         has_mixed_types: sources.has_mixed_types(),
         skip_reason,
@@ -119,41 +126,4 @@ fn retained_results_message(intact_from: i64) -> String {
          policy was lengthened; to compute them again, delete them first",
         rfc3339(intact_from)
     )
-}
-
-/// Builds the statements that compute `times`. No statement spans more than one of `parts`, which must be sorted and
-/// disjoint.
-fn build_batches(
-    definition: &QueryDefinition,
-    times: &Range<i64>,
-    parts: &[Range<i64>],
-    now: i64,
-) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
-    let schedule = &definition.schedule;
-    let can_join = join::can_join(definition.statement(), schedule);
-    let runs = if can_join {
-        vec![times.clone()]
-    } else {
-        scheduled_runs(schedule, times)
-    };
-    let mut batches = Vec::new();
-    for part in parts {
-        let first = runs.partition_point(|run| run.end <= part.start);
-        let overlapping = runs[first..].iter().take_while(|run| run.start < part.end);
-        let statements = overlapping.map(|run| {
-            let times = run.start.max(part.start)..run.end.min(part.end);
-            let mut select = definition.select_for_range(&times, now)?;
-            if can_join {
-                select.fill = Fill::None;
-            }
-            Ok(select)
-        });
-        let statements: Vec<SelectStatement> = statements.collect::<Result<_, QueryError>>()?;
-        if schedule.covers_earlier_intervals() {
-            batches.extend(statements.into_iter().map(|select| vec![select]));
-        } else {
-            batches.push(statements);
-        }
-    }
-    Ok(batches)
 }

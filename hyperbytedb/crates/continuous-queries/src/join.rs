@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use influxql::MATH_FUNCTIONS;
 use influxql::ast::{Expr, Fill, SelectStatement, Source};
+use query::scan::Percent;
 
 use crate::schedule::Schedule;
 
@@ -36,7 +37,7 @@ pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
     let fields = || select.fields.iter().map(|field| &field.expr);
     limits == [0; 4]
         && select.sources.iter().all(is_measurement)
-        && !fields().any(|field| field.any(reads_other_intervals))
+        && !fields().any(|field| field.any(reads_other_intervals) || field.any(may_end_output))
         && (!fills_empty_intervals(select)
             || !schedule.covers_earlier_intervals() && has_one_field(select))
 }
@@ -45,6 +46,19 @@ pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
 fn reads_other_intervals(expr: &Expr) -> bool {
     let is_per_interval = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
     matches!(expr, Expr::Call { name, .. } if !is_per_interval(name))
+}
+
+/// Returns true for a percentile that an interval with few points lacks. As in InfluxDB, the output may end there.
+fn may_end_output(expr: &Expr) -> bool {
+    let always_has_value = |percent: f64| Percent::new(percent).always_has_value();
+    match expr {
+        Expr::Call { name, args } if name == "percentile" => match args.last() {
+            Some(Expr::Integer(percent)) => !always_has_value(*percent as f64),
+            Some(Expr::Number(percent)) => !always_has_value(*percent),
+            _ => true,
+        },
+        _ => false,
+    }
 }
 
 /// Returns true if the statement can write values for intervals without points.
@@ -108,6 +122,8 @@ mod tests {
             ("count(v), mean(w)", false, false),
             ("count(*)", false, false),
             ("derivative(mean(v))", false, false),
+            ("percentile(v, 95)", true, true),
+            ("percentile(v, 5)", false, false),
             ("integral(v)", false, false),
         ] {
             let text = format!("SELECT {fields} FROM m GROUP BY time(1h)");
