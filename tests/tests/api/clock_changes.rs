@@ -352,3 +352,34 @@ fn parse_seconds(text: &str) -> i64 {
     let day = 17_532 + DAYS_BEFORE_MONTH[number(5) as usize - 1] + number(8) - 1;
     ((day * 24 + number(11)) * 60 + number(14)) * 60 + number(17)
 }
+
+#[test]
+fn local_zone_is_that_of_the_server_or_is_refused() {
+    let select = "SELECT sum(v) FROM m WHERE time >= '1970-01-02' AND time < '1970-01-03' GROUP BY time(1d) tz('Local')";
+    for (zone, offset_hours) in [
+        ("Europe/Vienna", Some(1)),
+        (":Asia/Tokyo", Some(9)),
+        ("", Some(0)),
+        ("ABC-3:17", None),
+    ] {
+        let mut sandbox = Sandbox::new();
+        sandbox.launcher = vec!["env".to_string(), format!("TZ={zone}")];
+        let node = sandbox.start();
+        let client = node.client();
+        client.run("CREATE DATABASE db");
+        client.write("db", &format!("m v=1 {}", 30 * HOUR_NS));
+        if let Some(hours) = offset_hours {
+            assert_eq!(
+                times(&client.rows("db", select)),
+                [(24 - hours) * HOUR_NS],
+                "{zone}"
+            );
+        } else {
+            let error = client.try_query("db", select).unwrap().text();
+            assert!(
+                error.contains("the server's zone has no known name"),
+                "{error}"
+            );
+        }
+    }
+}

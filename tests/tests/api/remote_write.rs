@@ -35,7 +35,7 @@ fn varint(mut number: u64) -> Vec<u8> {
     bytes
 }
 
-fn bytes_field(number: u8, bytes: &[u8]) -> Vec<u8> {
+pub fn bytes_field(number: u8, bytes: &[u8]) -> Vec<u8> {
     [&[number << 3 | 2], &*varint(bytes.len() as u64), bytes].concat()
 }
 
@@ -57,7 +57,7 @@ fn exemplar() -> Vec<u8> {
 }
 
 /// A Snappy block that consists of literals.
-fn snappy(message: &[u8]) -> Vec<u8> {
+pub fn snappy(message: &[u8]) -> Vec<u8> {
     let mut block = varint(message.len() as u64);
     for literal in message.chunks(60) {
         block.push((literal.len() as u8 - 1) << 2);

@@ -2,6 +2,7 @@
 //!
 //! `tests/compat/fuzz_summaries.py` checks the answers to random statements.
 
+mod means;
 mod model;
 mod operation;
 

@@ -12,7 +12,8 @@
 //! | `params.rs` | values of bound parameters |
 //! | `depth.rs`, `chain.rs` | expressions of any depth, balanced `AND`/`OR` chains |
 //! | `printer/` | prints the tree as InfluxDB prints statements |
-//! | `quote.rs`, `duration.rs`, `period.rs`, `regex.rs`, `time_literal.rs` | literals |
+//! | `quote.rs`, `duration.rs`, `period.rs`, `time_literal.rs` | literals |
+//! | `regex.rs`, `regex/` | parses regular expressions and translates them for the `regex` crate |
 //! | `normalise.rs` | fingerprints of statements, redaction of passwords |
 //! | `walk.rs`, `columns.rs`, `interval.rs` | queries on the tree |
 //! | `reduce/` | constant folding |
@@ -59,8 +60,8 @@ pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
 pub use reduce::math::MATH_FUNCTIONS;
 pub use reduce::{reduce, reduce_dimension, reduce_field};
-pub use regex::{RegexError, check_regex};
-pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, utc_offset};
+pub use regex::{RegexError, translate_regex};
+pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone, utc_offset};
 pub use time_range::{ConditionError, TimeRange, split_condition};
 pub use validate::{
     ValidateError, validate_cardinality_dimension, validate_select, validate_select_at,

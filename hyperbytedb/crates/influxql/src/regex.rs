@@ -1,5 +1,15 @@
-//! Checks regular expressions against InfluxDB's RE2 syntax, so that an invalid one is rejected at parse time with
-//! InfluxDB's message.
+//! Parses regular expressions in InfluxDB's syntax, which is RE2 as Go implements it, and translates them for the
+//! `regex` crate.
+//!
+//! The two syntaxes look alike but differ in many details: in Rust, `\<` is a word boundary, `{id}` is an error, `\d`
+//! covers all scripts and `[a--b]` is a difference of sets. No text is therefore copied. Each element is written anew
+//! in a form that has only one meaning, together with the flags that apply to it.
+
+mod class;
+mod escape;
+mod unicode;
+
+use std::fmt::Write as _;
 
 /// The reason why a regular expression is invalid, with the offending part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -32,84 +42,105 @@ pub enum RegexError {
 
 type Result<T> = std::result::Result<T, RegexError>;
 
+/// The limit for a count, and for the product of nested counts.
 const MAX_REPEAT_COUNT: u32 = 1000;
 const MAX_GROUP_DEPTH: usize = 1000;
 
-/// Checks that `pattern` is a valid RE2 regular expression.
+/// Translates an RE2 pattern into a pattern of the `regex` crate that matches the same texts. The result only tells
+/// whether a text matches: it has no captures, and all its repetitions are greedy.
 ///
 /// # Errors
-/// When it is invalid, with InfluxDB's message for the first error.
-pub fn check_regex(pattern: &str) -> Result<()> {
-    let mut checker = RegexChecker {
+/// When the pattern is invalid, with InfluxDB's message for the first error.
+pub fn translate_regex(pattern: &str) -> Result<String> {
+    let mut translator = Translator {
         pattern,
         rest: pattern,
-        open_groups: 0,
-        has_operand: false,
+        out: String::with_capacity(pattern.len()),
+        group: Group::default(),
+        outer_groups: Vec::new(),
         last_repeat: None,
+        has_non_boundary: false,
+        may_have_posix_class: true,
     };
-    while let Some(c) = checker.rest.chars().next() {
-        checker.step(c)?;
+    while let Some(c) = translator.rest.chars().next() {
+        translator.step(c)?;
     }
-    if checker.open_groups > 0 {
+    if !translator.outer_groups.is_empty() {
         return Err(RegexError::MissingParen(pattern.to_string()));
     }
-    Ok(())
+    // An ASCII `\B` also holds between the bytes of a character. The `regex` crate discards such a match, and with it
+    // any longer one that began earlier. Stepping over whole characters keeps it from looking there.
+    if translator.has_non_boundary {
+        return Ok(format!("^(?s:.)*(?:{})", translator.out));
+    }
+    Ok(translator.out)
 }
 
-struct RegexChecker<'a> {
+struct Translator<'a> {
     pattern: &'a str,
     rest: &'a str,
-    open_groups: usize,
-    /// True if a repetition has an operand to apply to.
-    has_operand: bool,
+    out: String,
+    /// The innermost open group, or the whole pattern.
+    group: Group,
+    outer_groups: Vec<Group>,
     /// If a repetition operator directly precedes the cursor, the rest of the pattern starting at that operator.
     last_repeat: Option<&'a str>,
+    has_non_boundary: bool,
+    /// False once a search for `:]` has failed. Repeating it for each `[:` would take quadratic time.
+    may_have_posix_class: bool,
 }
 
-impl<'a> RegexChecker<'a> {
+#[derive(Clone, Copy, Default)]
+struct Group {
+    flags: Flags,
+    /// The product of the nested counts in the last operand; `None` if a repetition would have nothing to apply to.
+    operand_repeats: Option<u32>,
+    /// The largest such product among the earlier operands.
+    max_repeats: u32,
+}
+
+impl Group {
+    fn set_operand(&mut self, repeats: Option<u32>) {
+        let previous = std::mem::replace(&mut self.operand_repeats, repeats);
+        self.max_repeats = self.max_repeats.max(previous.unwrap_or(1));
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Flags {
+    ignore_case: bool,
+    multi_line: bool,
+    dot_matches_newline: bool,
+}
+
+/// The bounds of a repetition.
+#[derive(Clone, Copy)]
+struct Repeat {
+    min: u32,
+    max: Option<u32>,
+}
+
+impl<'a> Translator<'a> {
     fn step(&mut self, c: char) -> Result<()> {
         let previous_repeat = self.last_repeat.take();
+        if let Some((repeat, after)) = parse_repeat(self.rest) {
+            return self.repeat(repeat, after, previous_repeat);
+        }
         match c {
             '(' => return self.open_group(),
-            ')' => {
-                if self.open_groups == 0 {
-                    return Err(RegexError::UnexpectedParen(self.pattern.to_string()));
-                }
-                self.open_groups -= 1;
-                self.skip(1);
-                self.has_operand = true;
-            }
+            '[' => return self.read_class(),
+            '\\' => return self.read_escape_outside_class(),
+            ')' => self.close_group()?,
             '|' => {
-                self.skip(1);
-                self.has_operand = false;
+                self.out.push('|');
+                self.group.set_operand(None);
             }
-            '*' | '+' | '?' => {
-                let after = &self.rest[1..];
-                return self.check_repetition(after, previous_repeat);
-            }
-            '{' => {
-                if let Some((after, valid)) = parse_repeat_range(&self.rest[1..]) {
-                    if !valid {
-                        return Err(RegexError::RepeatCount(self.text_until(after)));
-                    }
-                    return self.check_repetition(after, previous_repeat);
-                }
-                self.skip(1);
-                self.has_operand = true;
-            }
-            '[' => {
-                self.check_class()?;
-                self.has_operand = true;
-            }
-            '\\' => {
-                self.check_escape_outside_class()?;
-                self.has_operand = true;
-            }
-            c => {
-                self.skip(c.len_utf8());
-                self.has_operand = true;
-            }
+            '^' => self.push_operand("^", self.group.flags.multi_line.then_some('m')),
+            '$' => self.push_operand("$", self.group.flags.multi_line.then_some('m')),
+            '.' => self.push_operand(".", self.group.flags.dot_matches_newline.then_some('s')),
+            c => self.push_literal(c.into()),
         }
+        self.skip(c.len_utf8());
         Ok(())
     }
 
@@ -122,219 +153,163 @@ impl<'a> RegexChecker<'a> {
         consumed_text(self.rest, after)
     }
 
-    fn check_repetition(&mut self, after: &'a str, previous: Option<&'a str>) -> Result<()> {
-        let before = self.rest;
+    fn push_operand(&mut self, operand: &str, flag: Option<char>) {
+        match flag {
+            Some(flag) => _ = write!(self.out, "(?{flag}:{operand})"),
+            None => self.out.push_str(operand),
+        }
+        self.group.set_operand(Some(1));
+    }
+
+    /// Appends a character or a class, to which the flag `i` applies.
+    fn push_characters(&mut self, operand: &str) {
+        self.push_operand(operand, self.group.flags.ignore_case.then_some('i'));
+    }
+
+    fn push_literal(&mut self, code_point: u32) {
+        let mut literal = String::new();
+        class::write_range(&mut literal, code_point, code_point);
+        self.push_characters(&literal);
+    }
+
+    fn repeat(&mut self, repeat: Repeat, after: &'a str, previous: Option<&'a str>) -> Result<()> {
+        let Repeat { min, max } = repeat;
+        let count = max.unwrap_or(min);
+        if min > count || count > MAX_REPEAT_COUNT {
+            return Err(RegexError::RepeatCount(self.text_until(after)));
+        }
         let after = after.strip_prefix('?').unwrap_or(after);
         if let Some(previous) = previous {
             return Err(RegexError::NestedRepetition(consumed_text(previous, after)));
         }
-        if !self.has_operand {
-            return Err(RegexError::MissingArgument(consumed_text(before, after)));
+        let Some(inner_repeats) = self.group.operand_repeats else {
+            return Err(RegexError::MissingArgument(self.text_until(after)));
+        };
+        let repeats = match max {
+            Some(0) => 1,
+            _ => inner_repeats * count.max(1),
+        };
+        if repeats > MAX_REPEAT_COUNT {
+            return Err(RegexError::RepeatCount(self.text_until(after)));
         }
+        self.group.operand_repeats = Some(repeats);
+        // `?` is written as a count, because after another repetition, as in `a*(?i)?`, it would make that one lazy.
+        match (min, max) {
+            (0, None) => self.out.push('*'),
+            (1, None) => self.out.push('+'),
+            (_, None) => _ = write!(self.out, "{{{min},}}"),
+            (_, Some(max)) => _ = write!(self.out, "{{{min},{max}}}"),
+        }
+        self.last_repeat = Some(self.rest);
         self.rest = after;
-        self.last_repeat = Some(before);
         Ok(())
     }
 
     fn open_group(&mut self) -> Result<()> {
-        if self.rest.starts_with("(?") {
-            return self.check_perl_group();
+        if !self.rest.starts_with("(?") {
+            self.skip(1);
+            return self.enter_group(self.group.flags);
         }
-        self.skip(1);
-        self.enter_group()
-    }
-
-    fn enter_group(&mut self) -> Result<()> {
-        self.has_operand = false;
-        self.open_groups += 1;
-        if self.open_groups > MAX_GROUP_DEPTH {
-            return Err(RegexError::TooDeep(self.pattern.to_string()));
-        }
-        Ok(())
-    }
-
-    /// Checks `(?P<name>`, `(?flags)` and `(?flags:`.
-    fn check_perl_group(&mut self) -> Result<()> {
         let named_tail = ["(?P<", "(?<"]
             .iter()
             .find_map(|start| self.rest.strip_prefix(start));
-        if let Some(tail) = named_tail
-            && !tail.starts_with(['=', '!'])
-        {
-            let Some((name, after)) = tail.split_once('>') else {
-                return Err(RegexError::NamedCapture(self.rest.to_string()));
-            };
-            if name.is_empty() || !name.chars().all(crate::lexer::is_ident_char) {
-                return Err(RegexError::NamedCapture(self.text_until(after)));
-            }
-            self.rest = after;
-            return self.enter_group();
+        let Some(tail) = named_tail.filter(|tail| !tail.starts_with(['=', '!'])) else {
+            return self.read_flags();
+        };
+        let Some((name, after)) = tail.split_once('>') else {
+            return Err(RegexError::NamedCapture(self.rest.to_string()));
+        };
+        if name.is_empty() || !name.chars().all(crate::lexer::is_ident_char) {
+            return Err(RegexError::NamedCapture(self.text_until(after)));
         }
+        self.rest = after;
+        self.enter_group(self.group.flags)
+    }
+
+    fn enter_group(&mut self, flags: Flags) -> Result<()> {
+        if self.outer_groups.len() == MAX_GROUP_DEPTH {
+            return Err(RegexError::TooDeep(self.pattern.to_string()));
+        }
+        self.outer_groups.push(self.group);
+        self.group = Group {
+            flags,
+            ..Group::default()
+        };
+        self.out.push_str("(?:");
+        Ok(())
+    }
+
+    fn close_group(&mut self) -> Result<()> {
+        let Some(mut outer) = self.outer_groups.pop() else {
+            return Err(RegexError::UnexpectedParen(self.pattern.to_string()));
+        };
+        self.group.set_operand(None);
+        outer.set_operand(Some(self.group.max_repeats));
+        self.group = outer;
+        self.out.push(')');
+        Ok(())
+    }
+
+    /// Reads `(?flags)` or `(?flags:`.
+    fn read_flags(&mut self) -> Result<()> {
         let mut tail = &self.rest[2..];
+        let mut flags = self.group.flags;
         let (mut negated, mut has_flag) = (false, false);
         while let Some(c) = tail.chars().next() {
             tail = &tail[c.len_utf8()..];
             match c {
-                'i' | 'm' | 's' | 'U' => has_flag = true,
-                '-' if !negated => (negated, has_flag) = (true, false),
+                'i' => flags.ignore_case = !negated,
+                'm' => flags.multi_line = !negated,
+                's' => flags.dot_matches_newline = !negated,
+                // Greed does not change whether a text matches.
+                'U' => {}
+                '-' if !negated => negated = true,
                 ':' | ')' if negated && !has_flag => break,
                 ':' => {
                     self.rest = tail;
-                    return self.enter_group();
+                    return self.enter_group(flags);
                 }
                 ')' => {
-                    self.rest = tail;
+                    (self.rest, self.group.flags) = (tail, flags);
                     return Ok(());
                 }
                 _ => break,
             }
+            has_flag = c != '-';
         }
         Err(RegexError::PerlSyntax(self.text_until(tail)))
     }
 
-    fn check_escape_outside_class(&mut self) -> Result<()> {
-        if let Some(quoted) = self.rest.strip_prefix("\\Q") {
-            self.rest = quoted.split_once("\\E").map_or("", |(_, after)| after);
-            return Ok(());
-        }
-        if self.rest[1..].starts_with(['A', 'b', 'B', 'C', 'z']) {
-            self.skip(2);
-            return Ok(());
-        }
-        if !self.skip_perl_class()? {
-            self.read_escape()?;
-        }
-        Ok(())
-    }
-
-    /// Skips `\d` and similar classes, `\pL` and `\p{Greek}`.
-    fn skip_perl_class(&mut self) -> Result<bool> {
-        let tail = &self.rest[1..];
-        if tail.starts_with(['d', 'D', 's', 'S', 'w', 'W']) {
-            self.skip(2);
-            return Ok(true);
-        }
-        if !tail.starts_with(['p', 'P']) {
-            return Ok(false);
-        }
-        let mut name = tail[1..].chars();
-        match name.next() {
-            None => return Err(RegexError::Escape(self.rest.to_string())),
-            Some('{') => {
-                let Some((_, after)) = tail.split_once('}') else {
-                    return Err(RegexError::ClassRange(self.rest.to_string()));
-                };
-                self.rest = after;
-            }
-            Some(_) => self.rest = name.as_str(),
-        }
-        Ok(true)
-    }
-
-    /// Reads one escaped character.
-    fn read_escape(&mut self) -> Result<char> {
-        let before = self.rest;
-        let mut chars = before[1..].chars();
-        let Some(c) = chars.next() else {
-            return Err(RegexError::TrailingBackslash);
-        };
-        let tail = chars.as_str();
-        let invalid = |after: &str| RegexError::Escape(consumed_text(before, after));
-        let (value, after) = match c {
-            '1'..='7' if !tail.starts_with(|c: char| c.is_digit(8)) => return Err(invalid(tail)),
-            '0'..='7' => {
-                let digits = count_leading_digits(tail, 2, 8);
-                let value = format!("{c}{}", &tail[..digits]);
-                (u32::from_str_radix(&value, 8).ok(), &tail[digits..])
-            }
-            'x' if tail.starts_with('{') => {
-                let digits = count_leading_digits(&tail[1..], 8, 16);
-                let Some(after) = tail[1 + digits..].strip_prefix('}') else {
-                    return Err(invalid(&tail[1 + digits..]));
-                };
-                let value = u32::from_str_radix(&tail[1..=digits], 16).ok();
-                (value, after)
-            }
-            'x' => {
-                let digits = count_leading_digits(tail, 2, 16);
-                if digits < 2 {
-                    return Err(invalid(&tail[digits..]));
-                }
-                (u32::from_str_radix(&tail[..2], 16).ok(), &tail[2..])
-            }
-            'a' => (Some(7), tail),
-            'f' => (Some(12), tail),
-            'n' => (Some(10), tail),
-            'r' => (Some(13), tail),
-            't' => (Some(9), tail),
-            'v' => (Some(11), tail),
-            c if c.is_ascii() && !c.is_ascii_alphanumeric() => (Some(u32::from(c)), tail),
-            _ => return Err(invalid(tail)),
-        };
-        self.rest = after;
-        value.and_then(char::from_u32).ok_or_else(|| invalid(after))
-    }
-
-    fn check_class(&mut self) -> Result<()> {
-        let start = self.rest;
-        self.skip(1);
-        if self.rest.starts_with('^') {
-            self.skip(1);
-        }
-        let mut first = true;
-        while first || !self.rest.starts_with(']') {
-            first = false;
-            if self.rest.is_empty() {
-                return Err(RegexError::MissingBracket(start.to_string()));
-            }
-            self.check_class_item(start)?;
-        }
-        self.skip(1);
-        Ok(())
-    }
-
-    fn check_class_item(&mut self, start: &str) -> Result<()> {
-        if self.rest.starts_with("[:")
-            && let Some((name, after)) = self.rest[2..].split_once(":]")
-        {
-            if !POSIX_CLASSES.contains(&name.strip_prefix('^').unwrap_or(name)) {
-                return Err(RegexError::ClassRange(self.text_until(after)));
-            }
+    fn read_escape_outside_class(&mut self) -> Result<()> {
+        if let Some(quoted) = self.rest.strip_prefix(r"\Q") {
+            let (text, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
+            text.chars().for_each(|c| self.push_literal(c.into()));
             self.rest = after;
-            return Ok(());
-        }
-        if self.rest.starts_with('\\') && self.skip_perl_class()? {
-            return Ok(());
-        }
-        let range = self.rest;
-        let low = self.read_class_char(start)?;
-        if !self.rest.starts_with('-') || self.rest.starts_with("-]") || self.rest.len() < 2 {
-            return Ok(());
-        }
-        self.skip(1);
-        let high = self.read_class_char(start)?;
-        if high < low {
-            return Err(RegexError::ClassRange(consumed_text(range, self.rest)));
+        } else if let Some(assertion) = self.rest.get(..2).and_then(translate_assertion) {
+            self.has_non_boundary |= self.rest.starts_with(r"\B");
+            self.push_operand(assertion, None);
+            self.skip(2);
+        } else if let Some(class) = self.read_class_escape()? {
+            self.push_characters(&class);
+        } else {
+            let (code_point, after) = escape::parse(self.rest)?;
+            self.push_literal(code_point);
+            self.rest = after;
         }
         Ok(())
-    }
-
-    fn read_class_char(&mut self, start: &str) -> Result<char> {
-        match self.rest.chars().next() {
-            None => Err(RegexError::MissingBracket(start.to_string())),
-            Some('\\') => self.read_escape(),
-            Some(c) => {
-                self.skip(c.len_utf8());
-                Ok(c)
-            }
-        }
     }
 }
 
-const POSIX_CLASSES: &[&str] = &[
-    "alnum", "alpha", "ascii", "blank", "cntrl", "digit", "graph", "lower", "print", "punct",
-    "space", "upper", "word", "xdigit",
-];
+fn translate_assertion(escape: &str) -> Option<&'static str> {
+    match escape {
+        r"\A" => Some("^"),
+        r"\z" => Some("$"),
+        // The words of RE2 consist of ASCII characters.
+        r"\b" => Some(r"(?-u:\b)"),
+        r"\B" => Some(r"(?-u:\B)"),
+        _ => None,
+    }
+}
 
 /// Returns `before` without its suffix `after`.
 fn consumed_text(before: &str, after: &str) -> String {
@@ -342,30 +317,26 @@ fn consumed_text(before: &str, after: &str) -> String {
     before.get(..length).unwrap_or(before).to_string()
 }
 
-fn count_leading_digits(text: &str, limit: usize, radix: u32) -> usize {
-    text.chars()
-        .take(limit)
-        .take_while(|c| c.is_digit(radix))
-        .count()
-}
-
-/// Parses `n}`, `n,}` or `n,m}`. Returns the remaining text and whether the counts are in bounds. Returns `None` if the
-/// text has none of these forms, in which case the brace is a literal.
-fn parse_repeat_range(text: &str) -> Option<(&str, bool)> {
-    let (bounds, after) = text.split_once('}')?;
-    let (low, high) = bounds
-        .split_once(',')
-        .map_or((bounds, None), |(low, high)| (low, Some(high)));
-    let low = parse_count(low)?;
-    let high = match high {
-        None => low,
-        Some("") => MAX_REPEAT_COUNT.max(low),
-        Some(high) => parse_count(high)?,
+/// Parses `*`, `+`, `?`, `{n}`, `{n,}` or `{n,m}`, and returns the remaining text too. Any other brace is a literal.
+fn parse_repeat(text: &str) -> Option<(Repeat, &str)> {
+    let (operator, tail) = text.split_at_checked(1)?;
+    let (min, max, after) = match operator {
+        "*" => (0, None, tail),
+        "+" => (1, None, tail),
+        "?" => (0, Some(1), tail),
+        "{" => {
+            let end = tail.find(|c: char| !c.is_ascii_digit() && c != ',')?;
+            let (bounds, after) = (&tail[..end], tail[end..].strip_prefix('}')?);
+            let (min, max) = bounds.split_once(',').unwrap_or((bounds, bounds));
+            let max = match max {
+                "" => None,
+                max => Some(parse_count(max)?),
+            };
+            (parse_count(min)?, max, after)
+        }
+        _ => return None,
     };
-    Some((
-        after,
-        low <= MAX_REPEAT_COUNT && high <= MAX_REPEAT_COUNT && low <= high,
-    ))
+    Some((Repeat { min, max }, after))
 }
 
 fn parse_count(digits: &str) -> Option<u32> {
@@ -404,7 +375,7 @@ mod tests {
             r"[\d-x]",
             "a**?".strip_suffix("*?").unwrap_or("a"),
         ] {
-            assert_eq!(check_regex(pattern), Ok(()), "{pattern}");
+            assert!(translate_regex(pattern).is_ok(), "{pattern}");
         }
     }
 
@@ -425,10 +396,16 @@ mod tests {
             ("a\\", "trailing backslash at end of expression: ``"),
             ("(?=a)", "invalid or unsupported Perl syntax: `(?=`"),
             ("(?<!a)", "invalid or unsupported Perl syntax: `(?<`"),
+            ("(a{100}){11}", "invalid repeat count: `{11}`"),
+            (r"\C", r"invalid escape sequence: `\C`"),
+            (r"\xg1a", r"invalid escape sequence: `\xg1`"),
+            (r"\x{110000}", r"invalid escape sequence: `\x{110000`"),
+            (r"\p{greek}", r"invalid character class range: `\p{greek}`"),
+            (r"\Q\E*", "missing argument to repetition operator: `*`"),
             ("[z-a]", "invalid character class range: `z-a`"),
             ("[[:foo:]]", "invalid character class range: `[:foo:]`"),
         ] {
-            let text = check_regex(pattern).map_err(|e| e.to_string());
+            let text = translate_regex(pattern).map_err(|e| e.to_string());
             assert_eq!(
                 text,
                 Err(format!("error parsing regexp: {message}")),

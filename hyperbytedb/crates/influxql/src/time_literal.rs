@@ -1,5 +1,7 @@
 //! Parses and formats times and time zones.
 
+use std::sync::OnceLock;
+
 use chrono::{DateTime, NaiveDate, Offset, TimeZone};
 use chrono_tz::Tz;
 
@@ -11,12 +13,34 @@ pub const TIME_MIN: i64 = i64::MIN + 2;
 /// The latest time of a point, see [`TIME_MIN`].
 pub const TIME_MAX: i64 = i64::MAX - 1;
 
-/// Finds a time zone by name. `''` and `Local` are UTC, as on most servers.
+/// The name that stands for the time zone of the server.
+pub(crate) const LOCAL_ZONE_NAME: &str = "Local";
+
+/// Set only in a server. The inner `None` means that its zone has no known name.
+static LOCAL_ZONE: OnceLock<Option<Tz>> = OnceLock::new();
+
+/// Sets the zone for which `tz('Local')` stands; `None` refuses such statements. A server calls this once, before it
+/// parses a statement.
+pub fn set_local_zone(zone: Option<Tz>) {
+    LOCAL_ZONE.get_or_init(|| zone);
+}
+
+/// Finds a time zone by name. `''` is UTC. So is `Local` in a client, which does not know the server's zone.
 pub fn find_zone(name: &str) -> Option<Tz> {
     match name {
-        "" | "Local" => Some(Tz::UTC),
+        "" => Some(Tz::UTC),
+        LOCAL_ZONE_NAME => LOCAL_ZONE.get().copied().unwrap_or(Some(Tz::UTC)),
         _ => name.parse().ok(),
     }
+}
+
+/// The name under which a statement keeps a zone. A server replaces `Local`, so that a continuous query has the same
+/// intervals on every node. A client leaves that to the server.
+pub(crate) fn canonical_zone_name(name: &str) -> Option<&'static str> {
+    if name == LOCAL_ZONE_NAME && LOCAL_ZONE.get().is_none() {
+        return Some(LOCAL_ZONE_NAME);
+    }
+    find_zone(name).map(Tz::name)
 }
 
 /// Returns true if a string compared with `time` starts like a date.

@@ -20,6 +20,23 @@ use binary::evaluate_binary;
 pub use pattern::compile as compile_regex;
 pub(crate) use types::{call_type, column_type, expression_type, type_name};
 
+/// The names of the calls that [`integer_cast`] builds. Statements cannot call them.
+const INTEGER_CAST: &str = "to_integer";
+const UNSIGNED_CAST: &str = "to_unsigned";
+
+/// Converts a number to a signed or unsigned integer. The cast of a reference cannot express this in a scan's filter,
+/// where it names the type to read.
+pub(crate) fn integer_cast(number: Expr, to: DataType) -> Expr {
+    let name = match to {
+        DataType::Unsigned => UNSIGNED_CAST,
+        _ => INTEGER_CAST,
+    };
+    Expr::Call {
+        name: name.to_owned(),
+        args: vec![number],
+    }
+}
+
 /// An expression whose references are indices into a row of columns.
 #[derive(Debug)]
 pub struct Expression {
@@ -34,6 +51,7 @@ enum ExprNode {
     Literal(Value),
     Regex(regex::Regex),
     Math(MathFunction, Vec<ExprNode>),
+    Cast(DataType, Box<ExprNode>),
     Binary {
         op: BinaryOp,
         /// The left and right operands.
@@ -126,6 +144,7 @@ impl ExprNode {
             |child: &mut ExprNode| children.push(std::mem::replace(child, ExprNode::Column(0)));
         match self {
             ExprNode::Math(_, args) => args.iter_mut().for_each(take),
+            ExprNode::Cast(_, number) => take(number),
             ExprNode::Binary { operands, .. } => {
                 take(&mut operands.0);
                 take(&mut operands.1);
@@ -154,6 +173,16 @@ impl ExprNode {
                     ensure_stack(|| ExprNode::build(rhs, lookup))?,
                 )),
             },
+            Expr::Call { name, args }
+                if let (INTEGER_CAST | UNSIGNED_CAST, [number]) = (name.as_str(), &args[..]) =>
+            {
+                let to = match name.as_str() {
+                    UNSIGNED_CAST => DataType::Unsigned,
+                    _ => DataType::Integer,
+                };
+                let number = ensure_stack(|| ExprNode::build(number, lookup))?;
+                ExprNode::Cast(to, Box::new(number))
+            }
             Expr::Call { name, args } => {
                 let function = MathFunction::from_name(name)
                     .ok_or_else(|| QueryError::Invalid(format!("undefined function {name}()")))?;
@@ -184,6 +213,10 @@ impl ExprNode {
                     .map(|arg| ensure_stack(|| arg.evaluate(columns, len, float_division)))
                     .collect();
                 function.evaluate(&args, len)
+            }
+            ExprNode::Cast(to, number) => {
+                let number = ensure_stack(|| number.evaluate(columns, len, float_division));
+                Operand::Column(number.into_column(len).cast(*to))
             }
             ExprNode::Binary { op, operands } => {
                 let (lhs, rhs) = &**operands;

@@ -23,11 +23,13 @@ pub mod scan_stats;
 pub mod schema;
 pub mod shard;
 pub mod show;
+pub mod system_names;
 pub mod window;
 pub mod zone;
 
 mod aggregate;
 mod blocks;
+mod exact_sum;
 mod memory_budget;
 mod select;
 mod transform;

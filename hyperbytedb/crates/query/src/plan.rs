@@ -139,7 +139,7 @@ impl Planner<'_> {
         select: &SelectStatement,
         is_outermost: bool,
     ) -> Result<SelectPlan, QueryError> {
-        let (condition, time) = self.split_time_range(select)?;
+        let (mut condition, time) = self.split_time_range(select)?;
         let mut statement = select.clone();
         for field in &mut statement.fields {
             field.expr = reduce_field(&field.expr);
@@ -153,12 +153,13 @@ impl Planner<'_> {
         let sources = self.resolve_sources(&statement.sources)?;
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
+            source_columns.check_system_names(&field.expr, false)?;
             source_columns.resolve(&mut field.expr);
         }
-        let condition = condition.map(|mut condition| {
-            source_columns.resolve(&mut condition);
-            condition
-        });
+        if let Some(condition) = &mut condition {
+            source_columns.check_system_names(condition, true)?;
+            source_columns.resolve(condition);
+        }
         fields::expand_wildcards(&mut statement, &source_columns)?;
         let mut dimensions = dimension_keys(&statement);
         dimensions.sort();

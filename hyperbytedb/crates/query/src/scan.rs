@@ -38,8 +38,8 @@ impl Named for FieldRef {
 pub struct Scan {
     pub table: TableName,
     pub time: TimeSpan,
-    /// A boolean expression without `time`. Every reference is resolved: its cast is `Tag` or the field's type. A
-    /// missing tag compares as the empty string; a comparison with a missing field is never true.
+    /// A boolean expression without `time`. Every reference is resolved: its cast is `Tag` or the type to read the
+    /// field as. A missing tag compares as the empty string; a comparison with a missing field is never true.
     pub filter: Option<Expr>,
     /// The tag keys to group by. A key that the measurement lacks yields ''.
     pub dimensions: Vec<String>,
@@ -119,7 +119,7 @@ impl Named for AggregateCall {
 ///
 /// - `Count` and `CountDistinct` return an Int64. `Mean`, `Stddev` and `Median` return a Float64. All others return the
 ///   field's type.
-/// - Integer sums wrap on overflow.
+/// - Integer sums wrap on overflow. Means do not.
 /// - If several values have the same time, `First` and `Last` pick the largest. If several points have the same value,
 ///   `Min` and `Max` pick the earliest.
 /// - `Stddev`, `Median`, `Percentile`, `CountDistinct` and `Mode` accept only numbers.

@@ -59,7 +59,7 @@ pub fn run_outermost<'a>(
         context,
         budget: MemoryBudget::new(context),
     };
-    let mut scope = SelectScope {
+    let scope = SelectScope {
         time: effective_time_range(select, context),
         dimensions: select.dimensions.clone(),
         interval: select.interval,
@@ -67,9 +67,7 @@ pub fn run_outermost<'a>(
         fill: select.fill,
         groups: None,
     };
-    scope.groups = slimit::limited_groups(select, &scope, &scan_context)?.map(Arc::new);
-    let blocks = run(select, &scope, &scan_context)?;
-    let blocks = slimit::limit_groups(select, scope.groups, blocks);
+    let blocks = run(select, scope, &scan_context)?;
     let dimensions = select.dimensions.clone();
     let columns = Arc::clone(columns);
     let mut last_key: Option<Arc<SeriesKey>> = None;
@@ -129,14 +127,16 @@ fn effective_time_range(select: &SelectPlan, context: &QueryContext) -> TimeSpan
 /// Runs a `SELECT`. The returned blocks have one column for each result column.
 pub fn run<'a>(
     select: &SelectPlan,
-    scope: &SelectScope,
+    mut scope: SelectScope,
     scan_context: &ScanContext<'a>,
 ) -> Result<BlockStream<'a>, QueryError> {
-    if select.is_raw() {
-        raw::run_raw(select, scope, scan_context)
+    scope.groups = slimit::limited_groups(select, &scope, scan_context)?.map(Arc::new);
+    let blocks = if select.is_raw() {
+        raw::run_raw(select, &scope, scan_context)?
     } else {
-        run_functions(select, scope, scan_context)
-    }
+        run_functions(select, &scope, scan_context)?
+    };
+    Ok(slimit::limit_groups(select, scope, blocks))
 }
 
 /// Returns the select list, plus the extra columns of `top()` and `bottom()`. With `INTO`, the extra columns are

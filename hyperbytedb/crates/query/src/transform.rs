@@ -11,6 +11,7 @@ pub(crate) use average::{AverageFunction, Warmup};
 use crate::aggregate::unsupported_type_error;
 use crate::blocks::GroupSeries;
 use crate::error::QueryError;
+use crate::exact_sum;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
@@ -237,14 +238,14 @@ fn moving_average(series: &GroupSeries, n: usize) -> GroupSeries {
     let mut points = Vec::new();
     match &series.values {
         Column::Integer(array) => {
-            let mut sum = 0_i64;
+            let mut sum = 0_i128;
             for (row, value) in array.values().iter().enumerate() {
-                sum = sum.wrapping_add(*value);
+                sum += i128::from(*value);
                 if row >= n {
-                    sum = sum.wrapping_sub(array.value(row - n));
+                    sum -= i128::from(array.value(row - n));
                 }
                 if row + 1 >= n {
-                    points.push((series.times[row], sum as f64 / n as f64));
+                    points.push((series.times[row], exact_sum::to_float(sum) / n as f64));
                 }
             }
         }

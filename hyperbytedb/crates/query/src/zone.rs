@@ -1,9 +1,13 @@
 //! The clock changes of a time zone.
 
+mod local;
+
 use std::sync::{LazyLock, OnceLock};
 
 use chrono::{Offset, TimeZone};
 use chrono_tz::{TZ_VARIANTS, Tz};
+
+pub use local::local_zone;
 
 const SECOND: i64 = 1_000_000_000;
 /// The interval, in seconds, at which a zone's offset is sampled. No zone changes twice within it.

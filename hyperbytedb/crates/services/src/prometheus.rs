@@ -1,6 +1,7 @@
 //! Prometheus remote write and remote read, with Snappy-compressed protocol buffers. The metric name becomes the
 //! measurement, the sample value the field `value`, and labels become tags.
 
+mod matcher;
 mod messages;
 mod read;
 mod skipped;
@@ -41,6 +42,8 @@ pub enum PrometheusError {
     WrongVersion { message: &'static str },
     #[error("unknown match type {0}")]
     UnknownMatchType(i64),
+    #[error("invalid label matcher: {0}")]
+    InvalidPattern(String),
     #[error("{0}")]
     Query(#[from] QueryError),
 }

@@ -4,6 +4,7 @@
 mod admission;
 pub mod backfills;
 mod continuous_queries;
+mod delete;
 mod error;
 mod into;
 mod measurements;

@@ -45,7 +45,10 @@ pub const BLOCK_LENGTHS: [i64; 8] = [
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Statistic {
     Count,
+    /// A sum of integers wraps.
     Sum,
+    /// The sum, from summaries in which no block's sum has wrapped.
+    ExactSum,
     Min,
     Max,
     First,

@@ -97,7 +97,10 @@ impl Schema {
     #[must_use]
     pub fn databases_with(&self, measurement: &Measurement) -> Vec<&str> {
         let pattern = match &measurement.name {
-            MeasurementName::Regex(pattern) => Regex::new(pattern).ok(),
+            MeasurementName::Regex(pattern) => {
+                let translated = influxql::translate_regex(pattern).ok();
+                translated.and_then(|pattern| Regex::new(&pattern).ok())
+            }
             _ => None,
         };
         let has_measurement = |policy: &PolicySchema| match (&measurement.name, &pattern) {

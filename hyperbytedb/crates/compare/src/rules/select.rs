@@ -145,7 +145,7 @@ pub const RULES: &[HarmlessRule] = &[
     },
     HarmlessRule {
         id: "mean-overflow",
-        description: "The mean of integers is meaningless when their sum does not fit 64 bits.",
+        description: "InfluxDB's mean of integers is wrong when their sum does not fit 64 bits.",
         explains: |exchange, difference| {
             let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
             let differs_by_overflow = old.zip(new).is_some_and(|(old, new)| {
@@ -158,7 +158,7 @@ pub const RULES: &[HarmlessRule] = &[
                         && (point_count - point_count.round()).abs() < 1e-3
                 })
             });
-            differs_by_overflow && calls_any(exchange, difference, &["mean"])
+            differs_by_overflow && calls_any(exchange, difference, &["mean", "moving_average"])
         },
     },
     HarmlessRule {

@@ -6,7 +6,7 @@ use crate::ast::{
     Statement,
 };
 use crate::depth::ensure_stack;
-use crate::time_literal::find_zone;
+use crate::time_literal::{LOCAL_ZONE_NAME, canonical_zone_name};
 use crate::token::{Keyword, Token};
 
 /// Whether the `INTO` clause is mandatory.
@@ -168,8 +168,12 @@ impl Parser<'_> {
                 "expected string argument in tz()",
             ));
         };
-        match find_zone(name) {
-            Some(zone) => Ok(Some(zone.name().to_string())),
+        match canonical_zone_name(name) {
+            Some(name) => Ok(Some(name.to_string())),
+            None if name == LOCAL_ZONE_NAME => Err(ParseError::without_position(
+                "unable to find time zone Local: the server's zone has no known name; name the zone in tz(), or \
+                 start the server with a name such as Europe/Vienna in the variable TZ",
+            )),
             None => Err(ParseError::without_position(format!(
                 "unable to find time zone {name}"
             ))),

@@ -7,6 +7,7 @@ use std::ops::Range;
 use super::element::Element;
 use super::{Reducer, ReducerInput, SeriesBuilder};
 use crate::error::QueryError;
+use crate::exact_sum::{self, Integer};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 
@@ -79,26 +80,34 @@ impl Reducer for SumReducer {
 
 #[derive(Default)]
 pub(super) struct MeanReducer {
-    sum: Option<Value>,
-    row_count: usize,
+    /// A column has one type, so only one of the sums is used.
+    float_sum: f64,
+    integer_sum: i128,
+    value_count: usize,
 }
 
 impl Reducer for MeanReducer {
     fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        self.row_count += range.len();
-        self.sum = sum_range(rows, range, self.sum.take());
+        let count = range.len();
+        match rows.values {
+            Column::Float(array) => {
+                let values = array.values()[range].iter();
+                self.float_sum = values.fold(self.float_sum, |a, b| a + b);
+            }
+            Column::Integer(array) => self.integer_sum += i64::exact_sum(&array.values()[range]),
+            Column::Unsigned(array) => self.integer_sum += u64::exact_sum(&array.values()[range]),
+            _ => return Ok(()),
+        }
+        self.value_count += count;
         Ok(())
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        let rows = std::mem::take(&mut self.row_count);
-        let sum = match self.sum.take() {
-            Some(Value::Float(v)) => v,
-            Some(Value::Integer(v)) => v as f64,
-            Some(Value::Unsigned(v)) => v as f64,
-            _ => return Ok(()),
-        };
-        out.push(start, &Value::Float(sum / rows as f64), &[]);
+        let state = std::mem::take(self);
+        if state.value_count > 0 {
+            let sum = state.float_sum + exact_sum::to_float(state.integer_sum);
+            out.push(start, &Value::Float(sum / state.value_count as f64), &[]);
+        }
         Ok(())
     }
 }

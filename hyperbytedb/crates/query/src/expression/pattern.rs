@@ -1,9 +1,9 @@
 //! Regular expressions in InfluxDB's syntax.
 
-use std::fmt::Write as _;
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;
 
+use influxql::translate_regex;
 use lru::LruCache;
 use parking_lot::Mutex;
 use regex::{Regex, RegexBuilder};
@@ -22,9 +22,7 @@ const MAX_CACHED_PATTERN_BYTES: usize = 256 << 10;
 static PATTERN_CACHE: LazyLock<Mutex<LruCache<String, Regex>>> =
     LazyLock::new(|| Mutex::new(LruCache::new(MAX_CACHED_PATTERNS)));
 
-/// Compiles a pattern in Go's syntax.
-///
-/// In Go, `\d`, `\s`, `\w` and `\b` match only ASCII, and `[…]` supports neither nested classes nor set operations.
+/// Compiles a pattern in InfluxDB's syntax. The result only tells whether a text matches.
 ///
 /// # Errors
 /// [`QueryError::Invalid`] when the pattern is invalid or too large.
@@ -32,7 +30,8 @@ pub fn compile(pattern: &str) -> Result<Regex, QueryError> {
     if let Some(regex) = PATTERN_CACHE.lock().get(pattern) {
         return Ok(regex.clone());
     }
-    let translated = translate(pattern);
+    let translated =
+        translate_regex(pattern).map_err(|error| QueryError::Invalid(error.to_string()))?;
     let cacheable = RegexBuilder::new(&translated)
         .size_limit(MAX_CACHED_PATTERN_BYTES)
         .dfa_size_limit(MAX_CACHED_PATTERN_BYTES)
@@ -49,77 +48,6 @@ pub fn compile(pattern: &str) -> Result<Regex, QueryError> {
             let reason = reason.lines().last().unwrap_or_default().trim();
             QueryError::Invalid(format!("error parsing regexp `{pattern}`: {reason}"))
         })
-}
-
-fn translate(pattern: &str) -> String {
-    let mut out = String::with_capacity(pattern.len() + 8);
-    let mut chars = pattern.chars().peekable();
-    let mut in_class = false;
-    while let Some(c) = chars.next() {
-        match c {
-            '\\' => match chars.next() {
-                Some('d') => out.push_str("[0-9]"),
-                Some('D') => out.push_str("[^0-9]"),
-                Some('s') => out.push_str("[\\t\\n\\f\\r ]"),
-                Some('S') => out.push_str("[^\\t\\n\\f\\r ]"),
-                Some('w') => out.push_str("[0-9A-Za-z_]"),
-                Some('W') => out.push_str("[^0-9A-Za-z_]"),
-                Some('b') if !in_class => out.push_str("(?-u:\\b)"),
-                Some('Q') => push_quoted_literal(&mut chars, &mut out),
-                Some('/') => out.push('/'),
-                Some(other) => {
-                    out.push('\\');
-                    out.push(other);
-                }
-                None => out.push('\\'),
-            },
-            '[' if in_class && chars.peek() != Some(&':') => out.push_str("\\["),
-            '[' if !in_class => {
-                in_class = true;
-                out.push('[');
-                if chars.peek() == Some(&'^') {
-                    out.push('^');
-                    chars.next();
-                }
-                if chars.peek() == Some(&']') {
-                    out.push_str("\\]");
-                    chars.next();
-                }
-            }
-            '[' => {
-                // A named class such as [:alpha:] inside a class.
-                out.push('[');
-                for inner in chars.by_ref() {
-                    out.push(inner);
-                    if inner == ']' {
-                        break;
-                    }
-                }
-            }
-            ']' if in_class => {
-                in_class = false;
-                out.push(']');
-            }
-            '&' | '~' if in_class => {
-                let _ = write!(out, "\\{c}");
-            }
-            other => out.push(other),
-        }
-    }
-    out
-}
-
-/// Copies the literal text of `\Q…\E`.
-fn push_quoted_literal(chars: &mut std::iter::Peekable<std::str::Chars<'_>>, out: &mut String) {
-    let mut text = String::new();
-    while let Some(c) = chars.next() {
-        if c == '\\' && chars.peek() == Some(&'E') {
-            chars.next();
-            break;
-        }
-        text.push(c);
-    }
-    out.push_str(&regex::escape(&text));
 }
 
 #[cfg(test)]
@@ -151,6 +79,23 @@ mod tests {
         assert!(matches(r"^\Qa.b\E$", "a.b"));
         assert!(!matches(r"^\Qa.b\E$", "axb"));
         assert!(matches(r"^\/var\/log$", "/var/log"));
+    }
+
+    #[test]
+    fn text_that_rust_would_read_as_syntax_is_literal() {
+        assert!(matches(r"^\<idle\>$", "<idle>"));
+        assert!(!matches(r"^\<idle\>$", "idle"));
+        assert!(matches("^/users/{id}$", "/users/{id}"));
+        assert!(matches(r"^a\b{end}$", "a{end}"));
+        assert!(matches("^[+--]$", ","));
+        assert!(matches("^[:alpha:]$", ":"));
+        assert!(matches("^a{ 1}$", "a{ 1}"));
+    }
+
+    #[test]
+    fn non_boundary_inside_a_character_hides_no_match() {
+        assert!(!matches(r"\B", "aéa"));
+        assert!(matches(r"\B|aéa", "aéa"));
     }
 
     #[test]

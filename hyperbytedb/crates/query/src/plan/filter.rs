@@ -3,30 +3,31 @@
 use influxql::ast::{BinaryOp, DataType, Expr};
 use influxql::ensure_stack;
 
+use super::SourceTable;
 use crate::error::QueryError;
-use crate::expression::column_type;
-use crate::expression::{Expression, compile_regex};
-use crate::schema::TableInfo;
+use crate::expression::{Expression, column_type, compile_regex, integer_cast};
+use crate::system_names::MEASUREMENT_KEY;
 
 /// What remains of a condition after it has been simplified for one table.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TableFilter {
     MatchAll,
     MatchNone,
-    /// Every reference names either a field of the table and is cast to its type, or a tag and is cast to `tag`.
+    /// Every reference names either a field of the table and is cast to the type to read, or a tag and is cast to
+    /// `tag`.
     Where(Expr),
 }
 
-/// Simplifies a condition with the schema of a table. Tags that the table lacks are empty strings. Comparisons with
-/// missing fields or between incompatible types are false.
+/// Simplifies a condition with the schema of a table. Tags that the table lacks are empty strings, and `_name` is
+/// its measurement. Comparisons with missing fields or between incompatible types are false.
 ///
 /// # Errors
 /// [`QueryError::Invalid`] for invalid regular expressions.
-pub fn for_table(condition: Option<&Expr>, info: &TableInfo) -> Result<TableFilter, QueryError> {
+pub fn for_table(condition: Option<&Expr>, table: &SourceTable) -> Result<TableFilter, QueryError> {
     let Some(condition) = condition else {
         return Ok(TableFilter::MatchAll);
     };
-    let TypedExpr { expr, kind } = simplify(condition, info)?;
+    let TypedExpr { expr, kind } = simplify(condition, table)?;
     Ok(match expr {
         Expr::Boolean(true) => TableFilter::MatchAll,
         Expr::Boolean(false) => TableFilter::MatchNone,
@@ -95,44 +96,42 @@ fn result_kind(op: BinaryOp, operands: (OperandKind, OperandKind)) -> OperandKin
 }
 
 /// Resolves a reference against the table.
-fn resolve(name: &str, cast: Option<DataType>, info: &TableInfo) -> Expr {
+fn resolve(name: &str, cast: Option<DataType>, table: &SourceTable) -> TypedExpr {
+    let info = &table.info;
     let reference = |cast| Expr::VarRef {
         name: name.to_owned(),
         cast,
     };
-    let field = info.fields.iter().find(|(field, _)| field == name);
-    match cast {
-        Some(DataType::Tag) | None => {
-            if info.tag_keys.iter().any(|key| key == name) {
-                reference(Some(DataType::Tag))
-            } else {
-                Expr::String(String::new())
-            }
+    let is_numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
+    let stored_type = info.field_type(name).map(column_type);
+    TypedExpr::leaf(match (cast, stored_type) {
+        _ if name == MEASUREMENT_KEY => Expr::String(table.name.measurement.clone()),
+        (Some(DataType::Tag) | None, _) if info.tag_keys.iter().any(|key| key == name) => {
+            reference(Some(DataType::Tag))
         }
-        Some(requested_type) => {
-            let stored_type = field.map(|(_, field_type)| column_type(*field_type));
-            let is_numeric =
-                |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
-            match stored_type {
-                Some(stored_type)
-                    if stored_type == requested_type
-                        || (is_numeric(stored_type) && is_numeric(requested_type)) =>
-                {
-                    reference(Some(stored_type))
-                }
-                Some(_) if info.has_other_type(name, requested_type) => {
-                    reference(Some(requested_type))
-                }
-                _ => reference(None),
-            }
+        (Some(DataType::Tag) | None, _) => Expr::String(String::new()),
+        (Some(requested), Some(stored)) if requested == stored => reference(cast),
+        // Readers convert to floats themselves. The other numbers are read as for the select list, and then cast.
+        (Some(DataType::Float), Some(stored)) if is_numeric(stored) => reference(cast),
+        (Some(requested), Some(stored))
+            if is_numeric(requested)
+                && is_numeric(stored)
+                && (stored == DataType::Float || !info.has_other_type(name, requested)) =>
+        {
+            return TypedExpr {
+                expr: integer_cast(reference(stored_type), requested),
+                kind: OperandKind::Number,
+            };
         }
-    }
+        (Some(requested), Some(_)) if info.has_other_type(name, requested) => reference(cast),
+        _ => reference(None),
+    })
 }
 
-fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
+fn simplify(expr: &Expr, table: &SourceTable) -> Result<TypedExpr, QueryError> {
     Ok(match expr {
-        Expr::VarRef { name, cast } => TypedExpr::leaf(resolve(name, *cast, info)),
-        Expr::Paren(inner) => match ensure_stack(|| simplify(inner, info))? {
+        Expr::VarRef { name, cast } => resolve(name, *cast, table),
+        Expr::Paren(inner) => match ensure_stack(|| simplify(inner, table))? {
             TypedExpr {
                 expr: expr @ Expr::Binary { .. },
                 kind,
@@ -145,7 +144,7 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
         Expr::Call { name, args } => {
             let args = args
                 .iter()
-                .map(|arg| ensure_stack(|| simplify(arg, info)))
+                .map(|arg| ensure_stack(|| simplify(arg, table)))
                 .collect::<Result<Vec<TypedExpr>, _>>()?;
             let all_numeric = args.iter().all(|arg| arg.kind == OperandKind::Number);
             TypedExpr {
@@ -162,8 +161,8 @@ fn simplify(expr: &Expr, info: &TableInfo) -> Result<TypedExpr, QueryError> {
         }
         Expr::Binary { op, lhs, rhs } => {
             let both_are_tags = is_tag(lhs) && is_tag(rhs);
-            let lhs = ensure_stack(|| simplify(lhs, info))?;
-            let rhs = ensure_stack(|| simplify(rhs, info))?;
+            let lhs = ensure_stack(|| simplify(lhs, table))?;
+            let rhs = ensure_stack(|| simplify(rhs, table))?;
             match op {
                 BinaryOp::Eq | BinaryOp::NotEq if both_are_tags => {
                     TypedExpr::boolean(compare_tags(*op, lhs.expr, rhs.expr))
@@ -181,9 +180,9 @@ fn is_tag(expr: &Expr) -> bool {
     matches!(
         expr,
         Expr::VarRef {
+            name,
             cast: Some(DataType::Tag) | None,
-            ..
-        }
+        } if name != MEASUREMENT_KEY
     )
 }
 

@@ -6,7 +6,9 @@ use influxql::ast::{DataType, Expr};
 use influxql::ensure_stack;
 
 use super::{PlanSource, companion_args};
+use crate::error::QueryError;
 use crate::expression::column_type;
+use crate::system_names::{MEASUREMENT_KEY, listing_statement};
 
 /// The fields and tags of all sources of a statement.
 pub(super) struct SourceColumns {
@@ -81,6 +83,28 @@ impl SourceColumns {
         let column_type = self.fields.get(name).or_else(companion).copied();
         let tag = || self.tags.contains(name).then_some(DataType::Tag);
         column_type.or_else(tag)
+    }
+
+    /// Refuses a system name such as `_tagKey` that is no column of a source. InfluxDB would read it from its index, so
+    /// treating it as a missing column would give a wrong result. In a condition, `_name` is supported.
+    pub(super) fn check_system_names(
+        &self,
+        expr: &Expr,
+        is_condition: bool,
+    ) -> Result<(), QueryError> {
+        let mut result = Ok(());
+        expr.walk(&mut |part| {
+            if let Expr::VarRef { name, .. } = part
+                && let Some(statement) = listing_statement(name)
+                && !(is_condition && name == MEASUREMENT_KEY)
+                && self.data_type(name).is_none()
+            {
+                result = Err(QueryError::Invalid(format!(
+                    "SELECT cannot read the system column {name}; use {statement}"
+                )));
+            }
+        });
+        result
     }
 
     /// Sets the type of each reference that has no explicit cast.

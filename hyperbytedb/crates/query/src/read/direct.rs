@@ -17,6 +17,7 @@ mod rows;
 mod slots;
 mod statistics;
 mod summaries;
+mod sums;
 mod table_scan;
 mod top_n;
 mod units;

@@ -54,14 +54,14 @@ pub(super) fn limited_groups(
     Ok(Some(selected.collect()))
 }
 
-/// Keeps only the blocks of `groups`. If `groups` is `None`, applies `SLIMIT` and `SOFFSET` to the stream instead.
+/// Keeps only the blocks of the scope's groups. If those are unknown, applies `SLIMIT` and `SOFFSET` to the stream instead.
 pub(super) fn limit_groups<'a>(
     select: &SelectPlan,
-    groups: Option<Arc<BTreeSet<GroupKey>>>,
+    scope: SelectScope,
     blocks: BlockStream<'a>,
 ) -> BlockStream<'a> {
-    match groups {
-        None => limit_non_empty_groups(blocks, select.slimit, select.soffset, select.ascending),
+    match scope.groups {
+        None => limit_non_empty_groups(blocks, select.slimit, select.soffset, scope.ascending),
         Some(selected) => Box::new(blocks.filter(move |block| match block {
             Ok(block) => selected.contains(&*block.key),
             Err(_) => true,
@@ -76,7 +76,7 @@ fn table_groups(
     scope: &SelectScope,
     scans: &ScanContext<'_>,
 ) -> Result<Vec<GroupKey>, QueryError> {
-    let filter = match for_table(select.condition.as_ref(), &table.info)? {
+    let filter = match for_table(select.condition.as_ref(), table)? {
         TableFilter::MatchNone => return Ok(Vec::new()),
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => tag_condition(&expr),

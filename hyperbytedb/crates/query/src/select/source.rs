@@ -204,7 +204,7 @@ fn scan_table<'a>(
     request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Result<Option<BlockStream<'a>>, QueryError> {
-    let filter = match for_table(condition, &table.info)? {
+    let filter = match for_table(condition, table)? {
         TableFilter::MatchNone => return Ok(None),
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(expr),

@@ -13,6 +13,7 @@ use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::plan::{SelectPlan, companion_args};
+use crate::system_names::MEASUREMENT_KEY;
 
 /// The origin of a column in the outer rows.
 #[derive(Debug, Clone, Copy)]
@@ -50,7 +51,7 @@ pub(crate) fn subquery_rows<'a>(
         },
         groups: None,
     };
-    let blocks = remove_fill_numbers(run(inner, &scope, scans)?);
+    let blocks = remove_fill_numbers(run(inner, scope.clone(), scans)?);
     let blocks = filter_blocks(blocks, inner, condition, &dimensions)?;
     let projected = project_blocks(blocks, inner, request, &dimensions);
     if dimensions == request.dimensions {
@@ -101,6 +102,42 @@ fn tag_column(block: &Block, index: usize) -> Column {
     }
 }
 
+/// What a name in the outer condition refers to.
+#[derive(PartialEq)]
+enum ConditionInput {
+    /// A result column of the subquery, and the type with which the condition reads it.
+    Column(usize, Option<DataType>),
+    /// An index into the subquery's dimensions.
+    Tag(usize),
+    Measurement,
+    /// An unknown name refers to an empty tag.
+    Missing,
+}
+
+impl ConditionInput {
+    fn read(&self, block: &Block) -> Column {
+        let text = |text: &str| Column::repeated(&Value::String(text.to_owned()), block.len());
+        let is_number = |t| {
+            matches!(
+                t,
+                Some(DataType::Float | DataType::Integer | DataType::Unsigned)
+            )
+        };
+        match *self {
+            Self::Column(index, cast) => match (block.columns.get(index), cast) {
+                (Some(column), Some(to)) if is_number(cast) && is_number(column.data_type()) => {
+                    column.cast(to)
+                }
+                (Some(column), _) => column.clone(),
+                (None, _) => Column::Null(block.len()),
+            },
+            Self::Tag(index) => tag_column(block, index),
+            Self::Measurement => text(&block.key.name),
+            Self::Missing => text(""),
+        }
+    }
+}
+
 /// Filters by the outer condition. A name in it refers to a result column of the subquery, or else to a tag.
 fn filter_blocks<'a>(
     blocks: BlockStream<'a>,
@@ -111,20 +148,24 @@ fn filter_blocks<'a>(
     let Some(condition) = condition else {
         return Ok(blocks);
     };
-    let column_count = inner.columns.len();
-    let dimension_count = dimensions.len();
-    let compiled = Expression::compile_condition(condition, &mut |name, _| {
+    let mut inputs = Vec::new();
+    let compiled = Expression::compile_condition(condition, &mut |name, cast| {
         let column = inner.columns.iter().position(|column| column == name);
-        let tag = || dimensions.iter().position(|key| key == name);
-        // An unknown name refers to an empty tag, which is stored in the last column.
-        let index = column.or_else(|| tag().map(|tag| column_count + tag));
-        Some(index.unwrap_or(column_count + dimension_count))
+        let input = match (column, dimensions.iter().position(|key| key == name)) {
+            (Some(index), _) => ConditionInput::Column(index, cast),
+            _ if name == MEASUREMENT_KEY => ConditionInput::Measurement,
+            (None, Some(index)) => ConditionInput::Tag(index),
+            (None, None) => ConditionInput::Missing,
+        };
+        if !inputs.contains(&input) {
+            inputs.push(input);
+            return Some(inputs.len() - 1);
+        }
+        inputs.iter().position(|known| *known == input)
     })?;
     Ok(Box::new(blocks.filter_map(move |block| {
         let filtered = block.and_then(|block| {
-            let mut columns = block.columns.clone();
-            columns.extend((0..dimension_count).map(|index| tag_column(&block, index)));
-            columns.push(Column::repeated(&Value::String(String::new()), block.len()));
+            let columns: Vec<Column> = inputs.iter().map(|input| input.read(&block)).collect();
             let mask = compiled.evaluate_mask(&columns, block.len());
             if mask.true_count() == 0 {
                 return Ok(None);

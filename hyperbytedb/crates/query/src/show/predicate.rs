@@ -7,6 +7,7 @@ use storage::{SeriesFilter, ValuePattern};
 use crate::error::QueryError;
 use crate::expression::compile_regex;
 use crate::schema::{SeriesSelection, TagValuesRequest};
+use crate::system_names::{MEASUREMENT_KEY, TAG_KEY};
 
 use super::ShowContext;
 use super::casts::{names_cast_to_tag, replace_field_comparisons};
@@ -19,8 +20,6 @@ pub(super) struct TagPredicate {
     cast_to_tag: Vec<String>,
 }
 
-const MEASUREMENT_KEY: &str = "_name";
-const TAG_KEY: &str = "_tagKey";
 /// The maximum nesting of `AND` and `OR` in a condition.
 const MAX_DEPTH: usize = 500;
 

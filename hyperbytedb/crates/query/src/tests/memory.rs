@@ -362,7 +362,9 @@ impl ScanReader for MemoryDatabase {
                     .map(|(name, cast)| match cast {
                         Some(DataType::Tag) => Column::repeated(&Value::String(row.tag(name)), 1),
                         cast => match row.fields.get(name) {
-                            Some(value) => Column::repeated(value, 1),
+                            Some(value) => {
+                                Column::repeated(value, 1).cast(cast.unwrap_or(DataType::AnyField))
+                            }
                             None => Column::nulls(*cast, 1),
                         },
                     })
@@ -586,15 +588,14 @@ fn aggregate(call: &AggregateCall, rows: &[&Row], descending: bool) -> Option<(i
         AggregateFunction::Sum => {
             let sum = match data_type {
                 DataType::Float => Value::Float(floats.sum()),
-                DataType::Integer => Value::Integer(wrapping_sum(&points)),
-                _ => Value::Unsigned(wrapping_sum(&points).cast_unsigned()),
+                DataType::Integer => Value::Integer(exact_sum(&points) as i64),
+                _ => Value::Unsigned(exact_sum(&points) as u64),
             };
             (first.0, sum)
         }
         AggregateFunction::Mean => {
             let sum = match data_type {
-                DataType::Integer => wrapping_sum(&points) as f64,
-                DataType::Unsigned => wrapping_sum(&points).cast_unsigned() as f64,
+                DataType::Integer | DataType::Unsigned => exact_sum(&points) as f64,
                 _ => floats.sum(),
             };
             (first.0, Value::Float(sum / count as f64))
@@ -686,13 +687,11 @@ fn distribution_aggregate(
     })
 }
 
-fn wrapping_sum(points: &[(i64, Value)]) -> i64 {
-    points.iter().fold(0_i64, |sum, (_, value)| {
-        let bits = match value {
-            Value::Integer(v) => *v,
-            Value::Unsigned(v) => v.cast_signed(),
-            _ => 0,
-        };
-        sum.wrapping_add(bits)
-    })
+fn exact_sum(points: &[(i64, Value)]) -> i128 {
+    let widen = |(_, value): &(i64, Value)| match value {
+        Value::Integer(v) => i128::from(*v),
+        Value::Unsigned(v) => i128::from(*v),
+        _ => 0,
+    };
+    points.iter().map(widen).sum()
 }

@@ -9,10 +9,8 @@ use query::error::QueryError;
 use query::expression::column::Column;
 use query::output::SeriesChunk;
 
-use super::messages::{
-    Label, LabelMatcher, MatchType, Query, QueryResult, ReadRequest, ReadResponse, Sample,
-    TimeSeries,
-};
+use super::matcher::Matcher;
+use super::messages::{Label, Query, QueryResult, ReadRequest, ReadResponse, Sample, TimeSeries};
 use super::{NAME_LABEL, PrometheusError, VALUE_FIELD};
 use crate::statements::QueryService;
 
@@ -33,10 +31,14 @@ pub fn execute_read(
     let mut results = Vec::new();
     let mut sample_count = 0;
     for query in &request.queries {
-        let select = build_select(query, database, policy)?;
+        let matchers = Matcher::compile_all(&query.matchers)?;
+        let select = build_select(query, &matchers, database, policy);
         let mut timeseries: Vec<TimeSeries> = Vec::new();
         let mut last_chunk: Option<SeriesChunk> = None;
         service.select(&select, identity, database, &mut |chunk| {
+            if !matchers.iter().all(|matcher| matcher.accepts(&chunk.key)) {
+                return Ok(());
+            }
             sample_count += chunk.rows();
             if sample_count > MAX_SAMPLES {
                 return Err(QueryError::Invalid(format!(
@@ -95,33 +97,31 @@ fn add_samples(chunk: &SeriesChunk, samples: &mut Vec<Sample>) {
     }));
 }
 
+/// Builds the statement that reads at least the series that satisfy the matchers.
 fn build_select(
     query: &Query,
+    matchers: &[Matcher<'_>],
     database: &str,
     policy: Option<&str>,
-) -> Result<SelectStatement, PrometheusError> {
-    let mut name = MeasurementName::Regex(".+".to_string());
+) -> SelectStatement {
+    let sources = matchers.iter().enumerate();
+    let sources = sources.filter_map(|(index, matcher)| Some((index, matcher.source()?)));
+    let source = sources.min_by_key(|(_, name)| matches!(name, MeasurementName::Regex(_)));
+    let (source_index, name) = source.unzip();
+    let name = name.unwrap_or_else(|| MeasurementName::Regex(".+".to_string()));
     let mut conditions = vec![
         time_condition(BinaryOp::GtEq, query.start_timestamp_ms),
         time_condition(BinaryOp::LtEq, query.end_timestamp_ms),
     ];
-    for matcher in &query.matchers {
-        let kind = MatchType::from_number(matcher.kind)
-            .ok_or(PrometheusError::UnknownMatchType(matcher.kind))?;
-        match (matcher.name.as_str(), kind) {
-            (NAME_LABEL, MatchType::Equal) => name = MeasurementName::Name(matcher.value.clone()),
-            (NAME_LABEL, MatchType::Regex) => {
-                name = MeasurementName::Regex(anchor_pattern(&matcher.value));
-            }
-            _ => conditions.push(matcher_condition(matcher, kind)),
-        }
+    for (index, matcher) in matchers.iter().enumerate() {
+        conditions.extend(matcher.condition().filter(|_| source_index != Some(index)));
     }
     let combined = conditions.into_iter().reduce(|lhs, rhs| Expr::Binary {
         op: BinaryOp::And,
         lhs: Box::new(lhs),
         rhs: Box::new(rhs),
     });
-    Ok(SelectStatement {
+    SelectStatement {
         fields: vec![Field {
             expr: var_ref(VALUE_FIELD),
             alias: None,
@@ -135,7 +135,7 @@ fn build_select(
         condition: combined,
         dimensions: vec![Expr::Wildcard(WildcardKind::Any)],
         ..SelectStatement::default()
-    })
+    }
 }
 
 fn var_ref(name: &str) -> Expr {
@@ -153,37 +153,10 @@ fn time_condition(op: BinaryOp, milliseconds: i64) -> Expr {
     }
 }
 
-fn matcher_condition(matcher: &LabelMatcher, kind: MatchType) -> Expr {
-    let (op, value) = match kind {
-        MatchType::Equal => (BinaryOp::Eq, Expr::String(matcher.value.clone())),
-        MatchType::NotEqual => (BinaryOp::NotEq, Expr::String(matcher.value.clone())),
-        MatchType::Regex => (
-            BinaryOp::EqRegex,
-            Expr::Regex(anchor_pattern(&matcher.value)),
-        ),
-        MatchType::NotRegex => (
-            BinaryOp::NotEqRegex,
-            Expr::Regex(anchor_pattern(&matcher.value)),
-        ),
-    };
-    Expr::Binary {
-        op,
-        lhs: Box::new(Expr::VarRef {
-            name: matcher.name.clone(),
-            cast: Some(DataType::Tag),
-        }),
-        rhs: Box::new(value),
-    }
-}
-
-/// Anchors a pattern, because Prometheus' regular expressions match whole values.
-fn anchor_pattern(pattern: &str) -> String {
-    format!("^(?:{pattern})$")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::prometheus::messages::LabelMatcher;
 
     #[test]
     fn matchers_translate_to_where_clause() {
@@ -201,7 +174,8 @@ mod tests {
                 matcher(3, "host", "b.*"),
             ],
         };
-        let select = build_select(&query, "db", Some("rp")).unwrap();
+        let matchers = Matcher::compile_all(&query.matchers).unwrap();
+        let select = build_select(&query, &matchers, "db", Some("rp"));
         assert_eq!(
             influxql::ast::Statement::Select(Box::new(select)).to_string(),
             "SELECT value FROM db.rp.up WHERE time >= 1000000 AND time <= 2000000 AND job::tag != 'a' AND host::tag !~ /^(?:b.*)$/ GROUP BY *"
@@ -211,7 +185,7 @@ mod tests {
             ..Query::default()
         };
         assert!(matches!(
-            build_select(&unknown, "db", None),
+            Matcher::compile_all(&unknown.matchers),
             Err(PrometheusError::UnknownMatchType(9))
         ));
     }

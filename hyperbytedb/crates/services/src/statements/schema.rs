@@ -1,23 +1,16 @@
 //! The statements that change databases, policies, measurements and series.
 
-use std::sync::Arc;
-
 use auth::Identity;
-use influxql::ast::{
-    BinaryOp, CreateDatabase, DataType, DeleteSeries, Expr, MeasurementName, PolicyOptions, Source,
-    Statement,
-};
-use influxql::ensure_stack;
-use influxql::split_condition;
+use influxql::ast::{CreateDatabase, PolicyOptions, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
-use regex::Regex;
 use replication::SchemaChanger;
-use storage::{Engine, MeasurementScope, PolicyChange, SchemaChange, SeriesPredicate, Table};
+use storage::{Engine, PolicyChange, SchemaChange};
 
+use super::delete::delete_series;
 use super::measurements::check_writable_type;
-use super::names::{check_name, check_not_old_database, check_not_old_measurement};
+use super::names::{check_name, check_not_old_database};
 use super::shards::ShardIds;
 use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
 
@@ -212,217 +205,14 @@ fn policy_change(options: &PolicyOptions, default: bool) -> PolicyChange {
     }
 }
 
-fn current_database(changes: &SchemaChanger, context: &QueryContext) -> Result<String, QueryError> {
+/// The database of the request, which must exist.
+pub(super) fn current_database(
+    changes: &SchemaChanger,
+    context: &QueryContext,
+) -> Result<String, QueryError> {
     if context.database.is_empty() {
         return Err(QueryError::DatabaseRequired);
     }
     changes.resolve(|schema| Ok(schema.database(&context.database).map(|_| ())?))?;
     Ok(context.database.clone())
-}
-
-fn delete_series(
-    delete: &DeleteSeries,
-    schema_context: SchemaContext<'_>,
-    context: &QueryContext,
-    drop_series: bool,
-) -> Result<(), QueryError> {
-    let SchemaContext {
-        engine,
-        changes,
-        shards,
-        ..
-    } = schema_context;
-    let database = current_database(changes, context)?;
-    let (condition, time_range) = split_condition(delete.condition.as_ref(), context.now_ns, None)
-        .map_err(|error| QueryError::Invalid(error.to_string()))?;
-    if drop_series && (time_range.has_min || time_range.has_max) {
-        return Err(QueryError::Invalid(
-            "DROP SERIES doesn't support time in WHERE clause".to_string(),
-        ));
-    }
-    let scopes = delete_scopes(&delete.sources)?;
-    for (_, scope) in &scopes {
-        if let MeasurementScope::One(name) = scope {
-            changes.resolve(|schema| {
-                check_not_old_measurement((&database, name), schema, context.now_ns)
-            })?;
-        }
-    }
-    let mut series = SeriesPredicate::All;
-    if let Some(condition) = &condition {
-        match series_predicate(condition, &scopes, engine, shards, &database)? {
-            Some(predicate) => series = predicate,
-            None => return Ok(()),
-        }
-    }
-    for (policy, measurements) in scopes {
-        changes.apply(&SchemaChange::Delete {
-            database: database.clone(),
-            policy,
-            measurements,
-            series: series.clone(),
-            min_time: time_range.min,
-            max_time: time_range.max,
-        })?;
-    }
-    Ok(())
-}
-
-/// The policy and the measurements that a `FROM` clause selects. A policy of `None` means all policies.
-type DeleteScope = (Option<String>, MeasurementScope);
-
-fn delete_scopes(sources: &[Source]) -> Result<Vec<DeleteScope>, QueryError> {
-    if sources.is_empty() {
-        return Ok(vec![(None, MeasurementScope::All)]);
-    }
-    let mut scopes = Vec::with_capacity(sources.len());
-    for source in sources {
-        let Source::Measurement(measurement) = source else {
-            return Err(QueryError::Invalid(
-                "cannot delete from a subquery".to_string(),
-            ));
-        };
-        let scope = match &measurement.name {
-            MeasurementName::Name(name) => MeasurementScope::One(name.clone()),
-            MeasurementName::Regex(pattern) => MeasurementScope::Match(pattern.clone()),
-            MeasurementName::BackReference => continue,
-        };
-        scopes.push((measurement.retention_policy.clone(), scope));
-    }
-    Ok(scopes)
-}
-
-/// The series that a condition selects. `None` if the condition is invalid but there are no series: InfluxDB evaluates
-/// the condition only when it visits series.
-fn series_predicate(
-    condition: &Expr,
-    scopes: &[DeleteScope],
-    engine: &Engine,
-    shards: &ShardIds,
-    database: &str,
-) -> Result<Option<SeriesPredicate>, QueryError> {
-    let mut predicate = None;
-    for table in tables_in_scopes(scopes, engine, database)? {
-        let (fields, is_empty) = (table.fields(), table.series_count() == 0);
-        let is_field = |reference: &str| fields.iter().any(|(field, _)| field == reference);
-        match to_predicate(condition, &is_field) {
-            Ok(series) => predicate = Some(series),
-            Err(_) if is_empty => {}
-            Err(PredicateError::Field) => {
-                let shard = shards.first_id(engine, &table.name().database, table.policy());
-                let message = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
-                return Err(QueryError::Invalid(message));
-            }
-            Err(PredicateError::Other(error)) => return Err(error),
-        }
-    }
-    // Without a table there are no fields. An invalid condition then selects nothing.
-    Ok(predicate.or_else(|| to_predicate(condition, &|_| false).ok()))
-}
-
-/// The existing tables that match `scopes`.
-fn tables_in_scopes(
-    scopes: &[DeleteScope],
-    engine: &Engine,
-    database: &str,
-) -> Result<Vec<Arc<Table>>, QueryError> {
-    let mut matching = Vec::new();
-    for (policy, scope) in scopes {
-        let pattern = match scope {
-            MeasurementScope::Match(pattern) => {
-                Some(Regex::new(pattern).map_err(|error| QueryError::Invalid(error.to_string()))?)
-            }
-            _ => None,
-        };
-        let mut tables = engine.with_schema(|schema| schema.tables(Some(database)));
-        tables.retain(|table| {
-            let name = &table.name().measurement;
-            policy
-                .as_ref()
-                .is_none_or(|policy_name| *policy_name == table.policy())
-                && match scope {
-                    MeasurementScope::All => true,
-                    MeasurementScope::One(measurement)
-                    | MeasurementScope::Fields(measurement, _) => measurement == name,
-                    MeasurementScope::Match(_) => {
-                        pattern.as_ref().is_some_and(|regex| regex.is_match(name))
-                    }
-                }
-        });
-        matching.extend(tables);
-    }
-    Ok(matching)
-}
-
-/// The reason why a condition cannot select series to delete.
-enum PredicateError {
-    /// The condition refers to a field.
-    Field,
-    Other(QueryError),
-}
-
-/// The maximum nesting depth of `AND` and `OR` in a condition.
-const MAX_CONDITION_DEPTH: usize = 500;
-
-const FIELDS_UNSUPPORTED: &str = "fields not supported in WHERE clause during deletion";
-
-/// Converts a condition on tags to the storage engine's predicate.
-fn to_predicate(
-    condition: &Expr,
-    is_field: &dyn Fn(&str) -> bool,
-) -> Result<SeriesPredicate, PredicateError> {
-    to_predicate_with_depth(condition, is_field, MAX_CONDITION_DEPTH)
-}
-
-fn to_predicate_with_depth(
-    condition: &Expr,
-    is_field: &dyn Fn(&str) -> bool,
-    depth_left: usize,
-) -> Result<SeriesPredicate, PredicateError> {
-    let invalid = || {
-        PredicateError::Other(QueryError::Invalid(format!(
-            "invalid condition on tags: {condition}"
-        )))
-    };
-    match condition {
-        Expr::Paren(inner) => ensure_stack(|| to_predicate_with_depth(inner, is_field, depth_left)),
-        Expr::Boolean(true) => Ok(SeriesPredicate::All),
-        Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
-            let Some(depth_left) = depth_left.checked_sub(1) else {
-                return Err(PredicateError::Other(QueryError::Invalid(format!(
-                    "the condition has more than {MAX_CONDITION_DEPTH} levels of nested AND and OR"
-                ))));
-            };
-            let convert = |operand: &Expr| to_predicate_with_depth(operand, is_field, depth_left);
-            let operands = vec![convert(lhs)?, convert(rhs)?];
-            Ok(match op {
-                BinaryOp::And => SeriesPredicate::And(operands),
-                _ => SeriesPredicate::Or(operands),
-            })
-        }
-        Expr::Binary { op, lhs, rhs } => {
-            let (Expr::VarRef { name, cast }, value) = (lhs.as_ref(), rhs.as_ref()) else {
-                return Err(invalid());
-            };
-            if cast.map_or_else(|| is_field(name), |cast| cast != DataType::Tag) {
-                return Err(PredicateError::Field);
-            }
-            match (op, value) {
-                (BinaryOp::Eq, Expr::String(value)) => {
-                    Ok(SeriesPredicate::Equal(name.clone(), value.clone()))
-                }
-                (BinaryOp::NotEq, Expr::String(value)) => {
-                    Ok(SeriesPredicate::NotEqual(name.clone(), value.clone()))
-                }
-                (BinaryOp::EqRegex, Expr::Regex(pattern)) => {
-                    Ok(SeriesPredicate::Match(name.clone(), pattern.clone()))
-                }
-                (BinaryOp::NotEqRegex, Expr::Regex(pattern)) => {
-                    Ok(SeriesPredicate::NotMatch(name.clone(), pattern.clone()))
-                }
-                _ => Err(invalid()),
-            }
-        }
-        _ => Err(invalid()),
-    }
 }

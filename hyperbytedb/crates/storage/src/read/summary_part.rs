@@ -280,7 +280,7 @@ impl PartReader<'_> {
                     times: None,
                 });
             }
-            Statistic::Sum => None,
+            Statistic::Sum | Statistic::ExactSum => None,
             Statistic::Min => needs_time.then_some(FieldStatistic::MinTime),
             Statistic::Max => needs_time.then_some(FieldStatistic::MaxTime),
             Statistic::First => Some(FieldStatistic::FirstTime),

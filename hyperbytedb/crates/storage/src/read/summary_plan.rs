@@ -166,6 +166,17 @@ impl ReadView {
             {
                 return None;
             }
+            let is_integer = matches!(call.field_type, FieldType::Integer | FieldType::Unsigned);
+            if call.statistic == Statistic::ExactSum && is_integer {
+                match index.fields[position].has_exact_sums {
+                    Some(true) => {}
+                    Some(false) => return None,
+                    None => {
+                        self.summaries.rebuild(file);
+                        return None;
+                    }
+                }
+            }
             found = Some(ResolvedCall {
                 field: position,
                 statistic: call.statistic,

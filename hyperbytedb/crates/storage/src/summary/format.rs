@@ -53,7 +53,7 @@ impl From<Statistic> for FieldStatistic {
     fn from(statistic: Statistic) -> Self {
         match statistic {
             Statistic::Count => Self::Count,
-            Statistic::Sum => Self::Sum,
+            Statistic::Sum | Statistic::ExactSum => Self::Sum,
             Statistic::Min => Self::Min,
             Statistic::Max => Self::Max,
             Statistic::First => Self::First,
@@ -97,6 +97,10 @@ pub struct FieldInfo {
     pub is_count_only: bool,
     /// 0 and -0 are equal but print differently, so their times decide which one `min` and `max` select.
     pub has_negative_zero: bool,
+    /// For a field of integers, whether the sum of every block is known not to have wrapped. The summaries of earlier
+    /// versions do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_exact_sums: Option<bool>,
     /// The strings to which the values of a string field refer.
     pub strings: Vec<String>,
 }

@@ -110,6 +110,13 @@ impl BlockStatistics {
         }
     }
 
+    /// Returns true if the extremes show that the sum of the block's integers has not wrapped.
+    fn has_exact_sum<T: StoredNumber>(&self) -> bool {
+        let count = T::unpack(self.count);
+        let fits = |extreme: Point| T::unpack(extreme.value).mul_checked(count).is_ok();
+        fits(self.min) && fits(self.max)
+    }
+
     /// Returns true if rounding a sum of floats changes it by no more than the error of adding them.
     fn can_round_sum(&self, decimals: Decimals) -> bool {
         let [sum, min, max] = [self.sum, self.min.value, self.max.value].map(f64::unpack);
@@ -250,6 +257,14 @@ pub fn into_columns(
     field_type: FieldType,
     block_ns: i64,
 ) -> [StatisticColumn; FieldStatistic::ALL.len()] {
+    let has_exact_sums = match field_type {
+        FieldType::Integer => Some(blocks.iter().all(BlockStatistics::has_exact_sum::<i64>)),
+        FieldType::Unsigned => Some(blocks.iter().all(BlockStatistics::has_exact_sum::<u64>)),
+        FieldType::Float | FieldType::Boolean | FieldType::String => None,
+    };
+    if field.has_exact_sums != Some(false) {
+        field.has_exact_sums = has_exact_sums;
+    }
     let counts: Vec<i64> = blocks.iter().map(|block| block.count).collect();
     let Some(mut previous) = blocks.iter().find(|block| block.count > 0).copied() else {
         return Default::default();

@@ -171,16 +171,23 @@ impl SummaryStore {
 
     /// Stops using a summary that could not be read, and schedules a rebuild.
     pub fn discard(&self, file: &FileHandle, error: &io::Error) {
+        if self.rebuild(file) {
+            self.log_unreadable(file, error);
+        }
+    }
+
+    /// Stops using a summary and schedules a new one. Returns false if the summary was not in use.
+    pub fn rebuild(&self, file: &FileHandle) -> bool {
         self.indexes.remove(&file.id);
         let status = file.summary();
         // A query may still hold a replaced file, whose summary is already gone.
-        if matches!(status, SummaryStatus::Ready { .. })
+        let is_scheduled = matches!(status, SummaryStatus::Ready { .. })
             && !file.is_obsolete()
-            && file.update_summary(status, SummaryStatus::Wanted)
-        {
-            self.log_unreadable(file, error);
+            && file.update_summary(status, SummaryStatus::Wanted);
+        if is_scheduled {
             self.signal.notify();
         }
+        is_scheduled
     }
 
     fn log_unreadable(&self, file: &FileEntry, error: &io::Error) {

@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{
-    Array, ArrayRef, ArrowPrimitiveType, BooleanArray, Float64Array, Int64Array, PrimitiveArray,
-    StringArray,
+    Array, ArrayRef, ArrowPrimitiveType, BooleanArray, Int64Array, PrimitiveArray, StringArray,
 };
 use points::FieldType;
 use storage::BlockValues;
 use storage::simd::position_of_extreme;
 
-use super::statistics;
+use super::{statistics, sums};
 use crate::scan::{AggregateCall, AggregateFunction};
 
 /// Accumulates one aggregate.
@@ -67,16 +66,8 @@ pub fn new_accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
     }
     match (call.function, call.field.field_type) {
         (Count, _) => Box::new(CountAccumulator(Vec::new())),
-        (Sum, FieldType::Float) => Box::new(SumAccumulator::<Float64Type>::default()),
-        (Sum, FieldType::Unsigned) => Box::new(SumAccumulator::<UInt64Type>::default()),
-        (Sum, _) => Box::new(SumAccumulator::<Int64Type>::default()),
-        (Mean, FieldType::Float) => {
-            Box::new(MeanAccumulator(SumAccumulator::<Float64Type>::default()))
-        }
-        (Mean, FieldType::Unsigned) => {
-            Box::new(MeanAccumulator(SumAccumulator::<UInt64Type>::default()))
-        }
-        (Mean, _) => Box::new(MeanAccumulator(SumAccumulator::<Int64Type>::default())),
+        (Sum, field_type) => sums::new_sum(field_type),
+        (Mean, field_type) => sums::new_mean(field_type),
         (function, field_type) => {
             let selector = match function {
                 Min => SelectorKind::Min,
@@ -154,167 +145,6 @@ impl Accumulator for CountAccumulator {
         let counts = order.iter().map(|slot| self.0.get(*slot).copied());
         let counts = counts.map(|count| count.filter(|count| *count > 0));
         vec![Arc::new(counts.collect::<Int64Array>())]
-    }
-
-    fn as_any(&self) -> &dyn std::any::Any {
-        self
-    }
-}
-
-/// Numbers that support InfluxDB's addition.
-trait Addable: ArrowPrimitiveType {
-    /// True if the sum does not depend on the order of the values.
-    const IS_ORDER_INDEPENDENT: bool = true;
-    fn add(a: Self::Native, b: Self::Native) -> Self::Native;
-    fn to_f64(value: Self::Native) -> f64;
-}
-
-impl Addable for Float64Type {
-    const IS_ORDER_INDEPENDENT: bool = false;
-    fn add(a: f64, b: f64) -> f64 {
-        a + b
-    }
-    fn to_f64(value: f64) -> f64 {
-        value
-    }
-}
-
-impl Addable for Int64Type {
-    fn add(a: i64, b: i64) -> i64 {
-        a.wrapping_add(b)
-    }
-    fn to_f64(value: i64) -> f64 {
-        value as f64
-    }
-}
-
-impl Addable for UInt64Type {
-    fn add(a: u64, b: u64) -> u64 {
-        a.wrapping_add(b)
-    }
-    fn to_f64(value: u64) -> f64 {
-        value as f64
-    }
-}
-
-/// Accumulates `sum`. Stores the sum and the number of values for each slot.
-struct SumAccumulator<T: Addable>(Vec<(T::Native, i64)>);
-
-impl<T: Addable> Default for SumAccumulator<T> {
-    fn default() -> Self {
-        Self(Vec::new())
-    }
-}
-
-impl<T: Addable> SumAccumulator<T> {
-    fn add(&mut self, slot: usize, sum: T::Native, count: i64) {
-        if self.0.len() <= slot {
-            self.0.resize(slot + 1, (T::Native::default(), 0));
-        }
-        let state = &mut self.0[slot];
-        *state = (T::add(state.0, sum), state.1 + count);
-    }
-
-    fn add_range(&mut self, slot: usize, values: &ArrayRef, range: Range<usize>) {
-        if let Some((sum, count)) = Self::total(values, range) {
-            self.add(slot, sum, count);
-        }
-    }
-
-    /// The sum and the number of the values in `range`; `None` if all are null.
-    fn total(values: &ArrayRef, range: Range<usize>) -> Option<(T::Native, i64)> {
-        let array = values.as_any().downcast_ref::<PrimitiveArray<T>>()?;
-        let (mut sum, mut count) = (T::Native::default(), 0);
-        if array.null_count() == 0 {
-            for value in &array.values()[range.clone()] {
-                sum = T::add(sum, *value);
-            }
-            count = range.len() as i64;
-        } else {
-            for row in range {
-                if array.is_valid(row) {
-                    sum = T::add(sum, array.value(row));
-                    count += 1;
-                }
-            }
-        }
-        (count > 0).then_some((sum, count))
-    }
-
-    fn merge_from(&mut self, other: &SumAccumulator<T>, slots: &[usize]) {
-        for ((sum, count), slot) in other.0.iter().zip(slots) {
-            if *count > 0 {
-                self.add(*slot, *sum, *count);
-            }
-        }
-    }
-
-    fn get(&self, slot: usize) -> Option<(T::Native, i64)> {
-        self.0.get(slot).copied().filter(|(_, count)| *count > 0)
-    }
-}
-
-impl<T: Addable> Accumulator for SumAccumulator<T> {
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        self.add_range(slot, values, range);
-    }
-
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<SumAccumulator<T>>() {
-            self.merge_from(other, slots);
-        }
-    }
-
-    fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
-        let sums = order.iter().map(|slot| self.get(*slot).map(|(sum, _)| sum));
-        vec![Arc::new(PrimitiveArray::<T>::from_iter(sums))]
-    }
-
-    fn is_order_independent(&self) -> bool {
-        T::IS_ORDER_INDEPENDENT
-    }
-
-    fn as_any(&self) -> &dyn std::any::Any {
-        self
-    }
-}
-
-/// Accumulates `mean`. Integers are summed as integers, then divided as floats.
-struct MeanAccumulator<T: Addable>(SumAccumulator<T>);
-
-impl<T: Addable> Accumulator for MeanAccumulator<T> {
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        self.0.add_range(slot, values, range);
-    }
-
-    fn update_blocks(
-        &mut self,
-        slot: usize,
-        blocks: &BlockValues,
-        _starts: &[i64],
-        range: Range<usize>,
-    ) {
-        if let Some((sum, _)) = SumAccumulator::<T>::total(&blocks.values, range.clone()) {
-            self.0.add(slot, sum, blocks.counts[range].iter().sum());
-        }
-    }
-
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<MeanAccumulator<T>>() {
-            self.0.merge_from(&other.0, slots);
-        }
-    }
-
-    fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
-        let mean = |slot: &usize| {
-            let (sum, count) = self.0.get(*slot)?;
-            Some(T::to_f64(sum) / count as f64)
-        };
-        vec![Arc::new(order.iter().map(mean).collect::<Float64Array>())]
-    }
-
-    fn is_order_independent(&self) -> bool {
-        T::IS_ORDER_INDEPENDENT
     }
 
     fn as_any(&self) -> &dyn std::any::Any {

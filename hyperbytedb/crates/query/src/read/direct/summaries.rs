@@ -14,7 +14,8 @@ fn summary_calls<'a>(
     let translate = |call: &AggregateCall| {
         let statistic = match call.function {
             AggregateFunction::Count => Statistic::Count,
-            AggregateFunction::Sum | AggregateFunction::Mean => Statistic::Sum,
+            AggregateFunction::Sum => Statistic::Sum,
+            AggregateFunction::Mean => Statistic::ExactSum,
             AggregateFunction::Min => Statistic::Min,
             AggregateFunction::Max => Statistic::Max,
             AggregateFunction::First => Statistic::First,

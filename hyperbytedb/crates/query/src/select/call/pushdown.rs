@@ -193,7 +193,7 @@ fn push_down_table<'a>(
     grouping: &Grouping,
     scans: &ScanContext<'a>,
 ) -> Result<Option<GroupStream<'a>>, QueryError> {
-    let filter = match for_table(condition, &table.info)? {
+    let filter = match for_table(condition, table)? {
         TableFilter::MatchNone => return Ok(Some(Box::new(std::iter::empty()))),
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(expr),
