@@ -13,6 +13,8 @@ use services::statement_summary::StatementRecorder;
 use services::subscriber;
 use sql::{EngineLimits, PoolSettings};
 
+use crate::http::request_class;
+
 /// The lower bound of the default concurrency limit. It is this high because hundreds of clients that each send a
 /// single line are common, and a request costs a third more if it waits in the request queue than if it waits in the
 /// WAL's group commit (`docs/benchmarks.md`, small writes).
@@ -104,6 +106,7 @@ pub fn connections(server: &Server, open_files: usize) -> ServerSettings {
             idle: Duration::from_secs(server.idle_timeout_secs),
             write_stall: Duration::from_secs(server.body_timeout_secs),
         },
+        classify: request_class,
         tls: server.tls_files(),
     }
 }

@@ -8,6 +8,7 @@ mod api_v2;
 mod api_v3;
 mod clock_changes;
 mod compat;
+mod devices;
 mod field_types;
 mod http;
 mod http_settings;

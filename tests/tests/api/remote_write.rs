@@ -43,7 +43,7 @@ fn double_field(number: u8, value: f64) -> Vec<u8> {
     [&[number << 3 | 1][..], &value.to_le_bytes()].concat()
 }
 
-fn sample(value: f64, time_ms: u64) -> Vec<u8> {
+pub fn sample(value: f64, time_ms: u64) -> Vec<u8> {
     let fields = [double_field(1, value), vec![2 << 3], varint(time_ms)];
     bytes_field(2, &fields.concat())
 }
@@ -75,7 +75,7 @@ fn v2_body(series: &[(&[u8], Vec<u8>)]) -> Vec<u8> {
     snappy(&[symbols.concat(), series.collect()].concat())
 }
 
-fn v1_body(samples: &[u8]) -> Vec<u8> {
+pub fn v1_body(samples: &[u8]) -> Vec<u8> {
     let label = [bytes_field(1, b"__name__"), bytes_field(2, b"up")].concat();
     let series = [&bytes_field(1, &label), samples].concat();
     snappy(&bytes_field(1, &series))

@@ -191,7 +191,7 @@ fn ambiguous_request_closes_connection() {
         "GET /a b HTTP/1.1",
         "GET /?a\u{1} HTTP/1.1",
         "nonsense",
-        "GET /ping HTTP/1.1\nHost: x\n",
+        "GET /ping HTTP/1.1\rHost: x",
     ] {
         let reply = exchange(&node, format!("{line}\r\n\r\n").as_bytes());
         assert_rejection(&reply, 400, line);

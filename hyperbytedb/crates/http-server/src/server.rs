@@ -1,9 +1,9 @@
 //! The network side of the server: listeners, TLS, and connection limits.
 //!
 //! `accept` accepts connections and spawns a task for each. `connection` serves a connection and closes it when
-//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `connection_limit`
-//! bounds the number of connections, and `tls` holds the current certificates. None of these modules depends on the
-//! service that handles the requests.
+//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `transport`
+//! lets writes outlast their sender, `connection_limit` bounds the number of connections, and `tls` holds the current
+//! certificates. None of these modules depends on the service that handles the requests.
 //!
 //! The timeouts for an incomplete head, an idle connection and an unread response are enforced here rather than in a
 //! layer, because layers only see parsed requests and not the raw bytes of the connection.
@@ -16,6 +16,7 @@ mod metrics;
 mod open_files;
 mod request_head;
 mod tls;
+mod transport;
 mod unix;
 mod wake_filter;
 

@@ -159,7 +159,7 @@ impl RequestParameters {
     /// When a multipart body is invalid.
     pub fn add_form(&mut self, headers: &HeaderMap, body: &Bytes) -> Result<(), HttpError> {
         let content_type = content_type(headers);
-        if content_type.starts_with(URL_ENCODED_FORM) {
+        if is_url_encoded(content_type) {
             let form = url::form_urlencoded::parse(body).into_owned();
             // Clients send empty values for unset parameters. A bound value, however, may be the empty string.
             let is_set = |(name, value): &(String, String)| {
@@ -219,7 +219,7 @@ impl RequestParameters {
 /// Returns true if the body of a request holds parameters.
 pub fn is_form(headers: &HeaderMap) -> bool {
     let content_type = content_type(headers);
-    content_type.starts_with(URL_ENCODED_FORM) || multipart_boundary(content_type).is_some()
+    is_url_encoded(content_type) || multipart_boundary(content_type).is_some()
 }
 
 fn content_type(headers: &HeaderMap) -> &str {
@@ -229,11 +229,21 @@ fn content_type(headers: &HeaderMap) -> &str {
         .unwrap_or_default()
 }
 
+/// Media types and the names of their parameters are case-insensitive (RFC 9110, section 8.3.1).
+fn strip_prefix_ignoring_case<'a>(text: &'a str, prefix: &str) -> Option<&'a str> {
+    let (start, rest) = text.split_at_checked(prefix.len())?;
+    start.eq_ignore_ascii_case(prefix).then_some(rest)
+}
+
+fn is_url_encoded(content_type: &str) -> bool {
+    strip_prefix_ignoring_case(content_type, URL_ENCODED_FORM).is_some()
+}
+
 fn multipart_boundary(content_type: &str) -> Option<&str> {
-    let rest = content_type.strip_prefix("multipart/form-data")?;
+    let rest = strip_prefix_ignoring_case(content_type, "multipart/form-data")?;
     let boundary = rest
         .split(';')
-        .find_map(|part| part.trim().strip_prefix("boundary="))?;
+        .find_map(|part| strip_prefix_ignoring_case(part.trim(), "boundary="))?;
     Some(boundary.trim_matches('"'))
 }
 
@@ -249,7 +259,7 @@ fn parse_multipart(body: &[u8], boundary: &str) -> Result<Vec<(String, String)>,
         };
         let name = head
             .split(';')
-            .find_map(|item| item.trim().strip_prefix("name="))
+            .find_map(|item| strip_prefix_ignoring_case(item.trim(), "name="))
             .map(|name| name.split('\r').next().unwrap_or(name).trim_matches('"'));
         if let Some(name) = name {
             let content = content.strip_suffix("\r\n").unwrap_or(content);

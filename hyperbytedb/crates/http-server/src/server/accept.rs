@@ -27,7 +27,7 @@ use super::metrics;
 use super::request_head::{HeadLimits, MAX_TARGET_BYTES};
 use super::tls::{self, SharedTls};
 use super::unix::UnixSocket;
-use crate::layers::{ClientAddress, PeerCertificate};
+use crate::layers::{Classify, ClientAddress, PeerCertificate};
 
 /// The maximum number of concurrent requests on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
@@ -41,7 +41,7 @@ const MAX_HEADERS: usize = 100;
 /// The first byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
-const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\ncontent-type: text/plain; charset=utf-8\r\ncontent-length: 62\r\nconnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
+const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 62\r\nConnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 
 /// The sockets on which the server listens.
 pub struct Listeners {
@@ -58,6 +58,8 @@ pub struct ServerSettings {
     /// The maximum size of a request head, in bytes.
     pub head_bytes_max: usize,
     pub timeouts: ConnectionTimeouts,
+    /// Finds the writes, which are completed even if their sender leaves.
+    pub classify: Classify,
     /// Accept only HTTPS on the TCP listener.
     pub tls: Option<ServerTlsFiles>,
 }
@@ -129,6 +131,7 @@ impl Server {
                     max_bytes: settings.head_bytes_max,
                     max_headers: MAX_HEADERS,
                 },
+                classify: settings.classify,
                 stopping,
                 client_address: None,
             },
@@ -287,6 +290,8 @@ fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
     protocol
         .http1()
         .timer(TokioTimer::new())
+        // Hand-written clients search the response for `Content-Length` in exactly this spelling.
+        .title_case_headers(true)
         // `ConnectionActivity` enforces this timeout, and also covers the first bytes, TLS and HTTP/2.
         .header_read_timeout(None)
         // The head reader enforces the size limit. Leave extra room, since percent-encoding can enlarge a head.
@@ -311,6 +316,6 @@ mod tests {
     fn plain_http_response_has_correct_content_length() {
         let text = std::str::from_utf8(PLAIN_HTTP_RESPONSE).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
-        assert!(head.contains(&format!("content-length: {}\r\n", body.len())));
+        assert!(head.contains(&format!("Content-Length: {}\r\n", body.len())));
     }
 }

@@ -1,9 +1,37 @@
 //! Tracks the activity of a connection and detects timeouts.
 
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+/// For this long after its start, a request other than a write is answered although its client's input has ended. A
+/// client that has only shut its half looks the same as one that has left, but it does so right after sending.
+const HALF_CLOSE_PERIOD: Duration = Duration::from_millis(250);
+/// The time that a new connection gets for its first request to be read, before it may be closed to make room.
+const FIRST_REQUEST_PERIOD: Duration = Duration::from_millis(100);
+
+/// What a connection needs to know about a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RequestKind {
+    /// A write over HTTP/1.
+    Write,
+    /// Any other request over HTTP/1.
+    Other,
+    /// A request over HTTP/2, where incoming bytes do not imply a new request.
+    Multiplexed,
+}
+
+/// What to do when the input of a client has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Departure {
+    Close,
+    /// Let the running request finish.
+    Finish,
+    /// Cancel the running request unless it has finished by then.
+    CancelAt(Instant),
+}
 
 /// The timeouts of a connection.
 #[derive(Debug, Clone, Copy)]
@@ -52,10 +80,18 @@ struct ActivityState {
     head_since: Option<Instant>,
     /// When the client stopped reading.
     stalled_since: Option<Instant>,
-    /// True for HTTP/2, where incoming bytes do not imply a new request.
-    multiplexed: bool,
+    /// The kind of the latest request, and when it began to arrive.
+    latest_request: Option<(RequestKind, Instant)>,
+    /// Woken when a request ends.
+    departure_waker: Option<Waker>,
     /// The connection was asked to close.
     close_requested: bool,
+}
+
+impl ActivityState {
+    fn is_multiplexed(&self) -> bool {
+        matches!(self.latest_request, Some((RequestKind::Multiplexed, _)))
+    }
 }
 
 impl ConnectionActivity {
@@ -67,7 +103,8 @@ impl ConnectionActivity {
                 idle_since: now,
                 head_since: None,
                 stalled_since: None,
-                multiplexed: false,
+                latest_request: None,
+                departure_waker: None,
                 close_requested: false,
             }),
             close_signal: Notify::new(),
@@ -77,7 +114,7 @@ impl ConnectionActivity {
     /// Records that bytes have arrived.
     pub fn record_received(&self, now: Instant) {
         let mut state = self.state.lock();
-        if state.running_requests == 0 && !state.multiplexed {
+        if state.running_requests == 0 && !state.is_multiplexed() {
             state.head_since.get_or_insert(now);
         }
     }
@@ -93,11 +130,11 @@ impl ConnectionActivity {
     }
 
     /// Records that a request head is complete.
-    pub fn begin_request(&self, multiplexed: bool) {
+    pub fn begin_request(&self, kind: RequestKind) {
         let mut state = self.state.lock();
         state.running_requests += 1;
-        state.head_since = None;
-        state.multiplexed |= multiplexed;
+        let started = state.head_since.take().unwrap_or(state.idle_since);
+        state.latest_request = Some((kind, started));
     }
 
     /// Records that a request has completed or was abandoned.
@@ -105,6 +142,43 @@ impl ConnectionActivity {
         let mut state = self.state.lock();
         state.running_requests = state.running_requests.saturating_sub(1);
         state.idle_since = now;
+        let waker = state.departure_waker.take();
+        drop(state);
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+    }
+
+    /// Decides what the end of the client's input means now. `waker` is woken when the running request ends.
+    #[must_use]
+    pub fn on_departure(&self, waker: &Waker) -> Departure {
+        let mut state = self.state.lock();
+        let departure = match state.latest_request.filter(|_| state.running_requests > 0) {
+            None | Some((RequestKind::Multiplexed, _)) => return Departure::Close,
+            Some((RequestKind::Write, _)) => Departure::Finish,
+            Some((RequestKind::Other, started)) => Departure::CancelAt(started + HALF_CLOSE_PERIOD),
+        };
+        state.departure_waker = Some(waker.clone());
+        departure
+    }
+
+    /// Returns true if the connection goes on although its output cannot be sent. A result that is still being
+    /// computed must stop instead.
+    #[must_use]
+    pub fn may_discard_output(&self) -> bool {
+        let state = self.state.lock();
+        match state.latest_request {
+            Some((RequestKind::Write, _)) => true,
+            Some((RequestKind::Other, _)) => state.running_requests == 0,
+            None | Some((RequestKind::Multiplexed, _)) => false,
+        }
+    }
+
+    /// Returns true if the connection was just accepted, so that a complete request may be waiting in its socket.
+    #[must_use]
+    pub fn is_new(&self, now: Instant) -> bool {
+        let state = self.state.lock();
+        state.latest_request.is_none() && now < state.idle_since + FIRST_REQUEST_PERIOD
     }
 
     /// When the connection became idle, or when its incomplete request head began. `None` if a request is running or
@@ -182,7 +256,7 @@ mod tests {
         activity.record_received(after(start, 59));
         assert_eq!(check_at(59), TimeoutCheck::Wait(Duration::from_secs(1)));
         assert_eq!(check_at(60), TimeoutCheck::Close(CloseReason::Head));
-        activity.begin_request(false);
+        activity.begin_request(RequestKind::Other);
         assert!(matches!(check_at(1000), TimeoutCheck::Wait(_)));
         assert_eq!(activity.closable_since(), None);
         activity.end_request(after(start, 1000));
@@ -194,7 +268,7 @@ mod tests {
     fn http2_frames_do_not_start_head_timeout() {
         let start = Instant::now();
         let activity = ConnectionActivity::new(start);
-        activity.begin_request(true);
+        activity.begin_request(RequestKind::Multiplexed);
         activity.end_request(start);
         activity.record_received(after(start, 1));
         let check = activity.check_timeouts(&TIMEOUTS, after(start, 99));
@@ -202,10 +276,29 @@ mod tests {
     }
 
     #[test]
+    fn only_a_write_outlasts_its_client() {
+        let start = Instant::now();
+        let cancel = Departure::CancelAt(after(start, 5) + HALF_CLOSE_PERIOD);
+        for (kind, departure) in [
+            (RequestKind::Write, Departure::Finish),
+            (RequestKind::Other, cancel),
+            (RequestKind::Multiplexed, Departure::Close),
+        ] {
+            let activity = ConnectionActivity::new(start);
+            activity.record_received(after(start, 5));
+            activity.begin_request(kind);
+            assert_eq!(activity.on_departure(Waker::noop()), departure);
+            assert_eq!(activity.may_discard_output(), kind == RequestKind::Write);
+            activity.end_request(after(start, 6));
+            assert_eq!(activity.on_departure(Waker::noop()), Departure::Close);
+        }
+    }
+
+    #[test]
     fn stalled_client_times_out() {
         let start = Instant::now();
         let activity = ConnectionActivity::new(start);
-        activity.begin_request(false);
+        activity.begin_request(RequestKind::Other);
         activity.set_stalled(true, start);
         activity.set_stalled(true, after(start, 19));
         let deadline = after(start, 20);

@@ -1,9 +1,7 @@
 //! Serves one connection until it closes or times out.
 
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker, ready};
+use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -13,16 +11,20 @@ use hyper::{Request, Response, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tower::util::Oneshot;
 use tower::{BoxError, Service, ServiceExt};
 
-use super::activity::{CloseReason, ConnectionActivity, ConnectionTimeouts, TimeoutCheck};
+use super::activity::{
+    CloseReason, ConnectionActivity, ConnectionTimeouts, RequestKind, TimeoutCheck,
+};
 use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
+use super::transport::Transport;
 use super::wake_filter::WakeFilter;
 use crate::layers::{
-    AttachGuard, BusyGuard, ClientAddress, FinishFuture, GuardedBody, LongQuery, PeerCertificate,
+    AttachGuard, BusyGuard, Classify, ClientAddress, FinishFuture, GuardedBody, LongQuery,
+    PeerCertificate, RequestClass,
 };
 
 /// The time limit for a closing connection to send its remaining output.
@@ -38,6 +40,7 @@ pub struct ConnectionHandler {
     pub protocol: auto::Builder<TokioExecutor>,
     pub timeouts: ConnectionTimeouts,
     pub head_limits: HeadLimits,
+    pub classify: Classify,
     /// True once the server is stopping.
     pub stopping: watch::Receiver<bool>,
     /// Attached to each request, if set.
@@ -60,11 +63,6 @@ impl ConnectionHandler {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let stream = TrackedStream {
-            stream,
-            activity: activity.clone(),
-            is_stalled: false,
-        };
         let annotations = Arc::<AnnotationQueue>::default();
         let stream = HeadReader::new(
             stream,
@@ -72,7 +70,9 @@ impl ConnectionHandler {
             self.timeouts.head,
             annotations.clone(),
         );
+        let stream = Transport::new(stream, activity.clone());
         let service = TrackedService {
+            classify: self.classify,
             inner: Mutex::new(service),
             activity: activity.clone(),
             annotations: annotations.clone(),
@@ -159,6 +159,7 @@ type ClonedServiceFuture<S> = Oneshot<S, Request<Incoming>>;
 /// Records the start and end of each request in the connection's [`ConnectionActivity`].
 struct TrackedService<S> {
     inner: Mutex<S>,
+    classify: Classify,
     activity: Arc<ConnectionActivity>,
     annotations: Arc<AnnotationQueue>,
     certificate: Option<PeerCertificate>,
@@ -177,8 +178,14 @@ where
         FinishFuture<Either<S::Future, ClonedServiceFuture<S>>, AttachGuard<Arc<RequestGuard>>>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
-        let guard = RequestGuard::new(&self.activity, request.version() == Version::HTTP_2);
-        let guard = Arc::new(guard);
+        let kind = if request.version() == Version::HTTP_2 {
+            RequestKind::Multiplexed
+        } else if (self.classify)(request.uri().path(), request.headers()) == RequestClass::Write {
+            RequestKind::Write
+        } else {
+            RequestKind::Other
+        };
+        let guard = Arc::new(RequestGuard::new(&self.activity, kind));
         let extensions = request.extensions_mut();
         match self.annotations.begin_request() {
             Some(RequestAnnotation::Query(query)) => {
@@ -215,8 +222,8 @@ where
 struct RequestGuard(Arc<ConnectionActivity>);
 
 impl RequestGuard {
-    fn new(activity: &Arc<ConnectionActivity>, multiplexed: bool) -> Self {
-        activity.begin_request(multiplexed);
+    fn new(activity: &Arc<ConnectionActivity>, kind: RequestKind) -> Self {
+        activity.begin_request(kind);
         Self(activity.clone())
     }
 }
@@ -224,76 +231,5 @@ impl RequestGuard {
 impl Drop for RequestGuard {
     fn drop(&mut self) {
         self.0.end_request(Instant::now());
-    }
-}
-
-/// A transport that records its activity.
-struct TrackedStream<T> {
-    stream: T,
-    activity: Arc<ConnectionActivity>,
-    /// The state that `activity` was last told. It rarely changes, whereas every poll of a connection flushes.
-    is_stalled: bool,
-}
-
-impl<T> TrackedStream<T> {
-    fn record_write<R>(&mut self, polled: Poll<R>) -> Poll<R> {
-        if self.is_stalled != polled.is_pending() {
-            self.is_stalled = polled.is_pending();
-            self.activity.set_stalled(self.is_stalled, Instant::now());
-        }
-        polled
-    }
-}
-
-impl<T: AsyncRead + Unpin> AsyncRead for TrackedStream<T> {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let filled_before = buffer.filled().len();
-        ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
-        if buffer.filled().len() > filled_before {
-            self.activity.record_received(Instant::now());
-        }
-        Poll::Ready(Ok(()))
-    }
-}
-
-impl<T: AsyncWrite + Unpin> AsyncWrite for TrackedStream<T> {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        let polled = Pin::new(&mut self.stream).poll_write(context, bytes);
-        self.record_write(polled)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffers: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        let stream = Pin::new(&mut self.stream);
-        let polled = match buffers {
-            // `send` goes straight to the socket, whereas `writev` passes through the kernel's file layer.
-            [bytes] => stream.poll_write(context, bytes),
-            _ => stream.poll_write_vectored(context, buffers),
-        };
-        self.record_write(polled)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        let polled = Pin::new(&mut self.stream).poll_flush(context);
-        self.record_write(polled)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

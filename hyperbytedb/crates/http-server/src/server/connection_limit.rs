@@ -81,9 +81,10 @@ impl ConnectionLimit {
 
     /// Asks the longest-idle connections to close.
     pub fn close_idle(&self) {
-        let open = self.open.lock();
+        let (open, now) = (self.open.lock(), Instant::now());
         let mut idle: Vec<(Instant, &Arc<ConnectionActivity>)> = open
             .values()
+            .filter(|activity| !activity.is_new(now))
             .filter_map(|activity| Some((activity.closable_since()?, activity)))
             .collect();
         let count = (self.connections_max / IDLE_CLOSE_DIVISOR)
@@ -135,15 +136,18 @@ impl Drop for ConnectionPermit {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::server::activity::RequestKind;
 
     #[tokio::test]
     async fn longest_idle_connection_is_closed_when_the_limit_is_reached() {
         let limit = ConnectionLimit::new(3);
         let busy = limit.acquire().await.activate();
-        busy.activity.begin_request(false);
+        busy.activity.begin_request(RequestKind::Other);
         let older = limit.acquire().await.activate();
+        older.activity.begin_request(RequestKind::Other);
+        older.activity.end_request(Instant::now());
         let newer = limit.acquire().await.activate();
-        newer.activity.begin_request(false);
+        newer.activity.begin_request(RequestKind::Other);
         newer.activity.end_request(Instant::now() + IDLE_CLOSE_WAIT);
         assert_eq!(limit.open_count(), 3);
         let fourth = limit.acquire();

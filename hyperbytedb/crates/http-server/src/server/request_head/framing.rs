@@ -9,8 +9,10 @@ use crate::layers::HeadError;
 
 /// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// The maximum number of empty lines that are skipped before a head. Some clients send one after a body.
-const MAX_EMPTY_LINES: u8 = 4;
+/// The maximum number of CR and LF bytes that are skipped before a head. Some clients send a line end after a body.
+const MAX_STRAY_BYTES: usize = 64;
+/// The end of a head that is the last one of its connection.
+const CLOSING_HEAD_END: &[u8] = b"Connection: close\r\n\r\n";
 
 /// Size limits for request heads.
 #[derive(Debug, Clone, Copy)]
@@ -36,6 +38,8 @@ pub enum StopReason {
         length: usize,
         replacement: HeadReplacement,
     },
+    /// This many bytes belong to no request.
+    Skipped(usize),
     /// A head that is refused, complete or not. Nothing more is read.
     Rejected(HeadError),
     /// An invalid chunked body. Nothing more is read.
@@ -71,7 +75,10 @@ pub struct FramingTracker {
     state: FramingState,
     /// The number of complete heads.
     head_count: u64,
-    empty_lines: u8,
+    /// The bytes skipped since the last head.
+    stray_bytes: usize,
+    /// No further head is accepted.
+    is_closing: bool,
 }
 
 impl FramingTracker {
@@ -80,7 +87,8 @@ impl FramingTracker {
             limits,
             state: FramingState::Preface,
             head_count: 0,
-            empty_lines: 0,
+            stray_bytes: 0,
+            is_closing: false,
         }
     }
 
@@ -102,13 +110,18 @@ impl FramingTracker {
         )
     }
 
+    /// Returns true if the connection closes after its current request.
+    pub fn is_closing(&self) -> bool {
+        self.is_closing
+    }
+
     /// Stops parsing, and counts the placeholder for the last head.
     pub fn end(&mut self) {
         self.head_count += 1;
         self.state = FramingState::Ended;
     }
 
-    /// Parses bytes. The next call must start with any bytes that were neither forwarded nor replaced.
+    /// Parses bytes. The next call must start with any bytes that were not forwarded, replaced or skipped.
     pub fn scan(&mut self, bytes: &[u8]) -> ScanResult {
         let mut offset = 0;
         let stop = loop {
@@ -166,14 +179,22 @@ impl FramingTracker {
         }
     }
 
-    /// Returns the number of bytes to forward unchanged: either a complete head, or an empty line that precedes one.
+    /// Returns the length of a complete head that can be forwarded unchanged.
     fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
-        if rest.starts_with(b"\r\n") && self.empty_lines < MAX_EMPTY_LINES {
-            self.empty_lines += 1;
-            return Ok(2);
+        if self.is_closing {
+            return Err(StopReason::Skipped(rest.len()));
         }
-        if rest == b"\r" {
-            return Err(StopReason::Incomplete);
+        let line_ends = rest.iter().take_while(|byte| matches!(byte, b'\r' | b'\n'));
+        let stray_bytes = line_ends.count();
+        if stray_bytes > 0 {
+            self.stray_bytes += stray_bytes;
+            return Err(if self.stray_bytes > MAX_STRAY_BYTES {
+                StopReason::Rejected(HeadError::Malformed(
+                    "too many empty lines before a request",
+                ))
+            } else {
+                StopReason::Skipped(stray_bytes)
+            });
         }
         let Some(length) = parse::find_end(rest, searched_bytes) else {
             if rest.len() >= self.limits.max_bytes {
@@ -188,20 +209,28 @@ impl FramingTracker {
             .parse_head(&rest[..length])
             .map_err(StopReason::Rejected)?;
         self.head_count += 1;
-        self.empty_lines = 0;
+        self.stray_bytes = 0;
+        self.is_closing = head.has_bare_line_feed;
         self.state = match head.body {
             BodyFraming::Length(0) => FramingState::Head(0),
             BodyFraming::Length(length) => FramingState::FixedBody(length),
             BodyFraming::Chunked => FramingState::ChunkedBody(ChunkScanner::default()),
         };
         let (target, query) = match target {
-            RequestTarget::Unchanged => return Ok(length),
+            RequestTarget::Unchanged if !self.is_closing => return Ok(length),
+            RequestTarget::Unchanged => (rest[head.target.clone()].to_vec(), None),
             RequestTarget::Encoded(target) => (target, None),
             RequestTarget::Split(path, query) => (path, Some(query.into())),
         };
         let mut replacement = rest[..head.target.start].to_vec();
         replacement.extend(target);
         replacement.extend_from_slice(&rest[head.target.end..length]);
+        if self.is_closing {
+            // The header comes last, so that it overrides the client's `Connection: keep-alive`.
+            let empty_line_bytes = if replacement.ends_with(b"\r\n") { 2 } else { 1 };
+            replacement.truncate(replacement.len() - empty_line_bytes);
+            replacement.extend_from_slice(CLOSING_HEAD_END);
+        }
         Err(StopReason::Replaced {
             length,
             replacement: HeadReplacement {

@@ -22,6 +22,8 @@ pub enum BodyFraming {
 pub struct ParsedHead {
     pub target: Range<usize>,
     pub body: BodyFraming,
+    /// A line ends with LF instead of CR LF.
+    pub has_bare_line_feed: bool,
 }
 
 /// Finds the end of the head at the start of `bytes`, including its empty line. The first `searched_bytes` bytes have
@@ -31,7 +33,6 @@ pub fn find_end(bytes: &[u8], searched_bytes: usize) -> Option<usize> {
     let from = searched_bytes.saturating_sub(2).min(bytes.len());
     for offset in memchr_iter(b'\n', &bytes[from..]) {
         match bytes[from + offset + 1..] {
-            // An invalid line ending, which the parser refuses later.
             [b'\n', ..] => return Some(from + offset + 2),
             [b'\r', b'\n', ..] => return Some(from + offset + 3),
             _ => {}
@@ -45,40 +46,47 @@ pub fn find_end(bytes: &[u8], searched_bytes: usize) -> Option<usize> {
 /// # Errors
 /// When the head is malformed, or the end of its body is ambiguous.
 pub fn parse_head(bytes: &[u8], headers_max: usize) -> Result<ParsedHead, HeadError> {
-    let mut lines = LineReader { bytes, offset: 0 };
-    let (target, is_http_11) = parse_request_line(lines.next_line()?)?;
+    let mut lines = LineReader {
+        bytes,
+        offset: 0,
+        has_bare_line_feed: false,
+    };
+    let (target, is_http_11) = parse_request_line(lines.next_line())?;
     let mut fields = FramingHeaders::default();
     loop {
-        let line = lines.next_line()?;
+        let line = lines.next_line();
         if line.is_empty() {
             break;
         }
         fields.add(line)?;
-        if fields.count > headers_max {
-            return Err(HeadError::TooManyHeaders(headers_max));
-        }
+    }
+    // A head with a bare LF gets one more header, which closes the connection.
+    let headers_max = headers_max - usize::from(lines.has_bare_line_feed);
+    if fields.count > headers_max {
+        return Err(HeadError::TooManyHeaders(headers_max));
     }
     Ok(ParsedHead {
         target,
         body: fields.body(is_http_11)?,
+        has_bare_line_feed: lines.has_bare_line_feed,
     })
 }
 
 struct LineReader<'a> {
     bytes: &'a [u8],
     offset: usize,
+    has_bare_line_feed: bool,
 }
 
 impl<'a> LineReader<'a> {
     /// The next line without its terminator.
-    fn next_line(&mut self) -> Result<&'a [u8], HeadError> {
+    fn next_line(&mut self) -> &'a [u8] {
         let rest = &self.bytes[self.offset..];
         let end = memchr(b'\n', rest).unwrap_or(rest.len());
         self.offset = (self.offset + end + 1).min(self.bytes.len());
-        match rest[..end] {
-            [ref line @ .., b'\r'] => Ok(line),
-            _ => Err(HeadError::Malformed("a line that does not end with CR LF")),
-        }
+        let line = rest[..end].strip_suffix(b"\r");
+        self.has_bare_line_feed |= line.is_none();
+        line.unwrap_or(&rest[..end])
     }
 }
 
@@ -258,12 +266,11 @@ mod tests {
             "Host: x\r\n Content-Length: 5\r\n",
             "Host: x\r\n\tContent-Length: 5\r\n",
             " Host: x\r\n",
-            "Host: x\nContent-Length: 5\r\n",
+            "Content-Length: 4\nContent-Length: 5\r\n",
             "Host: x\rContent-Length: 5\r\n",
             "Host: x\0\r\n",
             ": x\r\n",
             "Host\r\n",
-            "A: b\r\n\n",
         ] {
             let text = format!("POST /a HTTP/1.1\r\n{fields}\r\n");
             let result = parse_head(text.as_bytes(), 3);

@@ -81,6 +81,16 @@ impl<T: AsyncRead> HeadReader<T> {
         }
     }
 
+    /// Returns true if every HTTP/1 request that was forwarded is complete.
+    pub fn is_between_requests(&self) -> bool {
+        self.framing.is_in_head()
+    }
+
+    /// Returns true if a head has begun but was not forwarded yet.
+    pub fn has_partial_head(&self) -> bool {
+        self.framing.is_in_head() && !self.unparsed.is_empty()
+    }
+
     /// Acts on the reason why a scan stopped. `rest` holds the bytes that follow the forwarded ones.
     fn handle_stop(&mut self, rest: &[u8], stop: StopReason) {
         match stop {
@@ -96,11 +106,11 @@ impl<T: AsyncRead> HeadReader<T> {
                         .add(self.framing.head_count(), RequestAnnotation::Query(query));
                 }
             }
+            StopReason::Skipped(length) => self.unparsed.extend_from_slice(&rest[length..]),
             StopReason::Rejected(error) => self.reject(error),
             StopReason::InvalidBody => self.state = ReaderState::InvalidBody,
         }
-        let in_head = self.framing.is_in_head() && !self.unparsed.is_empty();
-        self.annotations.set_in_head(in_head);
+        self.annotations.set_in_head(self.has_partial_head());
     }
 
     fn reject(&mut self, error: HeadError) {
@@ -267,7 +277,8 @@ impl<T: AsyncRead + AsyncWrite + Unpin> AsyncWrite for HeadReader<T> {
             ready!(Pin::new(this.stream.get_mut()).poll_shutdown(context))?;
             this.linger.is_shut_down = true;
         }
-        if this.state != ReaderState::Open || this.framing.is_in_body() {
+        if this.state != ReaderState::Open || this.framing.is_in_body() || this.framing.is_closing()
+        {
             ready!(this.poll_linger(context));
         }
         Poll::Ready(Ok(()))

@@ -141,7 +141,10 @@ fn fragment() -> impl Strategy<Value = Vec<u8>> {
         "GET /n HTTP/1.1\r\n",
         "POST /n?q=\"a b\"<\u{e4}> HTTP/1.1\r\n",
         "POST /n HTTP/1.0\r\n",
+        "POST /n HTTP/1.1\n",
         "Host: x\r\n",
+        "Content-Length: 5\n",
+        "Connection: keep-alive\r\n",
         "Content-Length: 5\r\n",
         "Content-Length: 0\r\n",
         "Content-Length:\t30 \r\n",
@@ -273,16 +276,21 @@ async fn requests_seen_by_hyper(chunks: Vec<Vec<u8>>) -> Vec<(String, Option<Str
 }
 
 /// The requests that a strict reference parser finds, each as path and body. It stops at the first request that is
-/// incomplete or has ambiguous framing. Compare [`requests_seen_by_hyper`].
+/// incomplete or has ambiguous framing, and after one with a bare LF in its head. Compare [`requests_seen_by_hyper`].
 fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
     let mut requests = Vec::new();
     let mut rest = bytes;
-    while let Some(stripped) = rest.strip_prefix(b"\r\n") {
-        rest = stripped;
-    }
-    while let Some(end) = rest.windows(4).position(|window| window == b"\r\n\r\n") {
+    loop {
+        while let [b'\r' | b'\n', stripped @ ..] = rest {
+            rest = stripped;
+        }
+        let is_head =
+            |end: &usize| rest[..*end].ends_with(b"\n\n") || rest[..*end].ends_with(b"\n\r\n");
+        let Some(end) = (0..=rest.len()).find(is_head) else {
+            break;
+        };
         let head = String::from_utf8_lossy(&rest[..end]).into_owned();
-        let mut body = &rest[end + 4..];
+        let mut body = &rest[end..];
         let path = head
             .split([' ', '?'])
             .nth(1)
@@ -341,10 +349,10 @@ fn reference_requests(bytes: &[u8]) -> Vec<(String, Vec<u8>)> {
             body = &body[length..];
         }
         requests.push((path, content));
-        rest = body;
-        while let Some(stripped) = rest.strip_prefix(b"\r\n") {
-            rest = stripped;
+        if head.matches('\n').count() > head.matches("\r\n").count() {
+            break;
         }
+        rest = body;
     }
     requests
 }
