@@ -1,9 +1,9 @@
 //! The network side of the server: listeners, TLS, and connection limits.
 //!
-//! `accept` accepts connections and spawns a task for each. `connection` serves a connection and closes it when
-//! `activity` reports a timeout. `request_head` parses request heads before the HTTP library does, `transport`
-//! lets writes outlast their sender, `connection_limit` bounds the number of connections, and `tls` holds the current
-//! certificates. None of these modules depends on the service that handles the requests.
+//! `accept` accepts connections and passes each to the connection service, around which `tls` is a layer. `connection`
+//! serves a connection and closes it when `activity` reports a timeout. `request_head` parses request heads before the
+//! HTTP library does, `transport` lets writes outlast their sender, and `connection_limit` bounds the number of
+//! connections. None of these modules depends on the service that handles the requests.
 //!
 //! The timeouts for an incomplete head, an idle connection and an unread response are enforced here rather than in a
 //! layer, because layers only see parsed requests and not the raw bytes of the connection.
@@ -15,6 +15,7 @@ mod connection_limit;
 mod metrics;
 mod open_files;
 mod request_head;
+mod response_body;
 mod tls;
 mod transport;
 mod unix;

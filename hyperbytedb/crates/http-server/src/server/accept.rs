@@ -13,21 +13,18 @@ use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::io::AsyncWriteExt;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::watch;
-use tokio_rustls::TlsAcceptor;
-use tokio_rustls::server::TlsStream;
-use tower::{BoxError, Service};
+use tower::{BoxError, Service, ServiceBuilder, ServiceExt};
 
 use super::activity::ConnectionTimeouts;
-use super::connection::ConnectionHandler;
+use super::connection::{Connection, ConnectionHandler, ConnectionService};
 use super::connection_limit::{ConnectionLimit, ConnectionPermit};
 use super::metrics;
 use super::request_head::{HeadLimits, MAX_TARGET_BYTES};
-use super::tls::{self, SharedTls};
+use super::tls::{self, SharedTls, TlsLayer};
 use super::unix::UnixSocket;
-use crate::layers::{Classify, ClientAddress, PeerCertificate};
+use crate::layers::{Classify, ClientAddress};
 
 /// The maximum number of concurrent requests on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
@@ -38,10 +35,6 @@ pub(super) const BACKLOG: u32 = 4096;
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of headers in a request, as imposed by the HTTP library.
 const MAX_HEADERS: usize = 100;
-/// The first byte of a TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
-/// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
-const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 62\r\nConnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 
 /// The sockets on which the server listens.
 pub struct Listeners {
@@ -133,7 +126,6 @@ impl Server {
                 },
                 classify: settings.classify,
                 stopping,
-                client_address: None,
             },
             stop,
             attaches_client_address: false,
@@ -167,6 +159,17 @@ impl Server {
     {
         gauge!(metrics::CONNECTIONS_MAX).set(self.limit.connections_max() as f64);
         let reload_task = tokio::spawn(tls::watch(self.tls.clone()));
+        let plain = ConnectionService {
+            handler: self.handler.clone(),
+            requests: service,
+        };
+        let tls = self
+            .tls
+            .clone()
+            .map(|tls| TlsLayer::new(tls, self.handler.timeouts.head));
+        let tcp = ServiceBuilder::new()
+            .option_layer(tls)
+            .service(plain.clone());
         let mut stop = std::pin::pin!(stop);
         loop {
             let permit = tokio::select! {
@@ -175,10 +178,12 @@ impl Server {
             };
             let accepted = tokio::select! {
                 accepted = self.listeners.tcp.accept() => accepted.map(|(stream, client)| {
-                    tokio::spawn(self.serve_tcp(stream, client, permit.activate(), service.clone()));
+                    tokio::spawn(tcp.clone().oneshot(self.tcp_connection(stream, client, permit)));
                 }),
                 accepted = UnixSocket::accept(self.listeners.unix.as_ref()) => accepted.map(|stream| {
-                    tokio::spawn(self.serve_unix(stream, permit.activate(), service.clone()));
+                    let permit = permit.activate();
+                    let connection = Connection { stream, permit, client_address: None, certificate: None };
+                    tokio::spawn(plain.clone().oneshot(connection));
                 }),
                 () = &mut stop => break,
             };
@@ -195,94 +200,21 @@ impl Server {
         DrainingServer { limit: self.limit }
     }
 
-    fn serve_unix<S, B>(
-        &self,
-        stream: UnixStream,
-        permit: ConnectionPermit,
-        service: S,
-    ) -> impl Future<Output = ()> + Send + use<S, B>
-    where
-        S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
-        S::Future: Send + 'static,
-        S::Error: Into<BoxError>,
-        B: Body<Data = Bytes> + Unpin + Send + 'static,
-        B::Error: Into<BoxError>,
-    {
-        let handler = self.handler.clone();
-        async move {
-            let activity = permit.activity.clone();
-            let stream = Box::new(stream);
-            handler.serve(stream, service, activity, None).await;
-        }
-    }
-
-    fn serve_tcp<S, B>(
+    fn tcp_connection(
         &self,
         stream: TcpStream,
         client: SocketAddr,
         permit: ConnectionPermit,
-        service: S,
-    ) -> impl Future<Output = ()> + Send + use<S, B>
-    where
-        S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
-        S::Future: Send + 'static,
-        S::Error: Into<BoxError>,
-        B: Body<Data = Bytes> + Unpin + Send + 'static,
-        B::Error: Into<BoxError>,
-    {
-        let mut handler = self.handler.clone();
-        if self.attaches_client_address {
-            handler.client_address = Some(ClientAddress(client.ip().to_canonical()));
-        }
-        let config = self.tls.as_ref().map(|tls| tls.get().config);
-        async move {
-            let _ignored = stream.set_nodelay(true);
-            let activity = permit.activity.clone();
-            let Some(config) = config else {
-                let stream = Box::new(stream);
-                handler.serve(stream, service, activity, None).await;
-                return;
-            };
-            let handshake = tokio::select! {
-                handshake = tokio::time::timeout(handler.timeouts.head, accept_tls(stream, config)) => handshake,
-                () = activity.close_signal.notified() => return,
-            };
-            match handshake {
-                Ok(Ok(Some(stream))) => {
-                    let certificate = peer_certificate(&stream);
-                    if certificate.is_some() {
-                        tracing::debug!("client presented a trusted certificate");
-                    }
-                    let stream = Box::new(stream);
-                    handler.serve(stream, service, activity, certificate).await;
-                }
-                Ok(Ok(None)) => {}
-                Ok(Err(error)) => tracing::debug!(%error, "TLS handshake failed"),
-                Err(_elapsed) => tracing::debug!("TLS handshake timed out"),
-            }
+    ) -> Connection<TcpStream> {
+        let _ignored = stream.set_nodelay(true);
+        let address = ClientAddress(client.ip().to_canonical());
+        Connection {
+            stream,
+            permit: permit.activate(),
+            client_address: self.attaches_client_address.then_some(address),
+            certificate: None,
         }
     }
-}
-
-/// Performs the TLS handshake. Returns `None` if the client speaks plain HTTP, after telling it to use HTTPS.
-async fn accept_tls(
-    mut stream: TcpStream,
-    config: Arc<rustls::ServerConfig>,
-) -> io::Result<Option<TlsStream<TcpStream>>> {
-    let mut first_byte = [0];
-    if stream.peek(&mut first_byte).await? > 0 && first_byte[0] != TLS_HANDSHAKE {
-        stream.write_all(PLAIN_HTTP_RESPONSE).await?;
-        stream.shutdown().await?;
-        return Ok(None);
-    }
-    TlsAcceptor::from(config).accept(stream).await.map(Some)
-}
-
-/// The client's certificate, already verified by rustls.
-fn peer_certificate(stream: &TlsStream<TcpStream>) -> Option<PeerCertificate> {
-    let (_, session) = stream.get_ref();
-    let certificate = session.peer_certificates()?.first()?;
-    Some(PeerCertificate(Arc::from(certificate.as_ref())))
 }
 
 fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
@@ -306,16 +238,4 @@ fn protocol_builder(head_bytes_max: usize) -> auto::Builder<TokioExecutor> {
         .keep_alive_interval(Duration::from_secs(30))
         .keep_alive_timeout(Duration::from_secs(20));
     protocol
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn plain_http_response_has_correct_content_length() {
-        let text = std::str::from_utf8(PLAIN_HTTP_RESPONSE).unwrap();
-        let (head, body) = text.split_once("\r\n\r\n").unwrap();
-        assert!(head.contains(&format!("Content-Length: {}\r\n", body.len())));
-    }
 }

@@ -1,5 +1,6 @@
 //! Tracks the activity of a connection and detects timeouts.
 
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
@@ -228,6 +229,28 @@ impl ConnectionActivity {
             wait = wait.min(remaining);
         }
         TimeoutCheck::Wait(wait)
+    }
+}
+
+/// Counts a request as running until the guard is dropped, which is normally once its response body has been sent.
+pub struct RequestGuard(Arc<ConnectionActivity>);
+
+impl RequestGuard {
+    pub fn new(activity: &Arc<ConnectionActivity>, kind: RequestKind) -> Self {
+        activity.begin_request(kind);
+        Self(activity.clone())
+    }
+
+    /// Returns true if an HTTP/1 connection waits for its client to read. In HTTP/2, the output may be another request's.
+    pub fn has_unsent_output(&self) -> bool {
+        let state = self.0.state.lock();
+        state.stalled_since.is_some() && !state.is_multiplexed()
+    }
+}
+
+impl Drop for RequestGuard {
+    fn drop(&mut self) {
+        self.0.end_request(Instant::now());
     }
 }
 

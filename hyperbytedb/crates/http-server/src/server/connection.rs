@@ -1,11 +1,12 @@
 //! Serves one connection until it closes or times out.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures_util::future::Either;
+use futures_util::future::{BoxFuture, Either};
 use hyper::body::{Body, Incoming};
 use hyper::{Request, Response, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -17,14 +18,15 @@ use tower::util::Oneshot;
 use tower::{BoxError, Service, ServiceExt};
 
 use super::activity::{
-    CloseReason, ConnectionActivity, ConnectionTimeouts, RequestKind, TimeoutCheck,
+    CloseReason, ConnectionActivity, ConnectionTimeouts, RequestGuard, RequestKind, TimeoutCheck,
 };
+use super::connection_limit::ConnectionPermit;
 use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
+use super::response_body::{ResponseBody, WrapBody};
 use super::transport::Transport;
 use super::wake_filter::WakeFilter;
 use crate::layers::{
-    AttachGuard, BusyGuard, Classify, ClientAddress, FinishFuture, GuardedBody, LongQuery,
-    PeerCertificate, RequestClass,
+    BusyGuard, Classify, ClientAddress, FinishFuture, LongQuery, PeerCertificate, RequestClass,
 };
 
 /// The time limit for a closing connection to send its remaining output.
@@ -43,18 +45,73 @@ pub struct ConnectionHandler {
     pub classify: Classify,
     /// True once the server is stopping.
     pub stopping: watch::Receiver<bool>,
+}
+
+/// An accepted connection: the request of the connection service.
+pub struct Connection<T> {
+    pub stream: T,
+    pub permit: ConnectionPermit,
     /// Attached to each request, if set.
     pub client_address: Option<ClientAddress>,
+    /// Set by the TLS layer, and attached to each request.
+    pub certificate: Option<PeerCertificate>,
+}
+
+/// Completes when a connection has closed.
+pub type ConnectionFuture = BoxFuture<'static, Result<(), Infallible>>;
+
+/// The connection service: passes the requests of each connection to `requests`.
+#[derive(Clone)]
+pub struct ConnectionService<S> {
+    pub handler: ConnectionHandler,
+    pub requests: S,
+}
+
+impl<S, B, T> Service<Connection<T>> for ConnectionService<S>
+where
+    S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
+    S::Future: Send + 'static,
+    S::Error: Into<BoxError>,
+    B: Body<Data = Bytes> + Unpin + Send + 'static,
+    B::Error: Into<BoxError>,
+    T: DuplexStream + 'static,
+{
+    type Response = ();
+    type Error = Infallible;
+    type Future = ConnectionFuture;
+
+    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, connection: Connection<T>) -> ConnectionFuture {
+        let Self { handler, requests } = self.clone();
+        let Connection {
+            stream,
+            permit,
+            client_address,
+            certificate,
+        } = connection;
+        Box::pin(async move {
+            let (stream, activity) = (Box::new(stream), permit.activity.clone());
+            handler
+                .serve(stream, requests, activity, client_address, certificate)
+                .await;
+            drop(permit);
+            Ok(())
+        })
+    }
 }
 
 impl ConnectionHandler {
     /// Serves requests until the client disconnects, a timeout expires, or the server stops and the running request
     /// has completed.
-    pub async fn serve<S, B>(
+    async fn serve<S, B>(
         mut self,
         stream: Box<dyn DuplexStream>,
         service: S,
         activity: Arc<ConnectionActivity>,
+        client_address: Option<ClientAddress>,
         certificate: Option<PeerCertificate>,
     ) where
         S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
@@ -77,7 +134,7 @@ impl ConnectionHandler {
             activity: activity.clone(),
             annotations: annotations.clone(),
             certificate,
-            client_address: self.client_address,
+            client_address,
         };
         let connection = self
             .protocol
@@ -172,10 +229,9 @@ where
     S::Future: Send + 'static,
     B: 'static,
 {
-    type Response = Response<GuardedBody<B, Arc<RequestGuard>>>;
+    type Response = Response<ResponseBody<B>>;
     type Error = S::Error;
-    type Future =
-        FinishFuture<Either<S::Future, ClonedServiceFuture<S>>, AttachGuard<Arc<RequestGuard>>>;
+    type Future = FinishFuture<Either<S::Future, ClonedServiceFuture<S>>, WrapBody>;
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         let kind = if request.version() == Version::HTTP_2 {
@@ -214,22 +270,6 @@ where
             Poll::Ready(Ok(())) => Either::Left(service.call(request)),
             _ => Either::Right(service.clone().oneshot(request)),
         };
-        FinishFuture::new(response, AttachGuard(guard))
-    }
-}
-
-/// Counts a request as running until the guard is dropped, which is normally once its response body has been sent.
-struct RequestGuard(Arc<ConnectionActivity>);
-
-impl RequestGuard {
-    fn new(activity: &Arc<ConnectionActivity>, kind: RequestKind) -> Self {
-        activity.begin_request(kind);
-        Self(activity.clone())
-    }
-}
-
-impl Drop for RequestGuard {
-    fn drop(&mut self) {
-        self.0.end_request(Instant::now());
+        FinishFuture::new(response, WrapBody(guard))
     }
 }
