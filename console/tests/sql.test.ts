@@ -14,6 +14,16 @@ function tableOf(csv: string): Table {
   return table
 }
 
+test('a failure line is told from a value that looks like one, wherever a piece ends', () => {
+  const failure = 'Code: 395. DB::Exception: "a", b\n'
+  const csv = `"\nCode: 1. DB::Exception: x\n"\n${failure}`
+  for (let end = 0; end <= csv.length; end++) {
+    const reader = new CsvReader()
+    const rows = [...reader.push(csv.slice(0, end)), ...reader.push(csv.slice(end))]
+    deepEqual([rows, reader.failure], [[['\nCode: 1. DB::Exception: x\n']], failure])
+  }
+})
+
 test('CSV cells keep their type and digits wherever a piece ends', () => {
   const csv = '"a,""\n","",,"1"\n18446744073709551615,0.30000000000000004,0.12345678901234567890123,true,-inf\n\n'
   const expected = [

@@ -24,9 +24,12 @@ function useDarkMode(): boolean {
 export function Charts({
   lines: { times, lines, isCut, mergedCount },
   axis,
+  hasAllRows,
 }: {
   lines: Lines
   axis: TimeAxis
+  /** Whether the table below has the whole result. */
+  hasAllRows: boolean
 }): JSX.Element {
   const groups = useMemo(() => groupByScale(lines.filter(isDrawable)), [lines])
   const undrawnCount = lines.length - groups.flat().length
@@ -38,7 +41,11 @@ export function Charts({
       {groups.map((group) => (
         <Chart key={group[0]?.quantity} {...settings} lines={group} />
       ))}
-      {isCut && <p class="note">Only the first {counted(lines.length, 'line')} are drawn. The table has all rows.</p>}
+      {isCut && (
+        <p class="note">
+          Only the first {counted(lines.length, 'line')} are drawn.{hasAllRows && ' The table has all rows.'}
+        </p>
+      )}
       {undrawnCount > 0 && (
         <p class="note">The chart omits {counted(undrawnCount, 'line')} with values too large or too small to draw.</p>
       )}

@@ -2,7 +2,7 @@ import { useCurrent } from '../current'
 import { askToChange } from '../parts/change'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
-import { useAccess, useAnyReadableDatabase } from '../server/access'
+import { useAccess, useAnyReadableDatabase, useSession } from '../server/access'
 import { rows } from '../server/query'
 
 const OWN = 'SHOW QUERIES'
@@ -40,6 +40,7 @@ export function Running() {
 /** Whoever may read the database may see all queries. */
 function Queries({ database }: { database: string }) {
   const { isAdmin } = useAccess()
+  const user = useSession().session?.user
   const loaded = useCurrent(database, (signal) => running(database, signal), EVERY_MS)
   const kill = async ({ id, database }: Query) => {
     if (await askToChange('Kill query', `KILL QUERY ${id}`, { database: database || undefined })) loaded.again()
@@ -47,11 +48,12 @@ function Queries({ database }: { database: string }) {
   const killColumn: Column<Query> = {
     name: '',
     kind: 'action',
-    cell: (query) => (
-      <button type="button" aria-label={`Kill query ${query.id}`} onClick={() => kill(query)}>
-        Kill…
-      </button>
-    ),
+    cell: (query) =>
+      (isAdmin || query.user === user) && (
+        <button type="button" aria-label={`Kill query ${query.id}`} onClick={() => kill(query)}>
+          Kill…
+        </button>
+      ),
   }
   return (
     <List
@@ -65,7 +67,7 @@ function Queries({ database }: { database: string }) {
         { name: 'User', cell: ({ user }) => user },
         { name: 'Duration', kind: 'number', cell: ({ duration }) => duration },
         { name: 'State', cell: ({ status }) => status },
-        ...(isAdmin ? [killColumn] : []),
+        killColumn,
       ]}
     />
   )

@@ -53,6 +53,7 @@ export function Results({ run, axis, remark }: ResultsProps) {
           result={result}
           statement={results.length > 1 ? asked[at] : undefined}
           isWhole={state !== 'running'}
+          hasAllRows={state === 'done' && !progress.isCut && !result.error}
           axis={axis}
         />
       ))}
@@ -63,10 +64,10 @@ export function Results({ run, axis, remark }: ResultsProps) {
 function Downloads({ run }: { run: Run }) {
   const [error, setError] = useState<Error>()
   const [isLoading, setLoading] = useState(false)
-  const save = async (format: keyof typeof FORMATS) => {
+  const save = async (format: keyof typeof FORMATS, isRaw = false) => {
     setLoading(true)
     setError(undefined)
-    await download(run.text, run.target, format).catch(setError)
+    await download(run.text, run.target, format, isRaw).catch(setError)
     setLoading(false)
   }
   return (
@@ -78,6 +79,14 @@ function Downloads({ run }: { run: Run }) {
       )}
       <button type="button" disabled={isLoading} onClick={() => save('csv')}>
         Download CSV
+      </button>
+      <button
+        type="button"
+        disabled={isLoading}
+        title="A spreadsheet may run formulas in it"
+        onClick={() => save('csv', true)}
+      >
+        Raw CSV
       </button>
       <button type="button" disabled={isLoading} onClick={() => save('json')}>
         JSON
@@ -91,10 +100,12 @@ interface AnswerProps {
   /** The statement that it answers, if there are several. */
   statement?: string
   isWhole: boolean
+  /** False if the run was cut, stopped or has failed. */
+  hasAllRows: boolean
   axis: TimeAxis
 }
 
-function Answer({ result: { table, messages, error }, statement, isWhole, axis }: AnswerProps) {
+function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis }: AnswerProps) {
   const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
   return (
     <>
@@ -109,7 +120,7 @@ function Answer({ result: { table, messages, error }, statement, isWhole, axis }
           {message}
         </p>
       ))}
-      {lines && <Charts lines={lines} axis={axis} />}
+      {lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} />}
       {table.size > 0 ? (
         <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />
       ) : (

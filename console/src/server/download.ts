@@ -1,11 +1,21 @@
+import { FormulaGuard } from '../result/formulas'
 import { callOf, type Target } from './query'
 import { request } from './request'
-import { requestSql } from './sql'
+import { INCOMPLETE, requestSql } from './sql'
+import { texts } from './stream'
 
 export const FORMATS = { csv: 'application/csv', json: 'application/json' }
 
-/** Asks again and saves the whole answer as a file. */
-export async function download(text: string, target: Target, format: keyof typeof FORMATS) {
+async function withoutFormulas({ body }: Response): Promise<Blob> {
+  const guard = new FormulaGuard()
+  const pieces: string[] = []
+  if (body) for await (const piece of texts(body)) pieces.push(guard.push(piece))
+  if (!guard.isComplete) throw new Error('The CSV ends within a cell.')
+  return new Blob(pieces, { type: 'text/csv' })
+}
+
+/** Asks again and saves the whole answer as a file. In CSV, formulas are turned into text unless it `isRaw`. */
+export async function download(text: string, target: Target, format: keyof typeof FORMATS, isRaw: boolean) {
   // Otherwise, times in CSV are numbers.
   const response =
     target.language === 'sql'
@@ -14,7 +24,10 @@ export async function download(text: string, target: Target, format: keyof typeo
           ...callOf({ text, target }, { time_format: 'rfc3339' }),
           accept: FORMATS[format],
         })
-  const url = URL.createObjectURL(await response.blob())
+  const file = await (format === 'csv' && !isRaw ? withoutFormulas(response) : response.blob()).catch((cause) => {
+    throw new Error(INCOMPLETE, { cause })
+  })
+  const url = URL.createObjectURL(file)
   const anchor = Object.assign(document.createElement('a'), {
     href: url,
     download: `${target.database || 'query'}.${format}`,

@@ -58,7 +58,9 @@ async function reasonOf(response: Response, path: string): Promise<{ reason: str
   } catch {
     if (response.status === 404)
       return { reason: `This server does not have /${path}: it is older than this page, or a proxy hides the path.` }
-    return { reason: text.trim() || response.statusText || `status ${response.status}` }
+    // An error in CSV has its plain text in a header.
+    const header = response.headers.get('X-Influxdb-Error')
+    return { reason: header || text.trim() || response.statusText || `status ${response.status}` }
   }
 }
 

@@ -3,7 +3,7 @@ import type { Part, Statements } from './query'
 import { hasStatus, request, RequestError } from './request'
 import { texts } from './stream'
 
-const INCOMPLETE = "The result is incomplete: the connection broke. The node's log may give the cause."
+export const INCOMPLETE = "The result is incomplete: the connection broke. The node's log may give the cause."
 
 /** Sends an SQL statement. SQL only reads, so it needs no confirmation. */
 export async function requestSql({ text, target }: Statements, format: string, signal?: AbortSignal) {
@@ -30,6 +30,8 @@ export async function* streamSql(statement: Statements, signal: AbortSignal): As
       yield { statement_id: 0, series: [{ columns, values }] }
     }
   } catch (cause) {
-    throw new Error(INCOMPLETE, { cause })
+    if (reader.failure === undefined) throw new Error(INCOMPLETE, { cause })
   }
+  // A proxy may hide that the connection broke.
+  if (reader.failure !== undefined) throw new Error(`The result is incomplete. ${reader.failure.trim()}`)
 }

@@ -14,6 +14,8 @@ const WORDS = new Map<string, Cell>([
 ])
 /** A decimal of up to this many characters survives the conversion to a float. */
 const EXACT_CHARACTERS = 16
+/** Begins the last line of a result that has failed. No value looks like it, because it is not quoted. */
+const FAILURE = /^Code: \d+\. DB::Exception: /
 
 function unquotedCell(text: string): Cell {
   const word = WORDS.get(text)
@@ -28,12 +30,18 @@ export class CsvReader {
   private state: 'unquoted' | 'in quotes' | 'after quote' = 'unquoted'
   private text = ''
   private row: Cell[] = []
+  /** Why the statement failed, if the text says so. */
+  failure?: string
 
   /** Takes the next piece of the text, and returns the rows that it completes. */
   push(piece: string): Cell[][] {
     const rows: Cell[][] = []
     for (const [part] of piece.matchAll(/[^",\n]+|[",\n]/g)) {
-      if (part === '"') {
+      if (this.failure !== undefined) {
+        this.failure += part
+      } else if (this.state === 'unquoted' && !this.row.length && FAILURE.test(this.text)) {
+        this.failure = this.text + part
+      } else if (part === '"') {
         if (this.state === 'after quote') this.text += part
         this.state = this.state === 'in quotes' ? 'after quote' : 'in quotes'
       } else if (this.state === 'in quotes' || (part !== ',' && part !== '\n')) {

@@ -43,6 +43,19 @@ export const sql_values_are_shown_and_downloaded_exactly = (browser, node) =>
     equal(await readFile(await download.path(), 'utf8'), `"n","s"\n18446744073709551615,"${HOSTILE}"\n`)
   })
 
+export const downloads_protect_formulas_unless_they_are_raw = (browser, node) =>
+  withPage(browser, node.url, async (page) => {
+    await open(page, "SELECT '=1+1' AS s, -1 AS n")
+    await isAnswered(page)
+    for (const [name, cell] of [
+      ['Download CSV', "'=1+1"],
+      ['Raw CSV', '=1+1'],
+    ]) {
+      const [download] = await Promise.all([page.waitForEvent('download'), page.getByRole('button', { name }).click()])
+      equal(await readFile(await download.path(), 'utf8'), `"s","n"\n"${cell}",-1\n`)
+    }
+  })
+
 export const a_long_sql_result_is_cut_with_a_note = (browser, node) =>
   withPage(browser, node.url, async (page) => {
     await open(page, 'SELECT number FROM numbers(1000000000000)')

@@ -57,7 +57,7 @@ async function openRunningQuery(page) {
   await page.getByText('SELECT * FROM texts').waitFor()
 }
 
-export async function only_administrators_are_offered_to_kill_queries(browser, node) {
+export async function only_administrators_are_offered_to_kill_queries_of_others(browser, node) {
   await withConsole(browser, node, async (page) => {
     await openRunningQuery(page)
     await assertAccessible(page, 'running-query')
