@@ -20,18 +20,18 @@ use ::listeners::{RunningListeners, WriteBackend};
 use config::Config;
 use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
-use http_server::layers::{AuthorizeLayer, InFlightRequests};
+use http_server::layers::InFlightRequests;
 use http_server::server::ServerError;
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use replication::{ReplicationServer, ReplicationServerError};
 use services::bootstrap::FirstStartError;
 use services::memory::{MemoryPurger, MemoryWatchdog};
+use services::statements::EngineReaper;
 use services::subscriber::{self, DeliveryWorker, Subscriber};
 use storage::{Engine, RemoteStore, StorageError};
 use storage_settings::mirror_settings;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
-use tower::Layer;
 
 use self::listeners::HttpServers;
 use crate::http::{ClickHouseBackends, HttpService};
@@ -106,7 +106,8 @@ impl App {
             components,
             write,
             query,
-            sql,
+            reads,
+            engines,
             ..
         } = &services;
         let (engine, statistics) = (&components.engine, &components.statistics);
@@ -124,8 +125,9 @@ impl App {
             )?);
         }
         start_continuous_queries(&config, &services, &mut workers);
-        if let Some(reaper) = sql.reaper() {
-            workers.start(reaper);
+        if let Some(pool) = engines.clone() {
+            let storage = engine.clone();
+            workers.start(EngineReaper { pool, storage });
         }
         workers.start(MemoryPurger::default());
         workers.start(MemoryWatchdog::new(query.clone(), config.memory().bytes));
@@ -148,7 +150,7 @@ impl App {
             engine: engine.clone(),
             http,
             clickhouse: ClickHouseBackends {
-                sql: AuthorizeLayer.layer(sql.clone()),
+                reads: reads.clone(),
                 statistics: statistics.clone(),
                 max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             },

@@ -19,7 +19,7 @@ use services::migration::MigrationService;
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
 use services::statement_summary::StatementRecorder;
-use services::statements::{QueryLimits, QueryService, QueryServiceParts, SqlService};
+use services::statements::{QueryLimits, QueryService, QueryServiceParts, ReadService};
 use services::subscriber::Subscriber;
 use services::write::WriteService;
 use sql::EnginePool;
@@ -76,7 +76,9 @@ pub struct NodeServices {
     pub(super) authenticator: Arc<Authenticator>,
     pub(super) write: WriteService,
     pub(super) query: QueryService,
-    pub(super) sql: SqlService,
+    pub(super) reads: ReadService,
+    /// `None` if SQL is turned off.
+    pub(super) engines: Option<Arc<EnginePool>>,
 }
 
 impl NodeServices {
@@ -116,7 +118,8 @@ impl NodeServices {
         let engines = settings::sql(config).map(EnginePool::new).map(Arc::new);
         Ok(Self {
             authenticator: Arc::new(build_authenticator(config, &components)),
-            sql: SqlService::new(query.clone(), engines),
+            reads: ReadService::new(query.clone(), engines.clone()),
+            engines,
             query,
             write,
             components,
@@ -175,8 +178,8 @@ impl NodeServices {
         }
         Ok(Dispatcher::new(RouteBackends {
             write: AuthorizeLayer.layer(self.write.clone()),
-            query: AuthorizeLayer.layer(self.query.clone()),
-            sql: AuthorizeLayer.layer(self.sql.clone()),
+            query: self.query.clone(),
+            reads: self.reads.clone(),
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
             statistics: components.statistics.clone(),

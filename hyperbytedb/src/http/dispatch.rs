@@ -21,7 +21,7 @@ use services::migration::MigrationService;
 use services::monitor::metrics::ScrapeHandler;
 use services::monitor::{Diagnostics, Statistics, debug_vars};
 use services::statement_summary::StatementRecorder;
-use services::statements::{QueryService, SqlService};
+use services::statements::{QueryService, ReadService};
 use services::write::WriteService;
 use storage::Engine;
 use tower::Service;
@@ -49,8 +49,9 @@ pub struct Dispatcher(Arc<RouteBackends>);
 /// The services and state behind the routes.
 pub struct RouteBackends {
     pub write: Authorize<WriteService>,
-    pub query: Authorize<QueryService>,
-    pub sql: Authorize<SqlService>,
+    pub reads: ReadService,
+    /// For routes that make a change and authorize it themselves.
+    pub query: QueryService,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
@@ -193,13 +194,13 @@ impl RouteBackends {
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
-        let (parameters, queries) = (&request.parameters, self.query.unguarded());
+        let (parameters, queries) = (&request.parameters, &self.query);
         if let Some(duty) = route.duty {
             queries.check_duty(duty)?;
         }
         match route.action {
             RouteAction::Query => {
-                let (service, row_limit) = (self.query.clone(), self.max_row_limit);
+                let (service, row_limit) = (&self.reads, self.max_row_limit);
                 Box::pin(query::handle(
                     service,
                     request,
@@ -209,7 +210,7 @@ impl RouteBackends {
                 ))
                 .await
             }
-            RouteAction::Sql => Box::pin(sql::handle(self.sql.clone(), request)).await,
+            RouteAction::Sql => Box::pin(sql::handle(&self.reads, request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
                 Box::pin(replicate::handle(self.cluster.as_deref(), request)).await
             }
@@ -228,7 +229,9 @@ impl RouteBackends {
                 let service = self.write.unguarded();
                 Box::pin(remote_write::handle(service, request, engine)).await
             }
-            RouteAction::PrometheusRead => Box::pin(remote_read::handle(queries, request)).await,
+            RouteAction::PrometheusRead => {
+                Box::pin(remote_read::handle(&self.reads, request)).await
+            }
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(self.probe().health()),
@@ -250,7 +253,7 @@ impl RouteBackends {
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
             RouteAction::Backup => Box::pin(self.backups.handle(engine, request)).await,
-            RouteAction::Export => backup::export(engine, request),
+            RouteAction::Export => Box::pin(backup::export(&self.reads, engine, request)).await,
             RouteAction::Iceberg => {
                 Box::pin(iceberg::handle(self.iceberg_export.as_ref(), request)).await
             }
@@ -261,7 +264,7 @@ impl RouteBackends {
             RouteAction::Import => {
                 Box::pin(import::handle(self.write.clone(), request, engine)).await
             }
-            RouteAction::Digest => backup::digest(engine, request),
+            RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => {
                 Box::pin(migration::handle(&self.migration, engine, request)).await
             }

@@ -4,12 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use http_server::layers::Authorize;
 use hyper::{Method, StatusCode};
-use services::statements::{SqlRequest, SqlResponse, SqlService};
+use services::statements::{ReadResponse, ReadService, SqlRequest};
 use sql::SqlStatement;
 use sql_syntax::tokenize;
-use tower::ServiceExt;
 
 use super::common::error::HttpError;
 use super::common::query_cost;
@@ -60,7 +58,7 @@ const SETTINGS: [(&str, &str); 11] = [
 /// # Errors
 /// When a parameter is invalid, or the statement fails before much of its result is ready.
 pub async fn handle(
-    service: Authorize<SqlService>,
+    service: &ReadService,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
     let text = read_text(request).await?;
@@ -73,8 +71,8 @@ pub async fn handle(
         statement,
         scan_stats: cost.clone(),
     };
-    let result = service.oneshot(request).await?;
-    let elapsed = matches!(result, SqlResponse::Complete(_)).then(|| started.elapsed());
+    let result = service.read(request).await?;
+    let elapsed = matches!(result, ReadResponse::Complete(_)).then(|| started.elapsed());
     let mut response = respond(StatusCode::OK, format.content_type, result);
     if let Some(cost) = cost {
         query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);

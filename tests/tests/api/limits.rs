@@ -171,7 +171,6 @@ fn slow_reader_does_not_block_other_queries() {
         let rows = client.rows("", "SHOW QUERIES");
         rows.iter().any(|row| row[1] == json!("SELECT s FROM m"))
     };
-    // `SHOW QUERIES` needs a permit itself, so the export must have released its own.
     wait::until("the export", Duration::from_secs(30), || {
         is_running().then_some(())
     });

@@ -17,5 +17,6 @@ mod pool;
 mod privileges;
 mod pushdown;
 mod random;
+mod reads;
 mod request;
 mod scans;

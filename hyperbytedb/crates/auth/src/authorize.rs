@@ -59,7 +59,11 @@ pub fn authorize(identity: &Identity, query: &Query, database: &str) -> Result<(
     }
 }
 
-pub(super) fn authorize_statement(
+/// Checks one statement of a user.
+///
+/// # Errors
+/// When a privilege is missing.
+pub fn authorize_statement(
     identity: &Identity,
     statement: &Statement,
     database: &str,

@@ -75,6 +75,13 @@ impl Identity {
         })
     }
 
+    /// Returns true if both are the same user, and not merely users with the same name.
+    #[must_use]
+    pub fn is_same_user(&self, other: &Self) -> bool {
+        matches!((self, other), (Identity::User(a), Identity::User(b))
+            if a.name == b.name && a.created == b.created)
+    }
+
     #[must_use]
     pub fn is_admin(&self) -> bool {
         match self {

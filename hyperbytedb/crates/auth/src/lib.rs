@@ -17,13 +17,17 @@ mod password;
 mod permit;
 pub mod privileges;
 mod public_routes;
+mod slots;
 mod users;
 
-pub use authorize::{Forbidden, authorize, may_read, may_see_query, may_write};
+pub use authorize::{
+    Forbidden, authorize, authorize_statement, may_read, may_see_query, may_write,
+};
 pub use credentials::Credentials;
 pub use error::AuthError;
 pub use identity::{AuthenticatedUser, Identity};
 pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
+pub use slots::{FairSlots, Slot, SlotShare};
 pub use users::{AuthSettings, Authenticator, RehashedPassword};

@@ -84,6 +84,7 @@ pub fn required_privileges(statement: &Statement, database: &str) -> Vec<Require
         Statement::ShowTagValuesCardinality(show) => {
             show_privileges(&show.show.database, &show.show.sources)
         }
+        // The query service exempts a `KILL QUERY` of the user's own request, since only it knows who runs what.
         Statement::AlterRetentionPolicy(_)
         | Statement::CreateDatabase(_)
         | Statement::CreateRetentionPolicy(_)

@@ -11,13 +11,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
-use client::connection::{Connection, encode_parameter};
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::output::{CommandError, PartialFailure, report_outcome};
 use client::progress::ProgressDisplay;
 use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
+use hyper::body::Incoming;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -189,14 +190,10 @@ fn download_lines(
     let mut session = command.connection.session()?;
     let response = session.send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT)?;
     let body = session.check_status(response)?;
-    let mut tail: Vec<u8> = Vec::new();
     let mut progress = ProgressDisplay::new(None);
     let mut is_pipe_closed = false;
-    let read_result = session.read_body(body, &mut |bytes| {
+    let read_result = read_export(&mut session, body, &mut |bytes| {
         progress.add(bytes.len() as u64);
-        tail.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
-        let excess = tail.len().saturating_sub(2048);
-        tail.drain(..excess);
         let write_result = out.write_all(bytes);
         // Ends the export without an error when the reader is gone, for instance `head`.
         is_pipe_closed = write_result
@@ -207,8 +204,7 @@ fn download_lines(
     if is_pipe_closed {
         return Ok(None);
     }
-    read_result?;
-    let tail = String::from_utf8_lossy(&tail);
+    let tail = read_result?;
     let find_notice = |prefix: &str| {
         let line = tail.lines().find(|line| line.starts_with(prefix))?;
         Some(line.to_string())
@@ -216,5 +212,27 @@ fn download_lines(
     match find_notice(INCOMPLETE_MARKER) {
         Some(message) => Err(message.into()),
         None => Ok(find_notice(SKIPPED_MARKER)),
+    }
+}
+
+/// Passes the bytes of an export to `on_chunk`, and returns its last lines. A node breaks the connection after
+/// [`INCOMPLETE_MARKER`]. That is no error here, because the node is not unreachable, and the caller reports the reason.
+fn read_export(
+    session: &mut HttpSession,
+    body: Incoming,
+    on_chunk: &mut dyn FnMut(&[u8]) -> io::Result<()>,
+) -> Result<String, ConnectionError> {
+    let mut tail: Vec<u8> = Vec::new();
+    let result = session.read_body(body, &mut |bytes| {
+        tail.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
+        let excess = tail.len().saturating_sub(2048);
+        tail.drain(..excess);
+        on_chunk(bytes)
+    });
+    let tail = String::from_utf8_lossy(&tail).into_owned();
+    let is_marked = tail.lines().any(|line| line.starts_with(INCOMPLETE_MARKER));
+    match result {
+        Err(ConnectionError::Unreachable { .. }) if is_marked => Ok(tail),
+        result => result.map(|()| tail),
     }
 }

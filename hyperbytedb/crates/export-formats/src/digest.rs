@@ -53,6 +53,8 @@ pub fn write_digests(
                     fields.entry(key).or_default().add(digest);
                 }
             });
+            // There may be no line for a long time, so ask whether to go on.
+            lines.is_connected = lines.is_connected && (lines.send)(Bytes::new());
             lines.is_connected
         })?;
         match granularity {

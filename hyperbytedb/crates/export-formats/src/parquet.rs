@@ -55,8 +55,7 @@ pub fn write_parquet(
         let Some(writer) = writer.as_mut().filter(|_| outcome.is_ok()) else {
             return false;
         };
-        let bytes = std::mem::take(writer.inner_mut());
-        bytes.is_empty() || send(bytes.into())
+        send(std::mem::take(writer.inner_mut()).into())
     })?;
     let result =
         outcome.and_then(|()| writer.map_or(Ok(NO_POINTS.to_vec()), ArrowWriter::into_inner));

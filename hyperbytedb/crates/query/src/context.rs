@@ -45,12 +45,13 @@ impl QueryContext {
     /// call this regularly.
     ///
     /// # Errors
-    /// [`QueryError::Timeout`] or [`QueryError::Killed`].
+    /// [`QueryError::Timeout`] or [`QueryError::Killed`], or [`QueryError::ScanLimit`] in an inline attempt.
     pub fn check(&self) -> Result<(), QueryError> {
         long_work::yield_if_due();
         if self.cancelled.load(Ordering::Relaxed) {
             return Err(QueryError::Killed);
         }
+        self.scan_budget.check_time()?;
         match self.time_left() {
             Some(Duration::ZERO) => Err(QueryError::Timeout),
             _ => Ok(()),

@@ -96,6 +96,10 @@ pub trait Encode: Send {
     fn mark_partial(&mut self) {}
     /// Ends the result of the statement, with its error message if it failed.
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>);
+    /// Returns false if the format has no place for the error of a statement.
+    fn shows_errors(&self) -> bool {
+        true
+    }
     /// Ends the response after the last statement.
     fn finish(&mut self, out: &mut Vec<u8>);
 }

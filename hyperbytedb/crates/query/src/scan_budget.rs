@@ -15,6 +15,8 @@ pub struct ScanBudget {
     summarized_rows: AtomicU64,
     /// The maximum number of rows of one scan.
     max_rows: Option<u64>,
+    /// When an inline attempt must give up. Rows do not bound the time: `fill()` makes many rows of few.
+    inline_deadline: Option<Instant>,
     /// Set when a scan or a result exceeds the limit.
     exceeded: AtomicBool,
     /// The nanoseconds that the statement waited for the client to read.
@@ -37,6 +39,28 @@ impl ScanBudget {
             start: Some(Instant::now()),
             ..Self::default()
         }
+    }
+
+    /// Also limits the time; `None` means no limit.
+    #[must_use]
+    pub fn with_inline_deadline(self, inline_deadline: Option<Instant>) -> Self {
+        Self {
+            inline_deadline,
+            ..self
+        }
+    }
+
+    /// # Errors
+    /// [`QueryError::ScanLimit`] if an inline attempt has used up its time. The caller must then stop.
+    pub fn check_time(&self) -> Result<(), QueryError> {
+        if self
+            .inline_deadline
+            .is_some_and(|end| Instant::now() >= end)
+        {
+            self.mark_exceeded();
+            return Err(QueryError::ScanLimit);
+        }
+        Ok(())
     }
 
     /// The start of the statement, if known.

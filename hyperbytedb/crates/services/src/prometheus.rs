@@ -4,6 +4,7 @@
 mod matcher;
 mod messages;
 mod read;
+mod read_request;
 mod skipped;
 mod symbols;
 mod write;
@@ -11,7 +12,7 @@ mod write;
 pub use messages::{ReadRequest, ReadResponse};
 use prost::Message;
 use query::error::QueryError;
-pub use read::execute_read;
+pub use read_request::RemoteRead;
 pub use skipped::SkippedData;
 pub use write::{RemoteWriteVersion, decode_write};
 
@@ -46,6 +47,8 @@ pub enum PrometheusError {
     InvalidPattern(String),
     #[error("{0}")]
     Query(#[from] QueryError),
+    #[error("{0}")]
+    Forbidden(#[from] auth::Forbidden),
 }
 
 /// Decompresses and decodes a message of at most `limit` bytes.

@@ -1,30 +1,44 @@
-//! InfluxQL and SQL requests: admission, dispatch of each statement to its executor, and delivery of the encoded result to
-//! clients that may read slowly. The crate `query` reads the points and encodes the results.
+//! Requests that read, and InfluxQL's other statements. `stack` has the layers that they share, and `influxql_read`, `sql`
+//! and `export` connect each kind to them. `stream` delivers a result to a client that may read slowly. The crate `query`
+//! reads the points and encodes the results.
 
 mod admission;
 pub mod backfills;
 mod continuous_queries;
 mod delete;
 mod error;
+mod export;
+mod influxql_read;
 mod into;
 mod measurements;
 mod names;
 mod query_thread;
 mod renames;
 mod request;
+mod response;
 mod row_limit;
 mod running;
 mod schema;
 mod service;
 pub mod shards;
 mod sql;
+mod stack;
 mod stream;
 mod subscriptions;
 mod users;
 
-pub use self::sql::{EngineReaper, SqlRequest, SqlResponse, SqlService};
+pub use self::sql::{EngineReaper, SqlRequest};
+pub(crate) use admission::QueryPermit;
 pub use error::StatementError;
+pub use export::{ExportRead, ExportWriter};
+pub use influxql_read::QueryRequest;
 pub use names::check_name;
 pub use query_thread::spawn as spawn_query;
-pub use service::{QueryLimits, QueryRequest, QueryService, QueryServiceParts};
+pub(crate) use query_thread::spawn_in_span;
+pub(crate) use response::panic_error;
+pub use response::{ReadResponse, ResponseChunks};
+pub(crate) use running::{RunningQueries, RunningText};
+pub use service::{QueryLimits, QueryService, QueryServiceParts};
+pub use stack::{Read, ReadService};
+pub(crate) use stack::{ReadOrigin, RunningRead, SlotPools};
 pub use stream::ResponseChunk;

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use auth::Identity;
+use auth::{FairSlots, Identity, Slot};
 use metrics::gauge;
 use parking_lot::Mutex;
 use storage::Engine;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::catalog::EngineCatalog;
 use crate::error::SqlError;
@@ -49,7 +49,7 @@ impl EngineSession {
 
 pub struct EnginePool {
     settings: PoolSettings,
-    slots: Arc<Semaphore>,
+    slots: FairSlots,
     queue: Semaphore,
     /// The least recently used session comes first.
     idle: Mutex<Vec<EngineSession>>,
@@ -59,7 +59,7 @@ pub struct EnginePool {
 /// The right to run one statement.
 pub struct EngineSlot {
     pool: Arc<EnginePool>,
-    _permit: OwnedSemaphorePermit,
+    _slot: Slot,
 }
 
 /// Counts a waiting statement.
@@ -79,7 +79,7 @@ impl EnginePool {
     pub fn new(settings: PoolSettings) -> Self {
         remove_directory(&settings.directory);
         Self {
-            slots: Arc::new(Semaphore::new(settings.processes_max)),
+            slots: FairSlots::new(settings.processes_max),
             queue: Semaphore::new(WAITING_MAX),
             idle: Mutex::default(),
             next_directory: AtomicU64::new(1),
@@ -87,22 +87,26 @@ impl EnginePool {
         }
     }
 
-    /// Waits until fewer than `processes_max` statements are running.
+    /// Waits until fewer than `processes_max` statements are running, and `user` is within their share.
     ///
     /// # Errors
     /// When too many statements are waiting.
-    pub async fn reserve(self: &Arc<Self>) -> Result<EngineSlot, SqlError> {
-        let permit = self
-            .queue
-            .try_acquire()
-            .map_err(|_| SqlError::Busy(WAITING_MAX))?;
-        gauge!(STATEMENTS_WAITING).increment(1);
-        let _entry = QueueEntry { _permit: permit };
-        // The semaphore is never closed.
-        let permit = self.slots.clone().acquire_owned().await;
+    pub async fn reserve(self: &Arc<Self>, user: &Identity) -> Result<EngineSlot, SqlError> {
+        let share = self.slots.share(user);
+        // A free engine is taken without queueing, because another user may have filled the queue.
+        let slot = match share.try_acquire() {
+            Some(slot) => slot,
+            None => {
+                let permit = self.queue.try_acquire();
+                let permit = permit.map_err(|_| SqlError::Busy(WAITING_MAX))?;
+                gauge!(STATEMENTS_WAITING).increment(1);
+                let _entry = QueueEntry { _permit: permit };
+                share.acquire().await
+            }
+        };
         Ok(EngineSlot {
             pool: self.clone(),
-            _permit: permit.map_err(|_| SqlError::Disabled)?,
+            _slot: slot,
         })
     }
 
@@ -128,7 +132,7 @@ impl EnginePool {
         match idle.iter().rposition(|session| session.user == *user) {
             Some(index) => (Some(idle.remove(index)), Vec::new()),
             None => {
-                let excess = idle.len().saturating_sub(self.slots.available_permits());
+                let excess = idle.len().saturating_sub(self.slots.available());
                 (None, idle.drain(..excess).collect())
             }
         }

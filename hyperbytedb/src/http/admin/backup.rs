@@ -3,6 +3,7 @@
 mod iceberg_source;
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::io::Read;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use hyper::{Method, StatusCode};
 use metrics::gauge;
 use parking_lot::Mutex;
 use serde_json::json;
-use services::statements::ResponseChunk;
+use services::statements::{ExportRead, ExportWriter, ReadResponse, ReadService, ResponseChunk};
 use services::write::WriteError;
 use storage::backup::Backup;
 use storage::{Engine, StorageError, TableName, TimeSpan};
@@ -26,7 +27,7 @@ use tokio::sync::mpsc;
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
-use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content, respond};
+use crate::http::common::response::{HttpResponse, json, no_content, respond};
 
 /// The maximum number of concurrent backups. Each one retains files that could otherwise be deleted.
 const MAX_BACKUPS: usize = 4;
@@ -102,30 +103,10 @@ impl ActiveBackups {
                 let file = parameters.get("file").unwrap_or_default();
                 let path = tokio::task::block_in_place(|| backup.fetch_file(file));
                 let path = path.map_err(storage_error)?.ok_or(HttpError::NotFound)?;
-                let reader = std::fs::File::open(&path);
-                let mut reader = reader.map_err(|error| {
+                let file = File::open(&path).map_err(|error| {
                     storage_error(StorageError::io("cannot open file", path, error))
                 })?;
-                Ok(stream_response("application/octet-stream", move |send| {
-                    // Holding the backup prevents its files from being deleted while the response is being sent.
-                    let _backup = backup;
-                    loop {
-                        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-                        let result = reader
-                            .by_ref()
-                            .take(CHUNK_BYTES as u64)
-                            .read_to_end(&mut chunk);
-                        match result {
-                            Ok(0) => return,
-                            Ok(_) if send(chunk.into()) => {}
-                            Ok(_) => return,
-                            Err(error) => {
-                                tracing::error!(%error, "cannot read a backup file");
-                                return;
-                            }
-                        }
-                    }
-                }))
+                Ok(file_response(file, backup))
             }
         }
     }
@@ -187,11 +168,19 @@ impl ActiveBackups {
 ///
 /// # Errors
 /// When the database, policy or measurement does not exist, or a parameter is invalid.
-pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+pub async fn export(
+    reads: &ReadService,
+    engine: &Arc<Engine>,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpError> {
     let format = request.parameters.get("format").unwrap_or("lines");
     match format {
         "iceberg_tables" => return iceberg_source::tables(engine, &request.parameters),
-        "iceberg_rows" => return iceberg_source::rows(engine, &request.parameters),
+        "iceberg_rows" => {
+            return iceberg_source::rows(engine, &request.parameters)?
+                .send(reads, request)
+                .await;
+        }
         _ => {}
     }
     let selection = parse_selection(&request.parameters)?;
@@ -229,27 +218,37 @@ pub fn export(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
             let day_list = day_list.map_err(storage_error)?;
             return Ok(json(StatusCode::OK, &json!(day_list)));
         }
-        "parquet" => return export_parquet(engine.clone(), selection, &request.parameters),
+        "parquet" => {
+            let export = export_parquet(engine.clone(), selection, &request.parameters)?;
+            return export.send(reads, request).await;
+        }
         other => {
             let message = format!("invalid format {other:?}: use lines, days, expiry or parquet");
             return Err(HttpError::Parameter(message));
         }
     }
     let engine = engine.clone();
-    Ok(stream_response("text/plain; charset=utf-8", move |send| {
-        if let Err(error) = write_lines(&engine, &selection, send) {
-            tracing::error!(%error, database = selection.database, "export interrupted");
-            // Marks the export as incomplete for the client.
-            send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
-        }
-    }))
+    let export = Export {
+        text: "EXPORT lines",
+        content_type: "text/plain; charset=utf-8",
+        failure_line: incomplete_marker,
+        write: Box::new(move |_cancelled, send| {
+            let result = write_lines(&engine, &selection, send);
+            result.map(drop).map_err(|error| error.to_string())
+        }),
+    };
+    export.send(reads, request).await
 }
 
 /// Returns digests of the selected values: per measurement, or per field of each series with `by=field`.
 ///
 /// # Errors
 /// When the database does not exist, or a parameter is invalid.
-pub fn digest(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+pub async fn digest(
+    reads: &ReadService,
+    engine: &Arc<Engine>,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpError> {
     let selection = parse_selection(&request.parameters)?;
     check_exists(engine, &selection.database, None)?;
     let granularity = match request.parameters.get("by").unwrap_or("measurement") {
@@ -262,22 +261,22 @@ pub fn digest(engine: &Arc<Engine>, request: &HttpRequest) -> Result<HttpRespons
         }
     };
     let engine = engine.clone();
-    Ok(stream_response("application/x-ndjson", move |send| {
-        if let Err(error) = write_digests(&engine, &selection, granularity, send) {
-            tracing::error!(%error, database = selection.database, "digest interrupted");
-            send(Bytes::from(format!(
-                "{}\n",
-                json!({"error": error.to_string()})
-            )));
-        }
-    }))
+    let export = Export {
+        text: "EXPORT digest",
+        content_type: "application/x-ndjson",
+        failure_line: |error| format!("{}\n", json!({ "error": error })),
+        write: Box::new(move |_cancelled, send| {
+            write_digests(&engine, &selection, granularity, send).map_err(|error| error.to_string())
+        }),
+    };
+    export.send(reads, request).await
 }
 
 fn export_parquet(
     engine: Arc<Engine>,
     selection: ExportRequest,
     parameters: &RequestParameters,
-) -> Result<HttpResponse, HttpError> {
+) -> Result<Export, HttpError> {
     let (Some(policy), Some(measurement)) = (selection.policy, selection.measurement) else {
         let message = "format=parquet requires the parameters rp and measurement";
         return Err(HttpError::Parameter(message.to_string()));
@@ -300,16 +299,15 @@ fn export_parquet(
         policy,
         measurement,
     };
-    Ok(stream_response(
-        "application/vnd.apache.parquet",
-        move |send| {
-            if let Err(error) = write_parquet(&engine, &name, selection.time, unit, context, send) {
-                tracing::error!(%error, database = name.database, "export interrupted");
-                // No Parquet file ends with this marker, so readers notice the error.
-                send(Bytes::from(format!("\n{INCOMPLETE_MARKER}: {error}\n")));
-            }
-        },
-    ))
+    Ok(Export {
+        text: "EXPORT parquet",
+        content_type: "application/vnd.apache.parquet",
+        failure_line: incomplete_marker,
+        write: Box::new(move |_cancelled, send| {
+            let result = write_parquet(&engine, &name, selection.time, unit, context, send);
+            result.map_err(|error| error.to_string())
+        }),
+    })
 }
 
 pub(super) fn parse_selection(parameters: &RequestParameters) -> Result<ExportRequest, HttpError> {
@@ -335,17 +333,70 @@ pub(super) fn parse_selection(parameters: &RequestParameters) -> Result<ExportRe
     })
 }
 
-/// Creates a response whose body is written on a blocking thread, at the pace at which the client reads. The callback
-/// passed to `write` sends one chunk, and returns false once the client has disconnected.
-fn stream_response(
+/// A format in which points are streamed. See [`ExportRead`] for the members.
+struct Export {
+    text: &'static str,
     content_type: &'static str,
-    write: impl FnOnce(&mut dyn FnMut(Bytes) -> bool) + Send + 'static,
-) -> HttpResponse {
-    let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
+    failure_line: fn(&str) -> String,
+    write: ExportWriter,
+}
+
+impl Export {
+    async fn send(
+        self,
+        reads: &ReadService,
+        request: &HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
+        let read = ExportRead {
+            identity: request.identity.clone(),
+            id: request.id.clone(),
+            database: request.parameters.get("db").unwrap_or_default().to_string(),
+            text: self.text,
+            write: self.write,
+            failure_line: self.failure_line,
+        };
+        Ok(respond(
+            StatusCode::OK,
+            self.content_type,
+            reads.read(read).await?,
+        ))
+    }
+}
+
+/// No Parquet file or Arrow stream ends with this line, so their readers notice the error too.
+fn incomplete_marker(error: &str) -> String {
+    format!("\n{INCOMPLETE_MARKER}: {error}\n")
+}
+
+/// Sends a file of a backup from a blocking thread, at the pace at which the client reads.
+fn file_response(mut file: File, backup: Arc<Backup>) -> HttpResponse {
+    let (sender, chunks) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     tokio::task::spawn_blocking(move || {
-        write(&mut |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok());
+        // Holding the backup prevents its files from being deleted while the response is being sent.
+        let _backup = backup;
+        loop {
+            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+            match file
+                .by_ref()
+                .take(CHUNK_BYTES as u64)
+                .read_to_end(&mut chunk)
+            {
+                Ok(0) => break,
+                Ok(_) => {}
+                Err(error) => return tracing::error!(%error, "cannot read a backup file"),
+            }
+            if sender
+                .blocking_send(ResponseChunk::Part(chunk.into()))
+                .is_err()
+            {
+                return;
+            }
+        }
         let _disconnected = sender.blocking_send(ResponseChunk::Last(Bytes::new()));
     });
-    let body = ResponseBody::streamed(None, receiver);
-    respond(StatusCode::OK, content_type, body)
+    respond(
+        StatusCode::OK,
+        "application/octet-stream",
+        ReadResponse::pending(chunks),
+    )
 }

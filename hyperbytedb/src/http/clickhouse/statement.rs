@@ -12,15 +12,15 @@ use clickhouse_http::{
     BODY_BYTES_MAX, Exception, RequestError, RequestHead, Statement, Summary, code, content_type,
     frames, header,
 };
-use http_server::layers::{Authorizable, Authorize};
+use http_server::layers::Authorizable;
 use hyper::header::{HeaderValue, ORIGIN};
 use hyper::{Request, StatusCode};
 use query::scan_stats::ScanStats;
 use services::monitor::Statistics;
-use services::statements::{ResponseChunk, SqlRequest, SqlResponse, SqlService};
+use services::statements::{ReadResponse, ReadService, ResponseChunk, ResponseChunks, SqlRequest};
 use sql::{SqlError, SqlStatement};
 use tokio::sync::mpsc;
-use tower::{Service, ServiceExt};
+use tower::Service;
 
 use crate::http::common::cors;
 use crate::http::common::error::HttpError;
@@ -31,7 +31,7 @@ use crate::http::dispatch::{Dispatcher, count_request, count_response};
 
 /// The services and limits behind ClickHouse's HTTP interface.
 pub struct ClickHouseBackends {
-    pub sql: Authorize<SqlService>,
+    pub reads: ReadService,
     pub statistics: Arc<Statistics>,
     /// The node's limit for a body after decompression, in bytes.
     pub max_decompressed_body_bytes: usize,
@@ -109,7 +109,7 @@ async fn handle(call: StatementCall, request: Request<Bytes>) -> HttpResponse {
     count_request(request.uri().path(), request.method(), statistics);
     let body_bytes_max = backends.max_decompressed_body_bytes.min(BODY_BYTES_MAX);
     let mut request = HttpRequest::new(request, body_bytes_max);
-    let result = answer(backends.sql.clone(), head, &mut request).await;
+    let result = answer(&backends.reads, head, &mut request).await;
     let mut response = result.unwrap_or_else(|failure| {
         let mut response = failure.error.to_response(ResponseFormat::default());
         response.extensions_mut().insert(failure.exception);
@@ -123,7 +123,7 @@ async fn handle(call: StatementCall, request: Request<Bytes>) -> HttpResponse {
 }
 
 async fn answer(
-    service: Authorize<SqlService>,
+    service: &ReadService,
     head: RequestHead,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, StatementFailure> {
@@ -156,11 +156,11 @@ async fn answer(
 }
 
 async fn execute(
-    service: Authorize<SqlService>,
+    service: &ReadService,
     mut statement: Statement,
     request: &HttpRequest,
     scan_stats: Arc<ScanStats>,
-) -> Result<SqlResponse, StatementFailure> {
+) -> Result<ReadResponse, StatementFailure> {
     if let Some(user) = request.identity.name() {
         statement.name_user_in_greeting(user);
     }
@@ -181,34 +181,31 @@ async fn execute(
     };
     if let Some(answer) = greeting_answer {
         request.check().map_err(SqlError::Forbidden)?;
-        return Ok(SqlResponse::Complete(answer.into()));
+        return Ok(ReadResponse::Complete(answer.into()));
     }
-    Ok(service.oneshot(request).await?)
+    Ok(service.read(request).await?)
 }
 
 /// Compresses a result to ClickHouse's frames. A stream that ends without its last chunk still does so afterwards.
-fn compress(result: SqlResponse) -> SqlResponse {
+fn compress(result: ReadResponse) -> ReadResponse {
     match result {
-        SqlResponse::Complete(bytes) => SqlResponse::Complete(frames::compress(&bytes).into()),
-        SqlResponse::Streaming {
+        ReadResponse::Complete(bytes) => ReadResponse::Complete(frames::compress(&bytes).into()),
+        ReadResponse::Streaming {
             first_chunk,
             chunks,
         } => {
             let (sender, compressed) = mpsc::channel(1);
             tokio::spawn(compress_chunks(chunks, sender));
-            SqlResponse::Streaming {
+            ReadResponse::Streaming {
                 first_chunk: frames::compress(&first_chunk).into(),
-                chunks: compressed,
+                chunks: compressed.into(),
             }
         }
     }
 }
 
 /// Returns as soon as either side closes. Dropping `chunks` then cancels the statement of a client that has left.
-async fn compress_chunks(
-    mut chunks: mpsc::Receiver<ResponseChunk>,
-    sender: mpsc::Sender<ResponseChunk>,
-) {
+async fn compress_chunks(mut chunks: ResponseChunks, sender: mpsc::Sender<ResponseChunk>) {
     loop {
         let chunk = tokio::select! {
             chunk = chunks.recv() => chunk,
@@ -221,7 +218,7 @@ async fn compress_chunks(
             Some(ResponseChunk::Last(bytes)) => {
                 ResponseChunk::Last(frames::compress(&bytes).into())
             }
-            Some(ResponseChunk::Unavailable(_)) | None => return,
+            None => return,
         };
         if sender.send(compressed).await.is_err() {
             return;
@@ -241,9 +238,9 @@ mod tests {
         let first_chunk = Bytes::from("a");
         (
             sender,
-            compress(SqlResponse::Streaming {
+            compress(ReadResponse::Streaming {
                 first_chunk,
-                chunks,
+                chunks: chunks.into(),
             })
             .into(),
         )

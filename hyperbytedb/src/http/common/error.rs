@@ -122,6 +122,8 @@ impl From<StatementError> for HttpError {
         match error {
             StatementError::Forbidden(error) => HttpError::Forbidden(error),
             StatementError::Query(error) => HttpError::Query(error),
+            StatementError::Invalid(message) => HttpError::Parameter(message),
+            StatementError::Panicked => HttpError::Internal,
         }
     }
 }
@@ -163,6 +165,8 @@ impl HttpError {
             }
             HttpError::Auth(_) => StatusCode::UNAUTHORIZED,
             HttpError::Prometheus(error) => match error {
+                PrometheusError::Query(QueryError::Timeout) => StatusCode::SERVICE_UNAVAILABLE,
+                PrometheusError::Forbidden(_) => StatusCode::FORBIDDEN,
                 PrometheusError::Query(_) => StatusCode::INTERNAL_SERVER_ERROR,
                 PrometheusError::TooLarge(_) => StatusCode::PAYLOAD_TOO_LARGE,
                 PrometheusError::WrongVersion { .. } => StatusCode::UNSUPPORTED_MEDIA_TYPE,

@@ -65,9 +65,8 @@ impl ResponseFormat {
         match self {
             ResponseFormat::Json { pretty } => ("application/json", json_error(message, pretty)),
             ResponseFormat::Csv => {
-                let mut body = b"error\n".to_vec();
-                query::encode::csv::write_field(message, &mut body);
-                body.push(b'\n');
+                let mut body = Vec::new();
+                query::encode::csv::write_error(message, &mut body);
                 ("text/csv", body)
             }
             ResponseFormat::Msgpack => {

@@ -7,8 +7,7 @@ use bytes::Bytes;
 use hyper::body::{Body, Frame, SizeHint};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
-use services::statements::{ResponseChunk, SqlResponse};
-use tokio::sync::mpsc;
+use services::statements::{ReadResponse, ResponseChunk, ResponseChunks};
 
 /// A response to the client.
 pub type HttpResponse = Response<ResponseBody>;
@@ -19,7 +18,7 @@ pub enum ResponseBody {
     Full(Option<Bytes>),
     Chunks {
         first_chunk: Option<Bytes>,
-        chunks: mpsc::Receiver<ResponseChunk>,
+        chunks: ResponseChunks,
     },
     /// The chunks ended before their last one.
     Incomplete,
@@ -65,14 +64,6 @@ impl ResponseBody {
     pub fn empty() -> Self {
         ResponseBody::Full(None)
     }
-
-    #[must_use]
-    pub fn streamed(first_chunk: Option<Bytes>, chunks: mpsc::Receiver<ResponseChunk>) -> Self {
-        ResponseBody::Chunks {
-            first_chunk,
-            chunks,
-        }
-    }
 }
 
 impl From<Bytes> for ResponseBody {
@@ -93,14 +84,17 @@ impl From<String> for ResponseBody {
     }
 }
 
-impl From<SqlResponse> for ResponseBody {
-    fn from(response: SqlResponse) -> Self {
+impl From<ReadResponse> for ResponseBody {
+    fn from(response: ReadResponse) -> Self {
         match response {
-            SqlResponse::Complete(bytes) => bytes.into(),
-            SqlResponse::Streaming {
+            ReadResponse::Complete(bytes) => bytes.into(),
+            ReadResponse::Streaming {
                 first_chunk,
                 chunks,
-            } => Self::streamed(Some(first_chunk), chunks),
+            } => Self::Chunks {
+                first_chunk: Some(first_chunk).filter(|chunk| !chunk.is_empty()),
+                chunks,
+            },
         }
     }
 }
@@ -126,7 +120,7 @@ impl Body for ResponseBody {
                     *body = ResponseBody::empty();
                     Some(bytes)
                 }
-                Some(ResponseChunk::Unavailable(_)) | None => {
+                None => {
                     // Yielding first lets the connection flush the last chunk, which may state the reason.
                     *body = ResponseBody::Incomplete;
                     context.waker().wake_by_ref();

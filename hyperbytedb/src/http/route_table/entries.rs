@@ -27,7 +27,9 @@ pub const ROUTES: &[Route] = &[
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
         The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
-        the statement's error.\n\n\
+        the statement's error. CSV has no place for errors: the response is empty if the statement is at fault and no \
+        rows precede it. Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
+        the connection breaks.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \
@@ -255,7 +257,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         optional. |\n\
         | `format=iceberg_rows` | Returns the rows of the day that begins at `day` (days since 1970) as an \
         Arrow stream, for `export --iceberg`. |\n\n\
-        A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`.",
+        A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`. If an \
+        export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
     },

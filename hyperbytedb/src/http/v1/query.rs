@@ -3,15 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use http_server::layers::{Authorize, CONSOLE_HEADER, OriginError, UnknownPage};
+use http_server::layers::{CONSOLE_HEADER, OriginError, UnknownPage};
 use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
 use query::encode::{EncodeOptions, Epoch};
-use query::error::QueryError;
 use services::statement_summary::StatementRecorder;
-use services::statements::ResponseChunk;
-use services::statements::{QueryRequest, QueryService};
-use tower::{Service, ServiceExt};
+use services::statements::{QueryRequest, ReadResponse, ReadService};
 
 use super::params::parse_bound_params;
 use super::read_only;
@@ -19,7 +16,7 @@ use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::query_cost;
 use crate::http::common::request::{HttpRequest, RequestParameters};
-use crate::http::common::response::{HttpResponse, ResponseBody, no_content, respond};
+use crate::http::common::response::{HttpResponse, no_content, respond};
 
 /// The default number of rows in a document with `chunked=true`.
 const DEFAULT_CHUNK_ROWS: usize = 10_000;
@@ -50,7 +47,7 @@ fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError>
 /// When parameters are missing or invalid, the query cannot be parsed, or it would make a change that the request must
 /// not make. Errors in executing an individual statement are reported in the response body instead.
 pub async fn handle(
-    mut service: Authorize<QueryService>,
+    service: &ReadService,
     request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
@@ -113,24 +110,17 @@ pub async fn handle(
         chunked,
         row_limit: is_limited.then_some(max_row_limit),
         read_only: !is_post,
+        is_async,
+        is_strict: request.headers.contains_key(CONSOLE_HEADER),
         scan_stats: cost.clone(),
     };
-    let mut chunks = service.ready().await?.call(request).await?;
+    let result = service.read(request).await?;
     if is_async {
         // The query runs to its end, and its result is discarded.
-        tokio::spawn(async move { while chunks.recv().await.is_some() {} });
         return Ok(no_content());
     }
-    let body = match chunks.recv().await {
-        Some(ResponseChunk::Last(bytes)) => ResponseBody::from(bytes),
-        Some(ResponseChunk::Part(bytes)) => ResponseBody::streamed(Some(bytes), chunks),
-        Some(ResponseChunk::Unavailable(reason)) => {
-            return Err(QueryError::Unavailable(reason).into());
-        }
-        None => return Err(HttpError::Internal),
-    };
-    let is_complete = matches!(body, ResponseBody::Full(_));
-    let mut response = respond(StatusCode::OK, content_type, body);
+    let is_complete = matches!(result, ReadResponse::Complete(_));
+    let mut response = respond(StatusCode::OK, content_type, result);
     if let Some(cost) = cost {
         let elapsed = is_complete.then(|| started.elapsed());
         query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);

@@ -3,9 +3,8 @@
 use auth::{Identity, may_read};
 use hyper::StatusCode;
 use hyper::header::{CONTENT_ENCODING, HeaderValue};
-use query::error::QueryError;
-use services::prometheus::{ReadRequest, decode, encode, execute_read};
-use services::statements::QueryService;
+use services::prometheus::{RemoteRead, decode};
+use services::statements::ReadService;
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -30,24 +29,18 @@ pub fn check(
 /// # Errors
 /// When the database does not exist, the body is invalid, or a query fails.
 pub async fn handle(
-    service: &QueryService,
+    service: &ReadService,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
     let target = check(&request.parameters, &request.identity)?;
-    let (body, identity) = (request.take_body(), request.identity.clone());
-    let request: ReadRequest = decode(&body, request.max_decompressed_bytes())?;
-    let encoded = service
-        .run_blocking(move |service| {
-            let result = execute_read(
-                &request,
-                &identity,
-                &target.database,
-                target.policy.as_deref(),
-                service,
-            );
-            Ok::<_, QueryError>(result.and_then(|response| encode(&response)))
-        })
-        .await??;
+    let read = RemoteRead {
+        message: decode(&request.take_body(), request.max_decompressed_bytes())?,
+        identity: request.identity.clone(),
+        id: request.id.clone(),
+        database: target.database,
+        policy: target.policy,
+    };
+    let encoded = service.read(read).await?;
     let mut response = respond(StatusCode::OK, "application/x-protobuf", encoded);
     let headers = response.headers_mut();
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static("snappy"));

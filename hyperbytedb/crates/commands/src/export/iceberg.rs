@@ -15,7 +15,7 @@ use iceberg::{
 };
 use serde::de::DeserializeOwned;
 
-use super::{EXPORT_TIMEOUT, ExportCommand};
+use super::{EXPORT_TIMEOUT, ExportCommand, read_export};
 use crate::store::open_store;
 
 const DEFAULT_KEEP: Duration = Duration::from_secs(24 * 3600);
@@ -107,7 +107,7 @@ impl Source for HttpSource {
         let name = name_parameters(name);
         let body = self.get(&format!("format=iceberg_rows&{name}&day={day}"))?;
         let (mut decoder, mut decoded) = (DayStreamDecoder::new(sink), Ok(()));
-        let received = self.0.read_body(body, &mut |bytes| {
+        let received = read_export(&mut self.0, body, &mut |bytes| {
             decoded = decoder.push(bytes);
             let result = decoded.as_ref().copied();
             result.map_err(|_| io::ErrorKind::InvalidData.into())

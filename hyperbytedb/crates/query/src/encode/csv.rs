@@ -86,7 +86,18 @@ impl Encode for CsvEncoder {
 
     fn end_statement(&mut self, _error: Option<&str>, _out: &mut Vec<u8>) {}
 
+    fn shows_errors(&self) -> bool {
+        false
+    }
+
     fn finish(&mut self, _out: &mut Vec<u8>) {}
+}
+
+/// Appends an error as InfluxDB writes that of a whole request.
+pub fn write_error(message: &str, out: &mut Vec<u8>) {
+    out.extend_from_slice(b"error\n");
+    write_field(message, out);
+    out.push(b'\n');
 }
 
 /// Formats tags as `key=value,…` with the escapes of line protocol. Empty tags are left out.

@@ -1,6 +1,5 @@
 //! Executes a remote read as `SELECT value FROM … GROUP BY *`.
 
-use auth::Identity;
 use influxql::ast::{
     BinaryOp, DataType, Expr, Field, Measurement, MeasurementName, SelectStatement, Source,
     WildcardKind,
@@ -10,9 +9,9 @@ use query::expression::column::Column;
 use query::output::SeriesChunk;
 
 use super::matcher::Matcher;
-use super::messages::{Label, Query, QueryResult, ReadRequest, ReadResponse, Sample, TimeSeries};
-use super::{NAME_LABEL, PrometheusError, VALUE_FIELD};
-use crate::statements::QueryService;
+use super::messages::{Label, Query, QueryResult, ReadResponse, Sample, TimeSeries};
+use super::{NAME_LABEL, PrometheusError, RemoteRead, VALUE_FIELD};
+use crate::statements::{QueryService, RunningRead};
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
 const MAX_SAMPLES: usize = 50_000_000;
@@ -22,12 +21,16 @@ const MAX_SAMPLES: usize = 50_000_000;
 /// # Errors
 /// When a matcher is invalid or a query fails.
 pub fn execute_read(
-    request: &ReadRequest,
-    identity: &Identity,
-    database: &str,
-    policy: Option<&str>,
+    running: &RunningRead<RemoteRead>,
     service: &QueryService,
 ) -> Result<ReadResponse, PrometheusError> {
+    let RemoteRead {
+        message: request,
+        database,
+        policy,
+        ..
+    } = &running.request;
+    let policy = policy.as_deref();
     let mut results = Vec::new();
     let mut sample_count = 0;
     for query in &request.queries {
@@ -35,7 +38,7 @@ pub fn execute_read(
         let select = build_select(query, &matchers, database, policy);
         let mut timeseries: Vec<TimeSeries> = Vec::new();
         let mut last_chunk: Option<SeriesChunk> = None;
-        service.select(&select, identity, database, &mut |chunk| {
+        service.select(&select, running, &mut |chunk| {
             if !matchers.iter().all(|matcher| matcher.accepts(&chunk.key)) {
                 return Ok(());
             }
@@ -98,7 +101,7 @@ fn add_samples(chunk: &SeriesChunk, samples: &mut Vec<Sample>) {
 }
 
 /// Builds the statement that reads at least the series that satisfy the matchers.
-fn build_select(
+pub(super) fn build_select(
     query: &Query,
     matchers: &[Matcher<'_>],
     database: &str,

@@ -1,5 +1,6 @@
 //! Records the execution of statements in the summary, the metrics and the log of slow statements.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use http_server::layers::RequestId;
@@ -26,11 +27,20 @@ pub struct StatementRecorder {
     slow_threshold: Option<Duration>,
 }
 
-/// A statement in either language.
+/// Records the statements of one request.
+#[derive(Debug)]
+pub struct RequestRecorder {
+    recorder: Arc<StatementRecorder>,
+    /// The request id in logs.
+    id: Option<RequestId>,
+}
+
+/// A statement in either language, or the text that stands for an export.
 #[derive(Debug, Clone, Copy)]
 enum TrackedStatement<'a> {
     InfluxQl(&'a Statement),
     Sql(&'a str),
+    Export(&'a str),
 }
 
 /// A running statement.
@@ -72,16 +82,6 @@ impl StatementRecorder {
         self.track(
             TrackedStatement::InfluxQl(statement),
             StatementDigest::from_statement(statement),
-            database,
-        )
-    }
-
-    /// Records the start of an SQL statement.
-    #[must_use]
-    pub fn begin_sql<'a>(&'a self, statement: &'a str, database: &'a str) -> StatementTracker<'a> {
-        self.track(
-            TrackedStatement::Sql(statement),
-            StatementDigest::from_sql(statement),
             database,
         )
     }
@@ -146,25 +146,64 @@ impl StatementRecorder {
     }
 }
 
-impl<'a> StatementTracker<'a> {
-    /// Sets the request that contains the statement.
+impl RequestRecorder {
     #[must_use]
-    pub fn with_request(self, request: Option<&'a RequestId>) -> Self {
-        Self { request, ..self }
+    pub fn new(recorder: Arc<StatementRecorder>, id: Option<RequestId>) -> Self {
+        Self { recorder, id }
     }
 
+    /// Records the start of an InfluxQL statement.
+    #[must_use]
+    pub fn begin<'a>(
+        &'a self,
+        statement: &'a Statement,
+        database: &'a str,
+    ) -> StatementTracker<'a> {
+        self.with_id(self.recorder.begin(statement, database))
+    }
+
+    /// Records the start of an SQL statement.
+    #[must_use]
+    pub fn begin_sql<'a>(&'a self, text: &'a str, database: &'a str) -> StatementTracker<'a> {
+        let digest = StatementDigest::from_sql(text);
+        self.with_id(
+            self.recorder
+                .track(TrackedStatement::Sql(text), digest, database),
+        )
+    }
+
+    /// Records the start of an export.
+    #[must_use]
+    pub fn begin_export<'a>(&'a self, text: &'a str, database: &'a str) -> StatementTracker<'a> {
+        let digest = (StatementDigest::from_text(text), text.to_string());
+        self.with_id(
+            self.recorder
+                .track(TrackedStatement::Export(text), digest, database),
+        )
+    }
+
+    fn with_id<'a>(&'a self, tracker: StatementTracker<'a>) -> StatementTracker<'a> {
+        StatementTracker {
+            request: self.id.as_ref(),
+            ..tracker
+        }
+    }
+}
+
+impl StatementTracker<'_> {
     /// The tracing span of the execution. It never contains the statement's text, which may hold sensitive values.
     #[must_use]
     pub fn span(&self) -> Span {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), or `sql`.
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `sql` or `export`.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self.statement {
             TrackedStatement::InfluxQl(statement) => statement_kind(statement).name,
             TrackedStatement::Sql(_) => "sql",
+            TrackedStatement::Export(_) => "export",
         }
     }
 
@@ -229,7 +268,7 @@ fn sample(statement: TrackedStatement<'_>, normalised: &str) -> String {
     match statement {
         TrackedStatement::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
         TrackedStatement::InfluxQl(other) => other.to_string(),
-        TrackedStatement::Sql(text) => text.to_string(),
+        TrackedStatement::Sql(text) | TrackedStatement::Export(text) => text.to_string(),
     }
 }
 

@@ -4,17 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
+use auth::{FairSlots, Identity, Slot, SlotShare};
 use query::error::QueryError;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::monitor::metrics::QueryLoad;
 
 /// Admits the requests of this process. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct AdmissionControl {
-    permits: Arc<Semaphore>,
+    permits: Arc<FairSlots>,
     limit: usize,
-    /// The longest time that a request waits for a permit.
+    /// The longest time that [`AdmissionControl::admit`] waits.
     timeout: Option<Duration>,
     waiting: Arc<AtomicUsize>,
     is_memory_low: Arc<AtomicBool>,
@@ -24,7 +24,8 @@ pub struct AdmissionControl {
 #[derive(Debug)]
 pub struct QueryPermit {
     admission: AdmissionControl,
-    permit: Option<OwnedSemaphorePermit>,
+    share: SlotShare,
+    permit: Option<Slot>,
 }
 
 impl QueryPermit {
@@ -44,10 +45,12 @@ impl QueryPermit {
     /// Waits for a permit again; returns at once if it was not released.
     pub async fn resume(&mut self) {
         if self.permit.is_none() {
+            self.permit = self.share.try_acquire();
+        }
+        if self.permit.is_none() {
             self.admission.waiting.fetch_add(1, Ordering::Relaxed);
             let _waiting = WaitingGuard(&self.admission.waiting);
-            // The semaphore is never closed.
-            self.permit = self.admission.permits.clone().acquire_owned().await.ok();
+            self.permit = Some(self.share.acquire().await);
         }
     }
 }
@@ -67,7 +70,7 @@ impl AdmissionControl {
     pub fn new(limit: usize, timeout: Option<Duration>) -> Self {
         let limit = limit.max(1);
         Self {
-            permits: Arc::new(Semaphore::new(limit)),
+            permits: Arc::new(FairSlots::new(limit)),
             limit,
             timeout,
             waiting: Arc::default(),
@@ -79,38 +82,36 @@ impl AdmissionControl {
         self.is_memory_low.store(is_low, Ordering::Relaxed);
     }
 
-    /// Waits for a permit, which is released when the returned guard is dropped.
+    /// Waits for a permit for work outside the read service. It is released when the returned guard is dropped.
     ///
     /// # Errors
     /// When the wait takes too long.
     pub async fn admit(&self) -> Result<QueryPermit, QueryError> {
-        Ok(QueryPermit {
-            permit: Some(self.permit().await?),
-            admission: self.clone(),
-        })
-    }
-
-    async fn permit(&self) -> Result<OwnedSemaphorePermit, QueryError> {
-        if let Ok(permit) = self.permits.clone().try_acquire_owned() {
-            return Ok(permit);
-        }
-        self.waiting.fetch_add(1, Ordering::Relaxed);
-        let _waiting = WaitingGuard(&self.waiting);
-        let permit = self.permits.clone().acquire_owned();
-        let permit = match self.timeout {
+        let permit = self.admit_user(&Identity::Server);
+        match self.timeout {
             Some(limit) => tokio::time::timeout(limit, permit)
                 .await
-                .map_err(|_| QueryError::Timeout)?,
-            None => permit.await,
+                .map_err(|_| QueryError::Timeout),
+            None => Ok(permit.await),
+        }
+    }
+
+    /// Waits for a permit within the share of a user.
+    pub async fn admit_user(&self, user: &Identity) -> QueryPermit {
+        let mut permit = QueryPermit {
+            admission: self.clone(),
+            share: self.permits.share(user),
+            permit: None,
         };
-        permit.map_err(|_| QueryError::Killed)
+        permit.resume().await;
+        permit
     }
 
     /// The current numbers of running and waiting requests.
     #[must_use]
     pub fn load(&self) -> QueryLoad {
         QueryLoad {
-            running: self.limit.saturating_sub(self.permits.available_permits()),
+            running: self.limit.saturating_sub(self.permits.available()),
             running_max: self.limit,
             waiting: self.waiting.load(Ordering::Relaxed),
         }

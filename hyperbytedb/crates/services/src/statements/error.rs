@@ -11,4 +11,9 @@ pub enum StatementError {
     Forbidden(#[from] Forbidden),
     #[error("{0}")]
     Query(#[from] QueryError),
+    /// A statement cannot succeed as it is written, and the format of the response has no place to say so.
+    #[error("{0}")]
+    Invalid(String),
+    #[error("the request's thread has panicked")]
+    Panicked,
 }

@@ -34,6 +34,14 @@ pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> tas
     })
 }
 
+/// As [`spawn`], within the tracing span of the caller.
+pub fn spawn_in_span<T: Send + 'static>(
+    run: impl FnOnce() -> T + Send + 'static,
+) -> task::JoinHandle<T> {
+    let span = tracing::Span::current();
+    spawn(move || span.in_scope(run))
+}
+
 #[cfg(test)]
 mod tests {
     use super::spawn;

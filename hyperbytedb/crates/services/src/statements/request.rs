@@ -5,20 +5,19 @@
 //! may take about 20 ms, the thread hands off its other tasks. A request that exceeds both budgets is restarted on a
 //! query thread.
 //!
-//! As in InfluxDB, the error of a statement is part of a response with status 200. A client that disconnects cancels
-//! its request.
+//! As in InfluxDB, the error of a statement is part of a response with status 200. CSV has no place for it, so
+//! there the whole response fails, unless it is empty and the statement itself is at fault.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use auth::Permit;
 use bytes::Bytes;
 use influxql::ast::{MeasurementName, Query, Source, Statement};
 use query::context::QueryContext;
-use query::encode::{Encode, ResultMessage};
+use query::encode::{Encode, ResultMessage, csv};
 use query::error::QueryError;
 use query::execute::execute_statement;
 use query::kind::{StatementEffect, StatementExecutor, statement_kind};
@@ -26,11 +25,13 @@ use query::output::{SeriesChunk, StatementOutput};
 use query::scan_budget::ScanBudget;
 use storage::long_work;
 
+use super::error::StatementError;
+use super::influxql_read::QueryRequest;
 use super::into;
 use super::names::{check_target, qualify_names};
 use super::row_limit::RowLimit;
-use super::running::RunningGuard;
-use super::service::{QueryRequest, QueryService};
+use super::service::QueryService;
+use super::stack::RunningRead;
 use super::stream::{CHUNK_BYTES, ResultStream};
 use super::users;
 
@@ -40,6 +41,9 @@ pub struct InlineBudget {
     max_rows: u64,
     /// The maximum size of the response in bytes.
     max_bytes: usize,
+    /// Ends a statement that computes for long on few rows. While it runs inline, its connection cannot notice that the
+    /// client has left. This is far above the usual time, so that a busy machine does not restart ordinary statements.
+    max_time: Duration,
 }
 
 impl InlineBudget {
@@ -47,11 +51,13 @@ impl InlineBudget {
     pub const NON_BLOCKING: InlineBudget = InlineBudget {
         max_rows: 6_000,
         max_bytes: 256 << 10,
+        max_time: Duration::from_millis(20),
     };
     /// About twenty milliseconds.
     pub const BLOCKING: InlineBudget = InlineBudget {
         max_rows: 50_000,
         max_bytes: 1 << 20,
+        max_time: Duration::from_millis(100),
     };
 }
 
@@ -59,37 +65,23 @@ impl InlineBudget {
 /// avoids copies of a growing buffer.
 const SLICE_ROWS: usize = 256;
 
-/// A request in the list of running queries.
-pub struct RunningQuery {
-    pub request: QueryRequest,
-    /// Set to stop the request.
-    pub cancelled: Arc<AtomicBool>,
-    _guard: RunningGuard,
-}
-
-impl RunningQuery {
-    /// The request stays listed until the returned value is dropped.
-    pub fn new(request: QueryRequest, cancelled: Arc<AtomicBool>, guard: RunningGuard) -> Self {
-        Self {
-            request,
-            cancelled,
-            _guard: guard,
-        }
-    }
-}
-
 /// The state of one request during its execution.
 struct RequestExecution<'a> {
     service: &'a QueryService,
+    running: &'a RunningRead<QueryRequest>,
     request: &'a QueryRequest,
     /// The permit of the current statement.
     permit: Permit,
     encoder: Box<dyn Encode>,
     stream: ResultStream,
     outcome: StatementOutcome,
-    /// The number of rows that may be read while the request is tried inline; `None` for no limit.
-    max_rows: Option<u64>,
+    /// The number of rows that may be read and the deadline, while the request is tried inline.
+    inline_limits: Option<(u64, Instant)>,
     row_limit: RowLimit,
+    /// An earlier statement has returned rows.
+    has_rows: bool,
+    /// The error that fails the whole response.
+    failure: Option<StatementError>,
 }
 
 /// The outcome of a statement.
@@ -97,18 +89,35 @@ struct RequestExecution<'a> {
 struct StatementOutcome {
     rows: u64,
     /// The error that ended the result early.
-    error: Option<String>,
+    error: Option<QueryError>,
 }
 
 /// The request exceeded its inline budget and was abandoned.
 struct BudgetExceeded;
 
 /// Executes a request and sends the response in chunks.
-pub fn run(service: &QueryService, running: &RunningQuery, stream: ResultStream) {
-    let mut execution = RequestExecution::new(service, &running.request, stream, None);
+///
+/// # Errors
+/// When the response as a whole fails. It then lacks its last chunk.
+pub fn run(
+    service: &QueryService,
+    running: &RunningRead<QueryRequest>,
+    stream: ResultStream,
+) -> Result<(), StatementError> {
+    let mut execution = RequestExecution::new(service, running, stream, None);
     // The request has no budget that it could exceed.
     let _within_budget = execution.run_statements();
-    execution.stream.finish();
+    let stream = &mut execution.stream;
+    let Some(failure) = execution.failure else {
+        stream.finish();
+        return Ok(());
+    };
+    if stream.has_started() {
+        stream.buffer.push(b'\n');
+        csv::write_error(&failure.to_string(), &mut stream.buffer);
+        stream.break_off();
+    }
+    Err(failure)
 }
 
 /// Returns true if a request may be executed by [`run_inline`]. It must be read-only, so that it can be abandoned and
@@ -133,44 +142,60 @@ pub fn may_run_non_blocking(query: &Query) -> bool {
     }
 }
 
-/// Executes a request within a budget and returns the complete response. Returns `None` if it exceeds the budget, and
-/// `Some(None)` if it panics.
+/// Executes a request within a budget and returns the complete response, or `None` if it exceeds the budget.
 pub fn run_inline(
     service: &QueryService,
-    running: &RunningQuery,
+    running: &RunningRead<QueryRequest>,
     budget: InlineBudget,
-) -> Option<Option<Bytes>> {
+) -> Option<Result<Bytes, StatementError>> {
     // A separate span sets the statements of an abandoned attempt apart in a trace.
     let _inline = tracing::debug_span!("short").entered();
     let stream = ResultStream::buffered(budget.max_bytes, running.cancelled.clone());
-    let mut execution =
-        RequestExecution::new(service, &running.request, stream, Some(budget.max_rows));
-    let result = catch_unwind(AssertUnwindSafe(|| execution.run_statements().is_ok()));
-    match result {
-        Ok(true) => Some(Some(Bytes::from(std::mem::take(
-            &mut execution.stream.buffer,
-        )))),
-        Ok(false) => None,
-        Err(_panic) => Some(None),
+    let limits = (budget.max_rows, Instant::now() + budget.max_time);
+    let mut execution = RequestExecution::new(service, running, stream, Some(limits));
+    match catch_unwind(AssertUnwindSafe(|| execution.run_statements())) {
+        Ok(Ok(())) => Some(
+            execution
+                .failure
+                .map_or(Ok(execution.stream.buffer.into()), Err),
+        ),
+        Ok(Err(BudgetExceeded)) => None,
+        Err(_panic) => Some(Err(StatementError::Panicked)),
     }
+}
+
+/// Returns true for an error in the statement itself, which would recur.
+fn is_ordinary(error: &QueryError) -> bool {
+    !matches!(
+        error,
+        QueryError::Timeout
+            | QueryError::Killed
+            | QueryError::MemoryLimit { .. }
+            | QueryError::Unavailable(_)
+            | QueryError::Internal(_)
+    )
 }
 
 impl<'a> RequestExecution<'a> {
     fn new(
         service: &'a QueryService,
-        request: &'a QueryRequest,
+        running: &'a RunningRead<QueryRequest>,
         stream: ResultStream,
-        max_rows: Option<u64>,
+        inline_limits: Option<(u64, Instant)>,
     ) -> Self {
+        let request = &running.request;
         Self {
             service,
+            running,
             request,
             permit: Permit::unpinned(request.identity.clone()),
             encoder: (request.new_encoder)(),
             stream,
             outcome: StatementOutcome::default(),
-            max_rows,
+            inline_limits,
             row_limit: RowLimit::new(request.row_limit),
+            has_rows: false,
+            failure: None,
         }
     }
 
@@ -183,7 +208,7 @@ impl<'a> RequestExecution<'a> {
         }
         let mut failed = false;
         for (id, statement) in request.query.statements.iter().enumerate() {
-            if self.row_limit.is_reached() {
+            if self.row_limit.is_reached() || self.failure.is_some() {
                 break;
             }
             if failed {
@@ -201,14 +226,13 @@ impl<'a> RequestExecution<'a> {
     }
 
     fn context(&self) -> QueryContext {
-        let (database, policy) = (self.request.database.clone(), self.request.policy.clone());
-        let cancelled = self.stream.cancelled.clone();
+        let (max_rows, deadline) = self.inline_limits.unzip();
+        let budget = ScanBudget::new(max_rows).with_inline_deadline(deadline);
         QueryContext {
             access: Arc::new(self.permit.identity.clone()),
-            scan_budget: Arc::new(
-                ScanBudget::new(self.max_rows).with_stats(self.request.scan_stats.clone()),
-            ),
-            ..self.service.context(database, policy, cancelled)
+            policy: self.request.policy.clone(),
+            scan_budget: Arc::new(budget.with_stats(self.request.scan_stats.clone())),
+            ..self.running.context(self.service)
         }
     }
 
@@ -217,8 +241,8 @@ impl<'a> RequestExecution<'a> {
     fn run_statement(&mut self, id: usize, statement: &Statement) -> Result<bool, BudgetExceeded> {
         let authorized = self.authorize(id, statement);
         let context = self.context();
-        let tracker = self.service.statements.begin(statement, &context.database);
-        let tracker = tracker.with_request(self.request.id.as_ref());
+        let running = self.running;
+        let tracker = running.recorder.begin(statement, &context.database);
         let result = authorized.and_then(|()| {
             let result = tracker
                 .span()
@@ -230,21 +254,44 @@ impl<'a> RequestExecution<'a> {
         if context.scan_budget.is_exceeded() {
             return Err(BudgetExceeded);
         }
-        if let Err(error) = &result {
-            if let (0, QueryError::Unavailable(reason)) = (id, error) {
-                self.stream.report_unavailable(reason);
+        let is_ok = result.is_ok();
+        match result {
+            Ok(()) => {}
+            Err(error @ QueryError::Unavailable(_)) if id == 0 && self.inline_limits.is_none() => {
+                self.failure = Some(error.clone().into());
+                outcome.error = Some(error);
             }
-            let error = self.error_message(error);
-            self.begin_statement(id, None, &[]);
-            self.end_statement(Some(&error));
-            outcome.error = Some(error);
+            Err(error) => {
+                self.begin_statement(id, None, &[]);
+                self.end_statement(Some(&self.error_message(&error)));
+                outcome.error = Some(error);
+            }
         }
+        self.has_rows |= outcome.rows > 0;
+        let message = outcome
+            .error
+            .as_ref()
+            .map(|error| self.error_message(error));
         tracker.end(
             outcome.rows,
             context.scan_budget.bytes(),
-            outcome.error.as_deref(),
+            message.as_deref(),
         );
-        Ok(result.is_ok())
+        if let Some((error, message)) = outcome.error.zip(message)
+            && !self.encoder.shows_errors()
+        {
+            self.fail_response(&error, message);
+        }
+        Ok(is_ok)
+    }
+
+    /// Fails a response that would otherwise look complete.
+    fn fail_response(&mut self, error: &QueryError, message: String) {
+        if !is_ordinary(error) {
+            self.failure = Some(QueryError::Unavailable(message).into());
+        } else if self.has_rows || self.request.is_strict {
+            self.failure = Some(StatementError::Invalid(message));
+        }
     }
 
     fn error_message(&self, error: &QueryError) -> String {
@@ -285,7 +332,7 @@ impl<'a> RequestExecution<'a> {
                 StatementOutput::Series(service.apply(statement, &self.permit, context)?)
             }
             StatementExecutor::Kill => {
-                service.kill(statement)?;
+                service.kill(statement, identity)?;
                 StatementOutput::Series(Vec::new())
             }
             StatementExecutor::Server => {
@@ -327,7 +374,7 @@ impl<'a> RequestExecution<'a> {
             long_work::yield_if_due();
             match self.permit.verify(&self.service.engine).and(chunk) {
                 Ok(_) if self.stream.is_abandoned() => {
-                    error = Some(self.error_message(&QueryError::Killed));
+                    error = Some(QueryError::Killed);
                     break;
                 }
                 Ok(chunk) => {
@@ -344,7 +391,7 @@ impl<'a> RequestExecution<'a> {
                     }
                 }
                 Err(failure) => {
-                    error = Some(self.error_message(&failure));
+                    error = Some(failure);
                     break;
                 }
             }
@@ -353,7 +400,12 @@ impl<'a> RequestExecution<'a> {
         if self.row_limit.is_exceeded() || (self.row_limit.is_reached() && !is_last) {
             self.encoder.mark_partial();
         }
-        self.end_statement(error.as_deref());
+        self.end_statement(
+            error
+                .as_ref()
+                .map(|error| self.error_message(error))
+                .as_deref(),
+        );
         self.outcome.error = error;
     }
 

@@ -32,15 +32,15 @@ struct QueryRegistry {
 #[derive(Debug)]
 pub enum RunningText {
     InfluxQl(Arc<Query>),
-    Sql(String),
+    /// SQL, or the text that stands for an export.
+    Opaque(String),
 }
 
 #[derive(Debug)]
 struct RunningEntry {
     query: RunningText,
     database: String,
-    /// Empty for anonymous requests.
-    user: String,
+    user: Identity,
     started: Instant,
     cancelled: Arc<AtomicBool>,
     killed: Option<KillReason>,
@@ -58,21 +58,19 @@ impl RunningEntry {
         self.cancelled.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the text, if `identity` may see it. InfluxQL is shown to those who may read every database that it refers
-    /// to. Only the engine knows what an SQL statement refers to, so it is shown to admins and to its own user.
+    /// Returns the text, if `identity` may see it. Users see their own requests, and admins see all. InfluxQL is also shown
+    /// to those who may read every database that it refers to; only the engine knows what an SQL statement refers to.
     fn visible_text(&self, identity: &Identity) -> Option<String> {
+        let is_own = identity.is_same_user(&self.user);
         match &self.query {
             RunningText::InfluxQl(query) => {
                 let database = &self.database;
-                let is_visible =
-                    identity.can_read(database) && may_see_query(identity, query, database);
+                let is_visible = is_own
+                    || identity.can_read(database) && may_see_query(identity, query, database);
                 let statements = query.statements.iter().map(ToString::to_string);
                 is_visible.then(|| statements.collect::<Vec<_>>().join(";\n"))
             }
-            RunningText::Sql(text) => {
-                let is_visible = identity.is_admin() || identity.name() == Some(&self.user);
-                is_visible.then(|| text.clone())
-            }
+            RunningText::Opaque(text) => (is_own || identity.is_admin()).then(|| text.clone()),
         }
     }
 }
@@ -81,6 +79,14 @@ impl RunningEntry {
 pub struct RunningGuard {
     queries: Arc<RunningQueries>,
     id: u64,
+}
+
+impl RunningGuard {
+    pub fn set_text(&self, text: RunningText) {
+        if let Some(entry) = self.queries.0.lock().running.get_mut(&self.id) {
+            entry.query = text;
+        }
+    }
 }
 
 impl Drop for RunningGuard {
@@ -95,7 +101,7 @@ impl RunningQueries {
         self: &Arc<Self>,
         query: RunningText,
         database: &str,
-        user: Option<&str>,
+        user: Identity,
         cancelled: Arc<AtomicBool>,
     ) -> RunningGuard {
         let mut registry = self.0.lock();
@@ -104,7 +110,7 @@ impl RunningQueries {
         let entry = RunningEntry {
             query,
             database: database.to_string(),
-            user: user.unwrap_or_default().to_string(),
+            user,
             started: Instant::now(),
             cancelled,
             killed: None,
@@ -116,10 +122,19 @@ impl RunningQueries {
         }
     }
 
-    /// Cancels a request; returns false if the id is unknown.
-    pub fn kill(&self, id: u64) -> bool {
+    /// Returns true if the request with this id is one of `user`.
+    pub fn belongs_to(&self, id: u64, user: &Identity) -> bool {
+        let registry = self.0.lock();
+        let entry = registry.running.get(&id);
+        entry.is_some_and(|entry| user.is_same_user(&entry.user))
+    }
+
+    /// Cancels a request; returns false if the id is unknown, or if `user` is neither its user nor an admin.
+    pub fn kill(&self, id: u64, user: &Identity) -> bool {
         let mut registry = self.0.lock();
-        let Some(entry) = registry.running.get_mut(&id) else {
+        let entry = registry.running.get_mut(&id);
+        let Some(entry) = entry.filter(|entry| user.is_admin() || user.is_same_user(&entry.user))
+        else {
             return false;
         };
         entry.kill(KillReason::Statement);
@@ -170,7 +185,7 @@ impl RunningQueries {
                 Value::String(entry.database.clone()),
                 text_cell(format_elapsed(entry.started.elapsed())),
                 text_cell(entry.killed.map_or("running", |_| "killed")),
-                text_cell(&entry.user),
+                text_cell(entry.user.name().unwrap_or_default()),
             ]);
         }
         vec![table.finish()]
@@ -202,12 +217,16 @@ mod tests {
     use auth::AuthenticatedUser;
     use storage::Privilege;
 
+    fn user(name: &str) -> Identity {
+        Identity::User(Arc::new(AuthenticatedUser::unprivileged(name)))
+    }
+
     fn register(queries: &Arc<RunningQueries>, cancelled: &Arc<AtomicBool>) -> RunningGuard {
         let query = influxql::parse_query("SHOW QUERIES; SELECT v FROM m").unwrap();
         queries.register(
             RunningText::InfluxQl(Arc::new(query)),
             "db",
-            Some("ann"),
+            user("ann"),
             cancelled.clone(),
         )
     }
@@ -223,11 +242,12 @@ mod tests {
             .text(0)
             .map(str::to_string);
         assert_eq!(listed.as_deref(), Some("SHOW QUERIES;\nSELECT v FROM m"));
-        let user = queries.show(&Identity::Server)[0].values[5]
+        let name = queries.show(&Identity::Server)[0].values[5]
             .text(0)
             .map(str::to_string);
-        assert_eq!(user.as_deref(), Some("ann"));
-        assert!(queries.kill(first.id));
+        assert_eq!(name.as_deref(), Some("ann"));
+        assert!(!queries.kill(first.id, &user("bob")));
+        assert!(queries.kill(first.id, &user("ann")));
         assert!(cancelled.load(Ordering::Relaxed));
         assert_eq!(
             queries.show(&Identity::Server)[0].values[4].text(0),
@@ -239,7 +259,7 @@ mod tests {
         );
         let id = first.id;
         drop(first);
-        assert!(!queries.kill(id));
+        assert!(!queries.kill(id, &Identity::Server));
         drop(second);
         assert_eq!(queries.show(&Identity::Server)[0].rows(), 0);
     }
@@ -250,7 +270,7 @@ mod tests {
         let requests = ["SELECT v INTO n FROM m", "SELECT v FROM m", "SHOW SERIES"].map(|text| {
             let query = RunningText::InfluxQl(Arc::new(influxql::parse_query(text).unwrap()));
             let cancelled = Arc::<AtomicBool>::default();
-            let guard = queries.register(query, "db", None, cancelled.clone());
+            let guard = queries.register(query, "db", Identity::Server, cancelled.clone());
             (guard, cancelled)
         });
         assert_eq!(queries.stop_oldest_read(Duration::MAX), None);
@@ -272,7 +292,7 @@ mod tests {
             queries.register(
                 RunningText::InfluxQl(Arc::new(query)),
                 "db",
-                None,
+                Identity::Server,
                 Arc::default(),
             )
         };

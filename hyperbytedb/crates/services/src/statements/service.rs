@@ -1,51 +1,34 @@
-//! The query service: executes statements and streams the encoded results in chunks.
+//! The query service: executes single InfluxQL statements, for the read service and for the server itself.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
-use auth::{Forbidden, Identity, Permit, authorize};
-use http_server::layers::{Authorizable, RequestId};
+use auth::{Forbidden, Identity, Permit};
 use influxql::ast::{CreateDatabase, DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
-use query::encode::Encode;
 use query::error::QueryError;
 use query::execute::execute_select;
-use query::kind::{StatementExecutor, reads_schema, statement_kind};
+use query::kind::{StatementExecutor, statement_kind};
 use query::output::SeriesChunk;
 use query::scan::ScanReader;
 use query::scan_budget::ScanBudget;
-use query::scan_stats::ScanStats;
 use query::schema::SchemaView;
 use replication::{Duty, SchemaChanger};
 use storage::Engine;
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::mpsc;
-use tower::Service;
-use tracing::Span;
+use tokio::runtime::Handle;
 
 use super::admission::AdmissionControl;
-use super::error::StatementError;
 use super::into;
 use super::query_thread;
-use super::request::{
-    InlineBudget, RunningQuery, may_run_inline, may_run_non_blocking, run, run_inline,
-};
 use super::running::{RunningQueries, RunningText};
 use super::schema;
 use super::shards::ShardIds;
-use super::stream::{MAX_PENDING_CHUNKS, ResponseChunk, ResultStream};
+use super::stack::{Read, RunningRead};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
-use crate::statement_summary::StatementRecorder;
+use crate::statement_summary::{StatementRecorder, StatementTracker};
 use crate::write::WriteService;
-
-/// A client that leaves its pending chunks unread for this long is treated as disconnected. A stalled connection is
-/// closed sooner than this, but a stalled HTTP/2 stream has no other timeout.
-pub(super) const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The limits of one statement.
 #[derive(Debug, Clone, Copy)]
@@ -57,37 +40,6 @@ pub struct QueryLimits {
     pub max_concurrent: usize,
     /// How long writes to the old name are forwarded after a rename.
     pub rename_forwarding: Duration,
-}
-
-/// Creates an empty encoder.
-pub type EncoderFactory = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
-
-/// A parsed request.
-pub struct QueryRequest {
-    pub identity: Identity,
-    /// The request id in logs.
-    pub id: Option<RequestId>,
-    pub query: Arc<Query>,
-    pub database: String,
-    pub policy: Option<String>,
-    /// Creates the encoder of the results.
-    pub new_encoder: EncoderFactory,
-    /// Send every document at once instead of buffering (`chunked=true`).
-    pub chunked: bool,
-    /// The number of rows after which the response ends, counted over all statements.
-    pub row_limit: Option<usize>,
-    /// The request was a GET, so statements that change data get a warning, as in InfluxDB.
-    pub read_only: bool,
-    /// Collects scan statistics, if the client requested them.
-    pub scan_stats: Option<Arc<ScanStats>>,
-}
-
-impl Authorizable for QueryRequest {
-    type Rejection = Forbidden;
-
-    fn check(&self) -> Result<(), Forbidden> {
-        authorize(&self.identity, &self.query, &self.database)
-    }
 }
 
 /// The components of a query service.
@@ -113,7 +65,7 @@ pub struct QueryService {
     pub(super) reader: Arc<dyn ScanReader>,
     pub(super) write: WriteService,
     pub(super) limits: QueryLimits,
-    admission: AdmissionControl,
+    pub(super) admission: AdmissionControl,
     pub(super) running: Arc<RunningQueries>,
     pub(super) shards: Arc<ShardIds>,
     pub(super) statistics: Arc<Statistics>,
@@ -173,9 +125,8 @@ impl QueryService {
     ) -> Result<T, QueryError> {
         let permit = self.admission.admit().await?;
         let service = self.clone();
-        let span = Span::current();
-        let task = query_thread::spawn(move || {
-            let result = span.in_scope(|| run(&service));
+        let task = query_thread::spawn_in_span(move || {
+            let result = run(&service);
             drop(permit);
             result
         });
@@ -194,17 +145,20 @@ impl QueryService {
     ///
     /// # Errors
     /// When the statement or `visit` fails.
-    pub fn select(
+    pub(crate) fn select(
         &self,
         select: &SelectStatement,
-        identity: &Identity,
-        database: &str,
+        running: &RunningRead<impl Read>,
         visit: &mut dyn FnMut(SeriesChunk) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
-        let context = self.context(database.to_string(), None, Arc::default());
+        let (origin, context) = (running.request.origin(), running.context(self));
         let statement = Statement::Select(Box::new(select.clone()));
-        let permit = self.permit(identity, &statement, database)?;
-        self.run_tracked(select, &context, |rows| {
+        let permit = self.permit(origin.identity, &statement, origin.database)?;
+        running.list_as(RunningText::InfluxQl(Arc::new(Query {
+            statements: vec![statement.clone()],
+        })));
+        let tracker = running.recorder.begin(&statement, origin.database);
+        run_recorded(tracker, &context, |rows| {
             let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
             let output = execute_select(select, schema, reader, &context)?;
             for chunk in output.with_row_counter(rows.clone()).chunks {
@@ -310,8 +264,13 @@ impl QueryService {
         if *identity == Identity::Server {
             return Ok(Permit::unpinned(Identity::Server));
         }
-        self.engine
-            .with_schema(|schema| Permit::issue(identity, statement, database, schema))
+        self.engine.with_schema(|schema| match statement {
+            // `kill` itself checks whose request it is.
+            Statement::KillQuery { .. } if identity.name().is_some() => {
+                Ok(Permit::unpinned(identity.refreshed(schema)))
+            }
+            _ => Permit::issue(identity, statement, database, schema),
+        })
     }
 
     /// Executes an internal statement of the server on the calling thread and discards its result.
@@ -329,7 +288,7 @@ impl QueryService {
         }
     }
 
-    /// Lists a `SELECT` as running while `run` executes it. `run` counts the rows.
+    /// Lists a `SELECT` of the server itself as running while `run` executes it. `run` counts the rows.
     fn run_tracked<T>(
         &self,
         select: &SelectStatement,
@@ -340,22 +299,16 @@ impl QueryService {
             statements: vec![Statement::Select(Box::new(select.clone()))],
         });
         let cancelled = context.cancelled.clone();
-        let guard = self.running.register(
+        let _guard = self.running.register(
             RunningText::InfluxQl(query.clone()),
             &context.database,
-            None,
+            Identity::Server,
             cancelled,
         );
         let tracker = self
             .statements
             .begin(&query.statements[0], &context.database);
-        let rows = Arc::new(AtomicU64::new(0));
-        let result = tracker.span().in_scope(|| run(&rows));
-        let error = result.as_ref().err().map(ToString::to_string);
-        let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
-        tracker.end(rows, bytes, error.as_deref());
-        drop(guard);
-        result
+        run_recorded(tracker, context, run)
     }
 
     /// Executes a statement that changes the schema or deletes points.
@@ -398,9 +351,9 @@ impl QueryService {
 
 impl QueryService {
     /// Executes `KILL QUERY`.
-    pub(super) fn kill(&self, statement: &Statement) -> Result<(), QueryError> {
+    pub(super) fn kill(&self, statement: &Statement, user: &Identity) -> Result<(), QueryError> {
         match statement {
-            Statement::KillQuery { id, .. } if self.running.kill(*id) => Ok(()),
+            Statement::KillQuery { id, .. } if self.running.kill(*id, user) => Ok(()),
             Statement::KillQuery { id, .. } => {
                 Err(QueryError::Invalid(format!("no such query id: {id}")))
             }
@@ -430,72 +383,16 @@ impl QueryService {
     }
 }
 
-/// Returns true if the runtime supports `block_in_place`, which hands a thread's other tasks to another thread.
-fn threads_may_block() -> bool {
-    Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
-}
-
-impl Service<QueryRequest> for QueryService {
-    type Response = mpsc::Receiver<ResponseChunk>;
-    type Error = StatementError;
-    type Future =
-        Pin<Box<dyn Future<Output = Result<mpsc::Receiver<ResponseChunk>, StatementError>> + Send>>;
-
-    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), StatementError>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: QueryRequest) -> Self::Future {
-        let service = self.clone();
-        let cancelled = Arc::new(AtomicBool::new(false));
-        let guard = service.running.register(
-            RunningText::InfluxQl(request.query.clone()),
-            &request.database,
-            request.identity.name(),
-            cancelled.clone(),
-        );
-        let running = RunningQuery::new(request, cancelled, guard);
-        Box::pin(async move {
-            for statement in &running.request.query.statements {
-                if statement_kind(statement).reads_points {
-                    service.check_duty(Duty::ReadPoints)?;
-                } else if reads_schema(statement) {
-                    service.check_duty(Duty::ReadSchema)?;
-                }
-            }
-            let permit = service.admission.admit().await?;
-            service.statistics.queries_executed.add(1);
-            let (sender, receiver) = mpsc::channel(MAX_PENDING_CHUNKS);
-            if may_run_inline(&running.request.query) && threads_may_block() {
-                // Waking another thread can take as long as the query itself, whether that thread then runs the query
-                // or takes over this thread's other tasks.
-                let mut response = None;
-                if may_run_non_blocking(&running.request.query) {
-                    response = run_inline(&service, &running, InlineBudget::NON_BLOCKING);
-                }
-                if response.is_none() {
-                    let run = || run_inline(&service, &running, InlineBudget::BLOCKING);
-                    response = tokio::task::block_in_place(run);
-                }
-                if let Some(response) = response {
-                    // A new channel cannot be full. If no chunk is sent, the client gets an error.
-                    let _sent =
-                        response.map(|response| sender.try_send(ResponseChunk::Last(response)));
-                    return Ok(receiver);
-                }
-            }
-            let span = Span::current();
-            query_thread::spawn(move || {
-                let stream = ResultStream::new(
-                    sender,
-                    running.cancelled.clone(),
-                    CLIENT_READ_TIMEOUT,
-                    Some(permit),
-                );
-                span.in_scope(|| run(&service, &running, stream));
-                drop(running);
-            });
-            Ok(receiver)
-        })
-    }
+/// Records the outcome of `run`, which counts the rows.
+fn run_recorded<T>(
+    tracker: StatementTracker<'_>,
+    context: &QueryContext,
+    run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,
+) -> Result<T, QueryError> {
+    let rows = Arc::new(AtomicU64::new(0));
+    let result = tracker.span().in_scope(|| run(&rows));
+    let error = result.as_ref().err().map(ToString::to_string);
+    let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
+    tracker.end(rows, bytes, error.as_deref());
+    result
 }

@@ -1,17 +1,9 @@
-//! The SQL service: admits a statement, tracks it like an InfluxQL statement, and streams its result.
-//!
-//! SQL has a limit of its own, the number of engine processes. It takes no permit from InfluxQL, which a slow engine
-//! therefore cannot delay.
+//! SQL as a request to the read service. Its slot is an engine process.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use auth::{Forbidden, Identity};
-use bytes::Bytes;
 use daemon::worker::Worker;
 use http_server::layers::{Authorizable, RequestId};
 use query::context::QueryContext;
@@ -21,21 +13,20 @@ use query::scan_stats::ScanStats;
 use sql::{EnginePool, EngineSlot, SqlError, SqlStatement};
 use sql_syntax::StatementParts;
 use storage::Engine;
-use tokio::sync::mpsc;
-use tower::Service;
-use tracing::Span;
 
 use super::query_thread;
-use super::running::RunningText;
-use super::service::{CLIENT_READ_TIMEOUT, QueryService};
-use super::stream::{MAX_PENDING_CHUNKS, ResponseChunk, ResultStream};
+use super::response::{ReadResponse, panic_error};
+use super::running::{RunningQueries, RunningText};
+use super::service::QueryService;
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stream::ResultStream;
 
 /// The start of a result is held back, so that most errors can still be reported with a status code.
 const HELD_BACK_BYTES: usize = 1 << 20;
 /// ClickHouse's default for `max_query_size`.
 const STATEMENT_BYTES_MAX: usize = 256 << 10;
-/// The interval at which a waiting statement checks whether it was killed or has timed out.
-const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The end of an Arrow stream. The engine also writes it after a failure, and readers stop there and report success.
+const ARROW_END_MARKER: [u8; 8] = [0xff, 0xff, 0xff, 0xff, 0, 0, 0, 0];
 
 pub struct SqlRequest {
     pub identity: Identity,
@@ -71,176 +62,112 @@ impl Authorizable for SqlRequest {
     }
 }
 
-/// A formatted result.
-pub enum SqlResponse {
-    Complete(Bytes),
-    /// The statement is still running. It has failed if `chunks` closes without a [`ResponseChunk::Last`].
-    Streaming {
-        first_chunk: Bytes,
-        chunks: mpsc::Receiver<ResponseChunk>,
-    },
-}
-
-/// Executes SQL statements. It shares the list of running queries, the statement summary and the timeout with InfluxQL.
-#[derive(Clone)]
-pub struct SqlService {
-    queries: QueryService,
-    /// `None` if SQL is turned off.
-    pool: Option<Arc<EnginePool>>,
-}
-
-impl SqlService {
-    #[must_use]
-    pub fn new(queries: QueryService, pool: Option<Arc<EnginePool>>) -> Self {
-        Self { queries, pool }
-    }
-
-    /// The worker that ends idle engine processes, unless SQL is turned off.
-    #[must_use]
-    pub fn reaper(&self) -> Option<EngineReaper> {
-        Some(EngineReaper {
-            pool: self.pool.clone()?,
-            storage: self.queries.engine.clone(),
-        })
-    }
-
-    async fn start(self, request: SqlRequest) -> Result<SqlResponse, SqlError> {
-        let pool = self.pool.clone().ok_or(SqlError::Disabled)?;
-        self.queries.check_duty(replication::Duty::ReadPoints)?;
-        let cancelled = Arc::new(AtomicBool::new(false));
-        let statement = &request.statement;
-        let text = RunningText::Sql(statement.text.clone());
-        let user = request.identity.name();
-        let listed =
-            self.queries
-                .running
-                .register(text, &statement.database, user, cancelled.clone());
-        let context = QueryContext {
-            scan_budget: Arc::new(ScanBudget::new(None).with_stats(request.scan_stats.clone())),
-            ..self
-                .queries
-                .context(statement.database.clone(), None, cancelled.clone())
-        };
-        let slot = tokio::select! {
-            biased;
-            slot = pool.reserve() => slot?,
-            error = wait_until_cancelled(&context) => return Err(error.into()),
-        };
-
-        let (sender, mut chunks) = mpsc::channel(MAX_PENDING_CHUNKS);
-        let stream =
-            ResultStream::new(sender.clone(), cancelled.clone(), CLIENT_READ_TIMEOUT, None);
-        let span = Span::current();
-        let thread = query_thread::spawn(move || {
-            let _listed = listed;
-            span.in_scope(|| self.run(&request, slot, &context, stream))
-        });
-        // A statement may compute for a long time without output, so a failed send would notice a lost client too late.
-        let outcome = tokio::spawn(async move {
-            tokio::select! {
-                result = thread => result.ok()?.err(),
-                () = sender.closed() => {
-                    cancelled.store(true, Ordering::Relaxed);
-                    None
-                }
-            }
-        });
-        match chunks.recv().await {
-            Some(ResponseChunk::Last(bytes)) => Ok(SqlResponse::Complete(bytes)),
-            Some(ResponseChunk::Part(first_chunk)) => Ok(SqlResponse::Streaming {
-                first_chunk,
-                chunks,
-            }),
-            Some(ResponseChunk::Unavailable(_)) | None => {
-                let panicked = || {
-                    QueryError::Internal("the statement failed; see the server log".to_string())
-                        .into()
-                };
-                Err(outcome.await.ok().flatten().unwrap_or_else(panicked))
-            }
-        }
-    }
-
-    /// Runs a statement on the calling thread. Sends nothing if it fails within the first [`HELD_BACK_BYTES`].
-    fn run(
-        &self,
-        request: &SqlRequest,
-        slot: EngineSlot,
-        context: &QueryContext,
-        mut stream: ResultStream,
-    ) -> Result<(), SqlError> {
-        let (queries, statement) = (&self.queries, &request.statement);
-        let tracker = queries
-            .statements
-            .begin_sql(&statement.text, &statement.database);
-        let tracker = tracker.with_request(request.id.as_ref());
-        let mut is_streaming = false;
-        let mut output = |bytes: &[u8]| {
-            stream.buffer.extend_from_slice(bytes);
-            is_streaming |= stream.buffer.len() > HELD_BACK_BYTES;
-            context
-                .scan_budget
-                .exclude_wait(|| stream.send_if(is_streaming));
-            // A cancelled stream drops chunks.
-            context.check()
-        };
-        let result = tracker.span().in_scope(|| {
-            sql::execute(
-                statement,
-                &request.identity,
-                &queries.engine,
-                slot,
-                context,
-                &mut output,
-            )
-        });
-        let bytes_read = context.scan_budget.bytes();
-        match &result {
-            Ok(rows) => {
-                tracker.end(*rows, bytes_read, None);
-                stream.finish();
-            }
-            Err(error) if error.is_not_a_query() && !is_streaming => tracker.end_without_text(),
-            Err(error) => {
-                tracker.end(0, bytes_read, Some(&error.to_string()));
-                // The status has been sent. ClickHouse's clients look for this line at the end of a broken response.
-                stream.buffer =
-                    format!("\nCode: {}. DB::Exception: {error}\n", error.code()).into_bytes();
-                stream.send_if(is_streaming);
-            }
-        }
-        result.map(drop)
-    }
-}
-
-async fn wait_until_cancelled(context: &QueryContext) -> QueryError {
-    loop {
-        tokio::time::sleep(CANCEL_POLL_INTERVAL).await;
-        if let Err(error) = context.check() {
-            return error;
-        }
-    }
-}
-
-impl Service<SqlRequest> for SqlService {
-    type Response = SqlResponse;
+impl Read for SqlRequest {
     type Error = SqlError;
-    type Future = Pin<Box<dyn Future<Output = Result<SqlResponse, SqlError>> + Send>>;
+    type Slot = EngineSlot;
 
-    fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), SqlError>> {
-        Poll::Ready(Ok(()))
+    fn origin(&self) -> ReadOrigin<'_> {
+        ReadOrigin {
+            identity: &self.identity,
+            id: self.id.as_ref(),
+            database: &self.statement.database,
+        }
     }
 
-    fn call(&mut self, request: SqlRequest) -> Self::Future {
-        Box::pin(self.clone().start(request))
+    fn text(&self) -> RunningText {
+        RunningText::Opaque(self.statement.text.clone())
     }
+
+    fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
+        self.check()
+    }
+
+    async fn reserve(&self, pools: &SlotPools) -> Result<Option<EngineSlot>, SqlError> {
+        let pool = pools.engines.as_ref().ok_or(SqlError::Disabled)?;
+        pool.reserve(&self.identity).await.map(Some)
+    }
+
+    async fn execute(
+        running: RunningRead<Self>,
+        slot: Option<EngineSlot>,
+        service: Arc<QueryService>,
+    ) -> Result<ReadResponse, SqlError> {
+        service.check_duty(replication::Duty::ReadPoints)?;
+        let slot = slot.ok_or(QueryError::Killed)?;
+        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), None);
+        let thread = query_thread::spawn_in_span(move || run(&running, slot, &service, stream));
+        ReadResponse::started(chunks, thread, panic_error).await
+    }
+}
+
+/// Runs a statement on the calling thread. Sends nothing if it fails within the first [`HELD_BACK_BYTES`].
+fn run(
+    running: &RunningRead<SqlRequest>,
+    slot: EngineSlot,
+    service: &QueryService,
+    mut stream: ResultStream,
+) -> Result<(), SqlError> {
+    let (request, statement) = (&running.request, &running.request.statement);
+    let context = QueryContext {
+        deadline: running.deadline,
+        scan_budget: Arc::new(ScanBudget::new(None).with_stats(request.scan_stats.clone())),
+        ..running.context(service)
+    };
+    let tracker = running
+        .recorder
+        .begin_sql(&statement.text, &statement.database);
+    let is_arrow = statement.format.eq_ignore_ascii_case("ArrowStream");
+    let tail_bytes = if is_arrow { ARROW_END_MARKER.len() } else { 0 };
+    let mut output = |bytes: &[u8]| {
+        stream.buffer.extend_from_slice(bytes);
+        if stream.has_started() || stream.buffer.len() > HELD_BACK_BYTES {
+            let tail = stream
+                .buffer
+                .split_off(stream.buffer.len().saturating_sub(tail_bytes));
+            context.scan_budget.exclude_wait(|| stream.send_if(true));
+            stream.buffer.extend(tail);
+        }
+        // A cancelled stream drops chunks.
+        context.check()
+    };
+    let result = tracker.span().in_scope(|| {
+        sql::execute(
+            statement,
+            &request.identity,
+            &service.engine,
+            slot,
+            &context,
+            &mut output,
+        )
+    });
+    let bytes_read = context.scan_budget.bytes();
+    match &result {
+        Ok(rows) => {
+            tracker.end(*rows, bytes_read, None);
+            stream.finish();
+        }
+        Err(error) if error.is_not_a_query() && !stream.has_started() => tracker.end_without_text(),
+        Err(error) => {
+            tracker.end(0, bytes_read, Some(&error.to_string()));
+            if stream.buffer == ARROW_END_MARKER {
+                stream.buffer.clear();
+            }
+            // The status has been sent. ClickHouse's clients look for this line at the end of a broken response.
+            let line = format!("\nCode: {}. DB::Exception: {error}\n", error.code());
+            stream.buffer.extend_from_slice(line.as_bytes());
+            if stream.has_started() {
+                stream.break_off();
+            }
+        }
+    }
+    result.map(drop)
 }
 
 /// Ends the engine processes that are no longer needed.
 #[derive(Clone)]
 pub struct EngineReaper {
-    pool: Arc<EnginePool>,
-    storage: Arc<Engine>,
+    pub pool: Arc<EnginePool>,
+    pub storage: Arc<Engine>,
 }
 
 impl Worker for EngineReaper {

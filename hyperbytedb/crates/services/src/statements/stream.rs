@@ -13,9 +13,12 @@ use super::admission::QueryPermit;
 /// The number of bytes that are buffered before they are sent.
 pub const CHUNK_BYTES: usize = 64 << 10;
 /// The number of chunks that may wait for a slow client.
-pub const MAX_PENDING_CHUNKS: usize = 4;
-/// The interval at which a query that waits for its client checks for cancellation.
-const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_PENDING_CHUNKS: usize = 4;
+/// A client that leaves its pending chunks unread for this long is treated as disconnected. A stalled connection is
+/// closed sooner than this, but a stalled HTTP/2 stream has no other timeout.
+const CLIENT_READ_TIMEOUT: Duration = Duration::from_secs(300);
+/// The interval at which a waiting query checks for cancellation.
+pub const CANCEL_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The client timeout of a query that keeps others waiting, which it does only while memory is low.
 const BLOCKING_CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -24,8 +27,6 @@ const BLOCKING_CLIENT_TIMEOUT: Duration = Duration::from_secs(1);
 pub enum ResponseChunk {
     Part(Bytes),
     Last(Bytes),
-    /// A temporary error prevented execution.
-    Unavailable(String),
 }
 
 /// Streams a response to its client. Must be used on threads that may block.
@@ -34,6 +35,10 @@ pub struct ResultStream {
     pub cancelled: Arc<AtomicBool>,
     /// `None` if the whole response is buffered.
     sender: Option<mpsc::Sender<ResponseChunk>>,
+    /// Kept free for [`ResultStream::break_off`].
+    reason_slot: Option<mpsc::OwnedPermit<ResponseChunk>>,
+    /// A chunk was sent, and with it the status.
+    has_started: bool,
     is_abandoned: bool,
     /// The limit of a buffered response in bytes.
     max_bytes: usize,
@@ -47,8 +52,21 @@ pub struct ResultStream {
 }
 
 impl ResultStream {
+    /// Returns a stream and the receiver of its chunks.
     #[must_use]
-    pub fn new(
+    pub fn open(
+        cancelled: Arc<AtomicBool>,
+        permit: Option<QueryPermit>,
+    ) -> (Self, mpsc::Receiver<ResponseChunk>) {
+        let (sender, receiver) = mpsc::channel(MAX_PENDING_CHUNKS + 1);
+        let stream = Self {
+            reason_slot: sender.clone().try_reserve_owned().ok(),
+            ..Self::new(sender, cancelled, CLIENT_READ_TIMEOUT, permit)
+        };
+        (stream, receiver)
+    }
+
+    fn new(
         sender: mpsc::Sender<ResponseChunk>,
         cancelled: Arc<AtomicBool>,
         client_timeout: Duration,
@@ -58,6 +76,8 @@ impl ResultStream {
             buffer: Vec::with_capacity(4096),
             cancelled,
             sender: Some(sender),
+            reason_slot: None,
+            has_started: false,
             is_abandoned: false,
             max_bytes: usize::MAX,
             client_timeout,
@@ -66,12 +86,10 @@ impl ResultStream {
         }
     }
 
-    /// Reports that the request cannot be answered now. Later writes are ignored.
-    pub fn report_unavailable(&self, reason: &str) {
-        if let Some(sender) = &self.sender {
-            // No chunk was sent before, so either the channel has room or the receiver is gone.
-            let _sent = sender.try_send(ResponseChunk::Unavailable(reason.to_string()));
-        }
+    /// Returns true if a chunk was sent, so that an error can no longer become a status.
+    #[must_use]
+    pub fn has_started(&self) -> bool {
+        self.has_started
     }
 
     /// Buffers about `max_bytes` bytes and sends nothing.
@@ -81,6 +99,8 @@ impl ResultStream {
             buffer: Vec::with_capacity(4096),
             cancelled,
             sender: None,
+            reason_slot: None,
+            has_started: false,
             is_abandoned: false,
             max_bytes,
             client_timeout: Duration::MAX,
@@ -100,7 +120,20 @@ impl ResultStream {
         if condition && self.sender.is_some() && !self.buffer.is_empty() {
             let chunk = Bytes::from(std::mem::take(&mut self.buffer));
             self.buffer = Vec::with_capacity(CHUNK_BYTES + 4096);
-            self.send(ResponseChunk::Part(chunk));
+            self.send_part(chunk);
+        }
+    }
+
+    /// Sends a chunk that is not in the buffer.
+    pub fn send_part(&mut self, chunk: Bytes) {
+        self.has_started = true;
+        self.send(ResponseChunk::Part(chunk));
+    }
+
+    /// Ends a failed response with the buffer, which holds the reason. This never waits, and also follows a lost chunk.
+    pub fn break_off(&mut self) {
+        if let Some(slot) = self.reason_slot.take() {
+            slot.send(ResponseChunk::Part(std::mem::take(&mut self.buffer).into()));
         }
     }
 

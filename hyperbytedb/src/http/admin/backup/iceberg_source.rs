@@ -3,21 +3,17 @@
 use std::str::FromStr;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use export_formats::INCOMPLETE_MARKER;
 use hyper::StatusCode;
 use iceberg::{IcebergError, Source, TableName};
 use iceberg_node::{NodeSource, write_day_stream};
 use query::error::QueryError;
 use serde_json::json;
-use services::statements::{ResponseChunk, spawn_query};
 use storage::Engine;
-use tokio::sync::mpsc;
 
-use super::CHUNK_QUEUE_CAPACITY;
+use super::{Export, incomplete_marker};
 use crate::http::common::error::HttpError;
 use crate::http::common::request::RequestParameters;
-use crate::http::common::response::{HttpResponse, ResponseBody, json, respond};
+use crate::http::common::response::{HttpResponse, json};
 
 /// `format=iceberg_tables`: lists all names, or describes the measurement given by `db`, `rp` and `measurement`.
 pub fn tables(
@@ -36,29 +32,21 @@ pub fn tables(
 }
 
 /// `format=iceberg_rows`: streams the rows of the day `day`, counted from 1970.
-pub fn rows(
+pub(super) fn rows(
     engine: &Arc<Engine>,
     parameters: &RequestParameters,
-) -> Result<HttpResponse, HttpError> {
-    let mut source = NodeSource::new(engine.clone(), Arc::default());
-    let name = parse_name(parameters)?;
+) -> Result<Export, HttpError> {
+    let (engine, name) = (engine.clone(), parse_name(parameters)?);
     let day = parse_number(parameters, "day")?.ok_or_else(|| missing("day"))?;
-    let (sender, receiver) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
-    spawn_query(move || {
-        let mut send = |bytes| sender.blocking_send(ResponseChunk::Part(bytes)).is_ok();
-        let last = match write_day_stream(&mut source, &name, day, &mut send) {
-            Ok(()) => Bytes::new(),
-            Err(_) if sender.is_closed() => return,
-            Err(error) => {
-                tracing::error!(%error, database = name.database, "export interrupted");
-                format!("\n{INCOMPLETE_MARKER}: {error}\n").into()
-            }
-        };
-        let _disconnected = sender.blocking_send(ResponseChunk::Last(last));
-    });
-    let body = ResponseBody::streamed(None, receiver);
-    let content_type = "application/vnd.apache.arrow.stream";
-    Ok(respond(StatusCode::OK, content_type, body))
+    Ok(Export {
+        text: "EXPORT iceberg_rows",
+        content_type: "application/vnd.apache.arrow.stream",
+        failure_line: incomplete_marker,
+        write: Box::new(move |cancelled, send| {
+            let mut source = NodeSource::new(engine.clone(), cancelled.clone());
+            write_day_stream(&mut source, &name, day, send).map_err(|error| error.to_string())
+        }),
+    })
 }
 
 fn missing(name: &str) -> HttpError {

@@ -12,7 +12,7 @@ use export_formats::{NO_POINTS, PARTITION_KEYS};
 use hyper::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::export::EXPORT_TIMEOUT;
+use crate::export::{EXPORT_TIMEOUT, read_export};
 
 pub const FILE_NAME: &str = "points.parquet";
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -103,7 +103,7 @@ impl DayFile {
         let body = session.check_status(response)?;
         let mut out = BufWriter::new(File::create(destination)?);
         let (mut length, mut tail) = (0, Vec::new());
-        session.read_body(body, &mut |bytes| {
+        read_export(session, body, &mut |bytes| {
             length += bytes.len() as u64;
             tail.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
             let excess = tail.len().saturating_sub(MAGIC.len());

@@ -1,0 +1,113 @@
+//! Exports and digests as requests to the read service. The caller supplies the writer of the format.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use auth::{Forbidden, Identity, may_read};
+use bytes::Bytes;
+use http_server::layers::RequestId;
+use query::error::QueryError;
+
+use super::admission::QueryPermit;
+use super::error::StatementError;
+use super::query_thread;
+use super::response::ReadResponse;
+use super::running::{RunningQueries, RunningText};
+use super::service::QueryService;
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stream::ResultStream;
+
+/// Sends one chunk at the pace at which the client reads. Returns false if the export must stop; an empty chunk only
+/// asks for that.
+pub type SendChunk<'a> = &'a mut dyn FnMut(Bytes) -> bool;
+
+/// Writes an export, or returns why it cannot. The flag is set when it must stop.
+pub type ExportWriter =
+    Box<dyn Fn(&Arc<AtomicBool>, SendChunk<'_>) -> Result<(), String> + Send + Sync>;
+
+/// A request for all points of a selection.
+pub struct ExportRead {
+    pub identity: Identity,
+    /// The request id in logs.
+    pub id: Option<RequestId>,
+    pub database: String,
+    /// Stands for the export in `SHOW QUERIES` and in the statement summary.
+    pub text: &'static str,
+    pub write: ExportWriter,
+    /// Makes the last line of an export that has failed for this reason.
+    pub failure_line: fn(&str) -> String,
+}
+
+impl Read for ExportRead {
+    type Error = StatementError;
+    type Slot = QueryPermit;
+
+    /// An export takes as long as there are points.
+    const HAS_TIMEOUT: bool = false;
+
+    fn origin(&self) -> ReadOrigin<'_> {
+        ReadOrigin {
+            identity: &self.identity,
+            id: self.id.as_ref(),
+            database: &self.database,
+        }
+    }
+
+    fn text(&self) -> RunningText {
+        RunningText::Opaque(self.text.to_string())
+    }
+
+    fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
+        may_read(&self.identity, &self.database)
+    }
+
+    async fn reserve(&self, pools: &SlotPools) -> Result<Option<QueryPermit>, StatementError> {
+        Ok(Some(pools.queries.admit_user(&self.identity).await))
+    }
+
+    async fn execute(
+        running: RunningRead<Self>,
+        slot: Option<QueryPermit>,
+        service: Arc<QueryService>,
+    ) -> Result<ReadResponse, StatementError> {
+        let permit = slot.ok_or(QueryError::Killed)?;
+        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), Some(permit));
+        query_thread::spawn_in_span(move || run(&running, &service, stream));
+        // The first chunk may take longer than a client waits for the head.
+        Ok(ReadResponse::pending(chunks))
+    }
+}
+
+fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: ResultStream) {
+    let (request, context) = (&running.request, running.context(service));
+    let tracker = running
+        .recorder
+        .begin_export(request.text, &request.database);
+    let mut send = |bytes: Bytes| {
+        let goes_on = context.check().is_ok();
+        if goes_on && !bytes.is_empty() {
+            stream.send_part(bytes);
+        }
+        goes_on
+    };
+    let write = || (request.write)(&running.cancelled, &mut send);
+    let result = tracker.span().in_scope(write);
+    // A writer that was told to stop reports no error.
+    let is_cancelled = running.cancelled.load(Ordering::Relaxed);
+    let error = match result {
+        _ if is_cancelled => Some(QueryError::Killed.to_string()),
+        Ok(()) => None,
+        Err(error) => {
+            tracing::error!(error, database = request.database, "export interrupted");
+            Some(error)
+        }
+    };
+    tracker.end(0, 0, error.as_deref());
+    match error {
+        None => stream.finish(),
+        Some(error) => {
+            stream.buffer = (request.failure_line)(&error).into_bytes();
+            stream.break_off();
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! InfluxQL as a request to the read service.
+
+use std::sync::Arc;
+
+use auth::{Forbidden, Identity, authorize, authorize_statement};
+use http_server::layers::RequestId;
+use influxql::ast::{Query, Statement};
+use query::encode::Encode;
+use query::kind::{StatementEffect, reads_schema, statement_kind};
+use query::scan_stats::ScanStats;
+use replication::Duty;
+use tokio::runtime::{Handle, RuntimeFlavor};
+
+use super::admission::QueryPermit;
+use super::error::StatementError;
+use super::query_thread;
+use super::request::{InlineBudget, may_run_inline, may_run_non_blocking, run, run_inline};
+use super::response::ReadResponse;
+use super::running::{RunningQueries, RunningText};
+use super::service::QueryService;
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stream::ResultStream;
+
+/// Creates an empty encoder.
+pub type EncoderFactory = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
+
+/// A parsed request.
+pub struct QueryRequest {
+    pub identity: Identity,
+    /// The request id in logs.
+    pub id: Option<RequestId>,
+    pub query: Arc<Query>,
+    pub database: String,
+    pub policy: Option<String>,
+    /// Creates the encoder of the results.
+    pub new_encoder: EncoderFactory,
+    /// Send every document at once instead of buffering (`chunked=true`).
+    pub chunked: bool,
+    /// The number of rows after which the response ends, counted over all statements.
+    pub row_limit: Option<usize>,
+    /// The request was a GET, so statements that change data get a warning, as in InfluxDB.
+    pub read_only: bool,
+    /// The response does not wait for the result (`async=true`).
+    pub is_async: bool,
+    /// Every error fails the response if its format cannot show errors. InfluxDB's clients expect an empty result instead.
+    pub is_strict: bool,
+    /// Collects scan statistics, if the client requested them.
+    pub scan_stats: Option<Arc<ScanStats>>,
+}
+
+impl Read for QueryRequest {
+    type Error = StatementError;
+    type Slot = QueryPermit;
+
+    fn origin(&self) -> ReadOrigin<'_> {
+        ReadOrigin {
+            identity: &self.identity,
+            id: self.id.as_ref(),
+            database: &self.database,
+        }
+    }
+
+    fn text(&self) -> RunningText {
+        RunningText::InfluxQl(self.query.clone())
+    }
+
+    /// Users may kill their own requests. Any other id needs an admin, so that nobody learns which ids exist.
+    fn authorize(&self, running: &RunningQueries) -> Result<(), Forbidden> {
+        let identity = &self.identity;
+        if identity.name().is_none() {
+            return authorize(identity, &self.query, &self.database);
+        }
+        let mut statements = self.query.statements.iter();
+        statements.try_for_each(|statement| match statement {
+            Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
+            _ => authorize_statement(identity, statement, &self.database),
+        })
+    }
+
+    /// A change that is stopped would be left half done.
+    fn outlasts_client(&self) -> bool {
+        let mut effects = self
+            .query
+            .statements
+            .iter()
+            .map(|statement| statement_kind(statement).effect);
+        self.is_async
+            || effects
+                .any(|effect| matches!(effect, StatementEffect::Changes | StatementEffect::Deletes))
+    }
+
+    /// `SHOW QUERIES` and `KILL QUERY` are needed most when all slots are taken.
+    async fn reserve(&self, pools: &SlotPools) -> Result<Option<QueryPermit>, StatementError> {
+        let mut statements = self.query.statements.iter();
+        if statements.all(|statement| {
+            matches!(
+                statement,
+                Statement::ShowQueries | Statement::KillQuery { .. }
+            )
+        }) {
+            return Ok(None);
+        }
+        Ok(Some(pools.queries.admit_user(&self.identity).await))
+    }
+
+    async fn execute(
+        running: RunningRead<Self>,
+        permit: Option<QueryPermit>,
+        service: Arc<QueryService>,
+    ) -> Result<ReadResponse, StatementError> {
+        for statement in &running.request.query.statements {
+            if statement_kind(statement).reads_points {
+                service.check_duty(Duty::ReadPoints)?;
+            } else if reads_schema(statement) {
+                service.check_duty(Duty::ReadSchema)?;
+            }
+        }
+        service.statistics.queries_executed.add(1);
+        let is_async = running.request.is_async;
+        if may_run_inline(&running.request.query) && threads_may_block() {
+            // Waking another thread can take as long as the query itself, whether that thread then runs the query
+            // or takes over this thread's other tasks.
+            let mut response = None;
+            if may_run_non_blocking(&running.request.query) {
+                response = run_inline(&service, &running, InlineBudget::NON_BLOCKING);
+            }
+            if response.is_none() {
+                let run = || run_inline(&service, &running, InlineBudget::BLOCKING);
+                response = tokio::task::block_in_place(run);
+            }
+            if let Some(response) = response {
+                return response.map(ReadResponse::Complete);
+            }
+        }
+        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), permit);
+        let thread = query_thread::spawn_in_span(move || run(&service, &running, stream));
+        if is_async {
+            return Ok(ReadResponse::pending(chunks));
+        }
+        ReadResponse::started(chunks, thread, || StatementError::Panicked).await
+    }
+}
+
+/// Returns true if the runtime supports `block_in_place`, which hands a thread's other tasks to another thread.
+fn threads_may_block() -> bool {
+    Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
+}

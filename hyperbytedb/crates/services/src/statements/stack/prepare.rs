@@ -1,0 +1,72 @@
+//! The layers that add something to a call and pass it on at once.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::{Duration, Instant};
+
+use tower::Service;
+
+use super::{Read, ReadCall, RunningRead};
+use crate::statement_summary::{RequestRecorder, StatementRecorder};
+
+/// Adds a request to the list that `SHOW QUERIES` shows and in which `KILL QUERY` finds it.
+#[derive(Clone)]
+pub struct List<S>(pub S);
+
+impl<S: Service<ReadCall<R>>, R: Read> Service<ReadCall<R>> for List<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = S::Future;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, mut call: ReadCall<R>) -> S::Future {
+        let (text, origin) = (call.request.text(), call.request.origin());
+        let (user, cancelled) = (origin.identity.clone(), call.cancelled.clone());
+        let running = &call.running;
+        call.listing = Some(running.register(text, origin.database, user, cancelled));
+        self.0.call(call)
+    }
+}
+
+/// Sets the time limit. Admission and the readers enforce it, because only they know when a request is merely waiting
+/// for its client, which does not count.
+#[derive(Clone)]
+pub struct Timeout<S>(pub S, pub Option<Duration>);
+
+impl<S: Service<ReadCall<R>>, R: Read> Service<ReadCall<R>> for Timeout<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = S::Future;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, mut call: ReadCall<R>) -> S::Future {
+        call.timeout = self.1.filter(|_| R::HAS_TIMEOUT);
+        call.deadline = call.timeout.map(|timeout| Instant::now() + timeout);
+        self.0.call(call)
+    }
+}
+
+/// Gives a request the recorder for the statement summary.
+#[derive(Clone)]
+pub struct Summarize<S>(pub S, pub Arc<StatementRecorder>);
+
+impl<S: Service<RunningRead<R>>, R: Read> Service<ReadCall<R>> for Summarize<S> {
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = S::Future;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(context)
+    }
+
+    fn call(&mut self, call: ReadCall<R>) -> S::Future {
+        let recorder = RequestRecorder::new(self.1.clone(), call.request.origin().id.cloned());
+        self.0.call(call.with_recorder(recorder))
+    }
+}
