@@ -225,13 +225,20 @@ fn corrupt_file_fails_the_statement_and_never_shortens_its_result() {
         };
         sql.write(&(0..POINTS_PER_DAY).map(line).collect::<String>());
     }
+    // Checksums cover a MiB each, so the file must be larger than that for its footer to stay readable.
+    let line = |n: i64| format!("m v={} {}\n", (n as f64).sqrt(), 18 * DAY + n);
+    sql.write(
+        &(POINTS_PER_DAY..15 * POINTS_PER_DAY)
+            .map(line)
+            .collect::<String>(),
+    );
     node.stop();
     let files = sandbox.data_files(".parquet");
     assert_eq!(files.len(), 20);
     let mut bytes = fs::read(&files[18]).unwrap();
     // This keeps the footer, so the damage shows only when the pages are read.
-    let middle = bytes.len() / 2;
-    bytes[4..middle].fill(0);
+    assert!(bytes.len() > 5 << 18, "{}", bytes.len());
+    bytes[4..1 << 19].fill(0);
     fs::write(&files[18], bytes).unwrap();
 
     let node = sandbox.start();

@@ -337,3 +337,16 @@ fn environment_overrides_config_file_and_is_validated() {
     let text = String::from_utf8_lossy(&text);
     assert!(text.contains("flush.interval"), "{text}");
 }
+
+#[test]
+fn files_without_checksums_are_read_and_counted_in_a_warning() {
+    let sandbox = Sandbox::new();
+    let fixture =
+        process_tests::tests_path("../hyperbytedb/crates/storage/tests/fixtures/format-1/.");
+    let mut copy = std::process::Command::new("cp");
+    process_tests::tools::run(copy.arg("-r").arg(fixture).arg(sandbox.path()));
+    let node = sandbox.start();
+    assert!(!node.client().rows("db", "SELECT * FROM m").is_empty());
+    let log = sandbox.log();
+    assert!(log.contains("have no checksums"), "{log}");
+}

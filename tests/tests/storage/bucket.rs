@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
+use std::path::Path;
 use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
@@ -381,6 +382,7 @@ fn node_recovered_from_files_starts_with_new_prefix() {
     node.kill();
     process_tests::cluster::wipe(sandbox.path(), &["meta"]);
     let (is_recovered, output) = run_offline(&sandbox, &["recover", "--from", "files"]);
+    assert!(output.contains("warning: the checksums"), "{output}");
     assert!(
         is_recovered && output.contains("set a new storage.s3.prefix"),
         "{output}"
@@ -390,4 +392,70 @@ fn node_recovered_from_files_starts_with_new_prefix() {
         sandbox.start().client().rows("d", "SELECT v FROM m").len(),
         1
     );
+}
+
+fn flip_bit(path: &Path) {
+    let mut bytes = fs::read(path).unwrap();
+    bytes[20] ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+/// The corrupt file replaces two that are in the bucket, which are then the only intact copy of its points.
+#[test]
+fn corrupt_file_stays_out_of_the_bucket_and_stops_no_other_upload() {
+    let Some(service) = S3Service::s3s() else {
+        return;
+    };
+    let mut sandbox = s3_sandbox(&service).with("compaction", "enabled", "false");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    for time in [1, 2] {
+        node.client().write("d", &format!("m v={time} {time}"));
+        wait_for_upload(&sandbox, &node, &service);
+    }
+    let inputs = manifest_files(&service);
+    node.stop();
+
+    sandbox.set("storage", "backend", "\"local\"");
+    let node = sandbox.start();
+    let compacted = node
+        .client()
+        .send("POST", "/api/v1/compact", &[], r#"{"wait_secs": 50}"#);
+    assert_eq!(compacted.unwrap().status, 200);
+    let output = wait::until("one file", TIMEOUT, || {
+        <[_; 1]>::try_from(sandbox.data_files(".parquet")).ok()
+    });
+    let [output] = output;
+    node.client().write("d", "m v=4 1700000000000000000");
+    node.stop();
+    flip_bit(&output);
+
+    sandbox.set("storage", "backend", "\"s3\"");
+    sandbox.set("storage.s3", "cache_max_mb", "0");
+    let node = sandbox.start();
+    wait::until("the intact file is evicted", TIMEOUT, || {
+        (sandbox.data_files(".parquet") == [output.clone()]).then_some(())
+    });
+    let (name, listed) = (
+        file_name(output.to_str().unwrap()),
+        manifest_files(&service),
+    );
+    assert!(
+        listed.len() == 3 && listed.is_superset(&inputs) && !listed.contains(&name),
+        "{listed:?}"
+    );
+    let health = node.client().get("/health");
+    assert!(
+        health.status == 503 && health.text().contains(&name),
+        "{}",
+        health.text()
+    );
+
+    flip_bit(&output);
+    wait_for_upload(&sandbox, &node, &service);
+    wait::until("the repaired file is evicted", TIMEOUT, || {
+        (!output.exists()).then_some(())
+    });
+    assert_eq!(node.client().rows("d", "SELECT sum(v) FROM m")[0][1], 7);
+    assert_eq!(node.client().get("/health").status, 200);
 }

@@ -524,6 +524,10 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
     for (path, reason) in &recovered.unreadable {
         print(&format!("skipped {}: {reason}\n", path.display()));
     }
+    warn(
+        "warning: the checksums of the data files were lost with the catalog, and are computed from the files as they \
+         are now. Earlier damage to them can give wrong values; if the disk is faulty, restore a backup instead",
+    );
     let schema_advice = match &recovered.corrupt_catalog {
         None => {
             "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()

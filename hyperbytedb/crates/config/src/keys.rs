@@ -373,7 +373,7 @@ section! {
         pub memory_max_mb: usize = 1024,
         /// Size in MiB of the cache for parsed Parquet footers. The least used entries are evicted first.
         /// Dictionaries get an eighth of this size in addition, up to 32 MiB.
-        /// The indexes of summaries get a quarter of this size in addition.
+        /// The indexes of summaries get a quarter of this size in addition, and checksums an eighth.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub footer_cache_mb: usize = 256,
         /// Size in MiB of the cache for numeric columns that were read from data files. The cache stores the values in

@@ -10,6 +10,7 @@ mod contents;
 mod owner;
 mod recover;
 mod remote;
+mod unreadable;
 mod uploads;
 mod worker;
 
@@ -53,6 +54,8 @@ pub enum MirrorError {
     NoManifest { location: String },
     #[error("{location} is corrupt: {message}")]
     Corrupt { location: String, message: String },
+    #[error("{files} file(s) are left out, and all others are uploaded: {first_error}")]
+    FilesLeftOut { files: usize, first_error: String },
     #[error("{0}")]
     TaskFailed(&'static str),
 }

@@ -1,6 +1,6 @@
 //! The worker that keeps the bucket in sync with the node.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hasher};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use s3::{Bucket, MAX_SINGLE_PUT_BYTES};
 use storage::backup::{Backup, Manifest};
-use storage::{Engine, FileEntry};
+use storage::{Engine, FileEntry, StorageError};
 use storage_settings::MirrorSettings;
 use tokio::task::JoinSet;
 
@@ -19,7 +19,7 @@ use super::contents::BucketContents;
 use super::uploads::UploadJournal;
 use super::{
     CONCURRENT_UPLOADS, FILES_PREFIX, MANIFEST_KEY, MirrorError, encode_manifest, object_key,
-    owner, read_manifest,
+    owner, read_manifest, unreadable,
 };
 
 /// The delay between two sync passes: `POLL_INTERVAL_FACTOR` times the duration of the last pass, clamped to
@@ -81,7 +81,9 @@ pub struct MirrorWorker {
     /// `None` until the bucket has been listed.
     contents: Option<BucketContents>,
     uploads: UploadJournal,
-    /// The hash of the manifest in the bucket.
+    /// The manifest in the bucket.
+    manifest: Option<Manifest>,
+    /// The hash of the manifest that this worker has uploaded.
     manifest_hash: Option<u64>,
     /// The time that the last sync pass needed to list the node's files.
     scan_duration: Duration,
@@ -119,6 +121,7 @@ impl MirrorWorker {
             status: status.clone(),
             contents: None,
             uploads: UploadJournal::open(&settings.meta_dir),
+            manifest: None,
             manifest_hash: None,
             scan_duration: Duration::ZERO,
         };
@@ -153,6 +156,7 @@ impl MirrorWorker {
             manifest.as_ref(),
             Instant::now(),
         ));
+        self.manifest = manifest;
         Ok(())
     }
 
@@ -188,23 +192,17 @@ impl MirrorWorker {
             0 => i64::MAX,
             min_age => backup.manifest.taken_ns.saturating_sub(min_age),
         };
-        let manifest = &contents.select_for_upload(&backup.manifest, cutoff);
-        let hash = hash_manifest(manifest);
-        let missing = contents.missing(manifest);
+        let mut manifest = contents.select_for_upload(&backup.manifest, cutoff);
+        let missing = contents.missing(&manifest);
         self.prepare_uploads(&missing).await?;
-        if let Some(contents) = self.contents.as_mut() {
-            upload_files(&self.bucket, &backup, &missing, contents).await?;
-        }
-        if self.manifest_hash != Some(hash) {
-            // Check the owner again: another node may have been restored from this bucket and taken it over.
-            self.claim().await?;
-            let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
-                location: MANIFEST_KEY.to_string(),
-                message: error.to_string(),
-            })?;
-            self.bucket.put(MANIFEST_KEY, encoded).await?;
-            self.manifest_hash = Some(hash);
-        }
+        let left_out = match self.contents.as_mut() {
+            Some(contents) => upload_files(&self.bucket, &backup, &missing, contents).await?,
+            None => BTreeMap::new(),
+        };
+        let paths = left_out.keys().map(String::as_str).collect();
+        unreadable::leave_out(&mut manifest, &paths, self.manifest.as_ref());
+        self.upload_manifest(&manifest).await?;
+        let manifest = &*self.manifest.insert(manifest);
         let Some(contents) = self.contents.as_mut() else {
             return Ok(());
         };
@@ -225,17 +223,40 @@ impl MirrorWorker {
             let task_failed = |_| MirrorError::TaskFailed("evicting local files failed");
             eviction.await.map_err(task_failed)??;
         }
+        left_out.values().next().map_or(Ok(()), |error| {
+            Err(MirrorError::FilesLeftOut {
+                files: left_out.len(),
+                first_error: error.to_string(),
+            })
+        })
+    }
+
+    /// Uploads a manifest unless the bucket has it.
+    async fn upload_manifest(&mut self, manifest: &Manifest) -> Result<(), MirrorError> {
+        let hash = hash_manifest(manifest);
+        if self.manifest_hash == Some(hash) {
+            return Ok(());
+        }
+        // Check the owner again: another node may have been restored from this bucket and taken it over.
+        self.claim().await?;
+        let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
+            location: MANIFEST_KEY.to_string(),
+            message: error.to_string(),
+        })?;
+        self.bucket.put(MANIFEST_KEY, encoded).await?;
+        self.manifest_hash = Some(hash);
         Ok(())
     }
 }
 
-/// Uploads the missing files, several at a time.
+/// Uploads the missing files, several at a time. Returns the errors of those that could not be verified, by path.
 async fn upload_files(
     bucket: &Bucket,
     backup: &Arc<Backup>,
     missing: &[FileEntry],
     contents: &mut BucketContents,
-) -> Result<(), MirrorError> {
+) -> Result<BTreeMap<String, StorageError>, MirrorError> {
+    let mut left_out = BTreeMap::new();
     let mut waiting = (missing.len(), missing.iter().map(|file| file.bytes).sum());
     let set_gauges = |(files, bytes): (usize, u64)| {
         gauge!(FILES_WAITING).set(files as f64);
@@ -250,26 +271,44 @@ async fn upload_files(
         }
         while let Some(result) = transfers.join_next().await {
             let task_failed = |_| MirrorError::TaskFailed("uploading a file failed");
-            let file = result.map_err(task_failed)??;
+            let (file, verified) = result.map_err(task_failed)??;
+            if let Err(error) = verified {
+                left_out.insert(file.path, error);
+                continue;
+            }
             contents.record_uploaded(&file);
             waiting = (waiting.0 - 1, waiting.1 - file.bytes);
             set_gauges(waiting);
         }
     }
-    Ok(())
+    Ok(left_out)
 }
 
+/// Uploads a file if it is intact. Returns it with the result of its verification.
 async fn upload_file(
     bucket: Bucket,
     backup: Arc<Backup>,
     file: FileEntry,
-) -> Result<FileEntry, MirrorError> {
-    let local_path = backup.local_path(&file);
-    bucket
-        .put_file(&object_key(&file.path), &local_path, file.bytes)
-        .await?;
-    counter!(BYTES_SENT).increment(file.bytes);
-    Ok(file)
+) -> Result<(FileEntry, Result<(), StorageError>), MirrorError> {
+    let mut verified = verify(&backup, &file).await?;
+    if verified.is_ok() {
+        let (key, local_path) = (object_key(&file.path), backup.local_path(&file));
+        bucket.put_file(&key, &local_path, file.bytes).await?;
+        counter!(BYTES_SENT).increment(file.bytes);
+        // The upload reads the file itself, and may take minutes.
+        verified = verify(&backup, &file).await?;
+    }
+    Ok((file, verified))
+}
+
+async fn verify(
+    backup: &Arc<Backup>,
+    file: &FileEntry,
+) -> Result<Result<(), StorageError>, MirrorError> {
+    let (backup, file) = (backup.clone(), file.clone());
+    let verification = tokio::task::spawn_blocking(move || backup.verify(&file));
+    let task_failed = |_| MirrorError::TaskFailed("verifying a file failed");
+    verification.await.map_err(task_failed)
 }
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs

@@ -20,7 +20,7 @@ use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
-use crate::files::{FileHandle, LocalStore, first_corrupt_offset};
+use crate::files::{FileHandle, LocalStore, first_corrupt_offset, mismatch_message};
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
@@ -112,17 +112,33 @@ impl Backup {
         self.data.local_path(file)
     }
 
-    /// Returns the local path of `file`, or `None` if it is not in the manifest. A file that exists only in S3 is
-    /// fetched first.
+    /// Verifies the local copy of a file of the manifest, so that damage is not copied. The node records a corrupt file
+    /// and does not read it again until it changes.
     ///
     /// # Errors
-    /// When the file cannot be fetched.
+    /// When the file is missing, unreadable or corrupt; the message names it.
+    pub fn verify(&self, file: &FileEntry) -> Result<()> {
+        if self.data.is_evicted(file) {
+            return Ok(());
+        }
+        self.data.recheck(file);
+        self.data.corruption(&file.path).map_or(Ok(()), Err)?;
+        self.data.check_length(file)?;
+        self.data.verify(file)
+    }
+
+    /// Returns the local path of `file`, or `None` if it is not in the manifest. A file that exists only in S3 is
+    /// fetched first. The file is verified.
+    ///
+    /// # Errors
+    /// When the file cannot be fetched or is corrupt.
     pub fn fetch_file(&self, file: &str) -> Result<Option<PathBuf>> {
         let mut files = self.manifest.files();
         let Some(file) = files.find(|entry| entry.path == file) else {
             return Ok(None);
         };
         self.data.ensure_local(file)?;
+        self.verify(file)?;
         Ok(Some(self.data.local_path(file)))
     }
 }
@@ -261,7 +277,7 @@ pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>>
         Ok(_) if file.crc32c.is_empty() => None,
         Ok(_) => match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
             Ok(None) => None,
-            Ok(Some(offset)) => Some(format!("checksum mismatch at byte {offset}")),
+            Ok(Some(offset)) => Some(mismatch_message(offset)),
             Err(error) => Some(format!("cannot be read: {error}")),
         },
         Err(error) => Some(format!("cannot be read: {error}")),

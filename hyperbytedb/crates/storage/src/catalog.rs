@@ -26,6 +26,7 @@ pub mod applied;
 mod backfills;
 pub mod change;
 mod commits;
+pub mod corruption;
 pub mod database;
 pub mod digests;
 pub mod file;
@@ -64,6 +65,7 @@ const CLOCK: u8 = b'k';
 const RENAME: u8 = b'r';
 const MIGRATION: u8 = b'o';
 const VERIFIED: u8 = b'e';
+const CORRUPTION: u8 = b'j';
 const FENCE: u8 = b'z';
 const RUNS_SETTLED: u8 = b'l';
 

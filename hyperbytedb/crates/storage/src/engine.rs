@@ -372,6 +372,8 @@ fn build_state(
         .flushed
         .max(wal.last().unwrap_or(0));
     catalog.upgrade(wal_position)?;
+    let catalog = Arc::new(catalog);
+    data.load_corrupt_files(&catalog)?;
     // Keep versions even if a cluster member runs standalone for a while: it receives older points when it rejoins.
     config.layout.keep_versions |= catalog.applied()?.0.cluster_id.is_some();
     let clock = HybridClock::new(

@@ -15,8 +15,9 @@ mod open_cache;
 mod remote;
 mod slot;
 mod summary_status;
+mod verified;
 
-pub use checksum::{ChecksumWriter, first_corrupt_offset};
+pub use checksum::{ChecksumWriter, MISMATCH, first_corrupt_offset, mismatch_message};
 pub use handle::{FileHandle, PurgeMessage, PurgeQueue};
 pub use local::{DirectoryListing, EVICTED_SUFFIX, LocalStore, PendingFile, SUMMARY_DIRECTORY};
 pub use name::{data_file_path, parse_file_id};
@@ -24,6 +25,7 @@ pub use open_cache::OpenFileCache;
 pub use remote::{PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
 pub use slot::{FAN_OUT, TimeSlot};
 pub use summary_status::SummaryStatus;
+pub use verified::{ChecksumCache, VerifiedFile};
 
 use std::io;
 
@@ -34,6 +36,14 @@ pub trait ReadAt: Send + Sync {
     /// # Errors
     /// When the file ends before that or cannot be read.
     fn read_exact_at(&self, out: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// Announces that a range will be read in parts, so that a remote file can fetch it with one request.
+    ///
+    /// # Errors
+    /// When the range cannot be fetched.
+    fn prepare(&self, _offset: u64, _length: u64) -> io::Result<()> {
+        Ok(())
+    }
 
     /// The length of the file in bytes.
     ///

@@ -54,12 +54,14 @@ pub(crate) fn check_mounted(state: &EngineState) -> Result<()> {
     Ok(())
 }
 
-/// Verifies a file against its checksums, unless it was verified before. A file without checksums is accepted.
+/// Verifies a file against its checksums, unless it was verified before and no reader has found it corrupt since. A
+/// file without checksums is accepted.
 ///
 /// # Errors
 /// When the file is missing or corrupt; the message names it.
 pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
-    if !state.inventory.digests.is_verified(file.id) {
+    let is_suspect = state.data_files.corruption(&file.path).is_some();
+    if is_suspect || !state.inventory.digests.is_verified(file.id) {
         state.data_files.verify(file)?;
         state.inventory.digests.mark_verified(file.id);
     }

@@ -1,6 +1,7 @@
 //! The scrubber verifies the checksums of every file once a week, so that a corrupt byte is found while another copy
 //! exists, and not years later by a query.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,10 +24,44 @@ pub(crate) fn scrub_loop(state: &EngineState) {
     let mut last_poll = state.clock.now_ns();
     while !state.scrub.is_stopped() {
         state.scrub.wait(state.scrub.generation(), POLL_INTERVAL);
+        recheck_corrupt_files(state, u64::MAX);
         let now = state.clock.now_ns();
         scrub(state, (last_poll, now));
         last_poll = now;
     }
+}
+
+/// Forgets the corrupt files that are intact again or have left the catalog. Reads at most `max_bytes`, and returns
+/// false if that was not enough.
+pub(crate) fn recheck_corrupt_files(state: &EngineState, mut max_bytes: u64) -> bool {
+    let data = &state.data_files;
+    let mut unseen: HashSet<String> = data.corrupt_paths().into_iter().collect();
+    if unseen.is_empty() {
+        return true;
+    }
+    let mut files = Vec::new();
+    for table in state.tables() {
+        let inner = table.read();
+        files.extend(
+            inner
+                .files
+                .iter()
+                .filter(|file| unseen.remove(&file.path))
+                .cloned(),
+        );
+    }
+    unseen.iter().for_each(|path| data.forget_corruption(path));
+    let mut is_done = true;
+    for file in files.iter().filter(|file| data.needs_recheck(file)) {
+        match max_bytes.checked_sub(file.bytes) {
+            Some(rest) if !state.scrub.is_stopped() => {
+                max_bytes = rest;
+                data.recheck(file);
+            }
+            _ => is_done = false,
+        }
+    }
+    is_done
 }
 
 /// Verifies the files that became due within a time range, and returns how many are corrupt. The range is in

@@ -82,7 +82,7 @@ pub(crate) struct EngineState {
     pub clock: HybridClock,
     /// Measures durations and waits.
     pub monotonic: Arc<dyn MonotonicClock>,
-    pub catalog: Catalog,
+    pub catalog: Arc<Catalog>,
     pub wal: Arc<Wal>,
     pub identity: RwLock<CatalogIdentity>,
     /// Publishes the positions after each change.

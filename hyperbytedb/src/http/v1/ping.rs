@@ -112,7 +112,7 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
     }
     let (file_count, first_error) = engine.corrupt_files()?;
     Some(format!(
-        "{file_count} data file(s) cannot be read, and queries over them fail: {first_error}"
+        "{file_count} data file(s) cannot be read, and queries that need their corrupt parts fail: {first_error}"
     ))
 }
 

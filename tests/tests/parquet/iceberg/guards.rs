@@ -153,7 +153,6 @@ fn corrupt_file_on_the_node_fails_its_table_and_never_shortens_it() {
         .pop()
         .expect("the file of February");
     let mut bytes = fs::read(&file).expect("the file");
-    // This keeps the footer, so the damage shows only when the pages are read.
     bytes[4..60].fill(0);
     fs::write(&file, bytes).expect("the file");
     fixture.node = fixture.sandbox.start();

@@ -15,8 +15,8 @@ const SUMMARY_TIME: Duration = Duration::from_secs(3);
 
 impl Engine {
     /// Removes local copies of files that are mirrored in S3, oldest points first, until the remaining copies take at
-    /// most `max_bytes` bytes. Files that are being read are kept, and so are those for whose summary there is no
-    /// time. Returns the size of the remaining copies in bytes.
+    /// most `max_bytes` bytes. Files that are being read or are known to be corrupt are kept, and so are those for
+    /// whose summary there is no time. Returns the size of the remaining copies in bytes.
     ///
     /// # Errors
     /// When a file cannot be removed.
@@ -48,7 +48,9 @@ impl Engine {
                 continue;
             }
             // Summarizing the file later would mean downloading it.
-            if self.state.summaries.status(&file).is_pending() {
+            if self.state.summaries.status(&file).is_pending()
+                && data.corruption(&file.path).is_none()
+            {
                 if self.state.elapsed_since(started) > SUMMARY_TIME {
                     continue;
                 }
@@ -57,6 +59,10 @@ impl Engine {
                     // A retry would download the file, so it must wait until a query asks for it.
                     file.set_summary(SummaryStatus::Missing);
                 }
+            }
+            // The copy in the bucket may be corrupt too, if an earlier version has uploaded it.
+            if data.corruption(&file.path).is_some() {
+                continue;
             }
             data.store().write_eviction_markers(&[&file.path])?;
             let inner = table.write();

@@ -57,6 +57,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
     for table in state.tables() {
         files.extend_from_slice(&table.read().files);
     }
+    warn_of_missing_checksums(&files);
     let listing = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || match early_listing {
             Some(listing) => Ok(Some(listing)),
@@ -82,6 +83,18 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
     Ok(listing
         .is_none()
         .then(|| DeferredSweep::new(state, cataloged)))
+}
+
+fn warn_of_missing_checksums(files: &[Arc<FileHandle>]) {
+    let mut unprotected = files.iter().filter(|file| file.crc32c.is_empty());
+    if let Some(first) = unprotected.next() {
+        tracing::warn!(
+            files = 1 + unprotected.count(),
+            first = first.path,
+            "data files of an early version have no checksums, so damage to them can give wrong values; to protect \
+             their points, export and import them"
+        );
+    }
 }
 
 /// Lists the data directory, unless startup does not need the listing. `files` are those of a complete catalog.

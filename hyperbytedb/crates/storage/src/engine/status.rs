@@ -125,11 +125,19 @@ impl Engine {
         }
     }
 
-    /// The number of corrupt or missing data files that queries, compactions and the scrubber have found, with the
-    /// error of the first.
+    /// The number of corrupt or missing data files that any reader has found, with the error of the first. Files that
+    /// have changed since are verified first: small ones at once, and others in the background.
     #[must_use]
     pub fn corrupt_files(&self) -> Option<(usize, String)> {
-        self.state.data_files.corrupt_files()
+        /// Callers such as `/health` must not wait long.
+        const MAX_RECHECK_BYTES: u64 = 16 << 20;
+        if !crate::scrub::recheck_corrupt_files(&self.state, MAX_RECHECK_BYTES) {
+            self.state.scrub.notify();
+        }
+        let data = &self.state.data_files;
+        let paths = data.corrupt_paths();
+        let first_error = paths.iter().find_map(|path| data.corruption(path))?;
+        Some((paths.len(), first_error.to_string()))
     }
 
     /// Returns the path of the saved copy of a corrupt WAL file, if it still exists and no peer can supply the lost

@@ -7,6 +7,15 @@ use super::ReadAt;
 /// The number of bytes that each checksum covers; the last block may be shorter.
 pub const BLOCK_BYTES: usize = 1 << 20;
 
+/// Begins the description of a block that fails its checksum.
+pub const MISMATCH: &str = "checksum mismatch";
+
+/// Describes the corrupt block at an offset.
+#[must_use]
+pub fn mismatch_message(offset: u64) -> String {
+    format!("{MISMATCH} at byte {offset}")
+}
+
 /// A writer that computes checksums of the data that it forwards.
 pub struct ChecksumWriter<W> {
     inner: W,

@@ -274,6 +274,10 @@ impl ReadAt for RemoteFile {
         FileExt::read_exact_at(&self.file, out, offset)
     }
 
+    fn prepare(&self, offset: u64, length: u64) -> io::Result<()> {
+        self.fetch(offset, length)
+    }
+
     fn length(&self) -> io::Result<u64> {
         Ok(self.entry.bytes)
     }

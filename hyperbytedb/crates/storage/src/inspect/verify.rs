@@ -8,7 +8,7 @@ use serde::Serialize;
 use super::{CatalogRecords, Inspector};
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
-use crate::files::{ReadAt, first_corrupt_offset};
+use crate::files::{ReadAt, first_corrupt_offset, mismatch_message};
 use crate::parquet::chunk_reader::FileChunkReader;
 
 /// The result of reading a file.
@@ -88,7 +88,7 @@ impl Inspector {
         Ok(Some(
             match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
                 Ok(None) => FileVerdict::Good,
-                Ok(Some(offset)) => corrupt(format!("checksum mismatch at byte {offset}")),
+                Ok(Some(offset)) => corrupt(mismatch_message(offset)),
                 Err(error) => corrupt(format!("cannot be read: {error}")),
             },
         ))

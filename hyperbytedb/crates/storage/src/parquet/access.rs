@@ -7,16 +7,18 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use points::TimeSpan;
 
-use super::corrupt_files::CorruptFiles;
+use super::corrupt_files::{CorruptFiles, file_state, find_corruption};
 use super::footer::{Footer, FooterCache, corruption_error};
 use super::page_cache::PageCache;
 use super::read::{self, ReadMode, RowRange};
 use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
+use crate::catalog::Catalog;
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::{
-    LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore, first_corrupt_offset,
+    ChecksumCache, LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore,
+    VerifiedFile, first_corrupt_offset, mismatch_message,
 };
 use crate::rows::{ColumnId, Rows};
 
@@ -25,6 +27,7 @@ pub struct DataFiles {
     store: LocalStore,
     footers: FooterCache,
     open_files: OpenFileCache,
+    checksums: Arc<ChecksumCache>,
     /// The remote storage that holds evicted files.
     remote: Option<Arc<dyn RemoteStore>>,
     /// The paths of the evicted files.
@@ -39,6 +42,7 @@ impl DataFiles {
             store,
             footers: FooterCache::new(max_footer_bytes, max_page_bytes),
             open_files: OpenFileCache::default(),
+            checksums: Arc::new(ChecksumCache::new(max_footer_bytes / 8)),
             remote: None,
             evicted: Arc::default(),
             corrupt: CorruptFiles::default(),
@@ -90,8 +94,8 @@ impl DataFiles {
         Ok(())
     }
 
-    /// Opens a file, either here or in a bucket.
-    fn open_file(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
+    /// Opens a file, either here or in a bucket. Its reads are not verified.
+    fn open_unverified(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
         match self.store.open_file(&file.path) {
             Err(_) if self.is_evicted(file) => Ok(Arc::new(self.open_remote(file)?)),
             opened => opened,
@@ -113,9 +117,15 @@ impl DataFiles {
         opened.map_err(|error| StorageError::io("cannot open file", path, error))
     }
 
-    /// Returns a file, and opens it if necessary.
+    /// Returns a file whose reads are verified, and opens it if necessary.
     fn get_or_open(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
-        self.open_files.get(&file.path, || self.open_file(file))
+        self.open_files.get(&file.path, || {
+            Ok(VerifiedFile::wrap(
+                self.open_unverified(file)?,
+                file,
+                &self.checksums,
+            ))
+        })
     }
 
     #[must_use]
@@ -155,11 +165,13 @@ impl DataFiles {
         reader.ok_or_else(|| self.corrupt_series_error(file))
     }
 
-    /// The error for an unreadable list of series.
+    /// Records that the list of series is unreadable, and returns the error.
     #[must_use]
     pub fn corrupt_series_error(&self, file: &FileEntry) -> StorageError {
         let message = "its series list is missing or unreadable";
-        corruption_error(&self.local_path(file), message)
+        let error = corruption_error(&self.local_path(file), message);
+        self.record_failure(file, &error);
+        error
     }
 
     /// Reads the given rows whose times are in the range (both ends included).
@@ -175,8 +187,9 @@ impl DataFiles {
         mode: ReadMode,
     ) -> Result<Rows> {
         let path = self.local_path(file);
-        let reader = self.get_or_open(file)?;
-        let rows = read::read_rows((&path, reader), file, footer, columns, rows, mode);
+        let reader = self.get_or_open(file);
+        let rows = reader
+            .and_then(|reader| read::read_rows((&path, reader), file, footer, columns, rows, mode));
         rows.inspect_err(|error| self.record_failure(file, error))
     }
 
@@ -188,18 +201,19 @@ impl DataFiles {
         if file.crc32c.is_empty() {
             return Ok(());
         }
+        let result = self.compare_checksums(file);
+        result
+            .inspect(|()| self.corrupt.forget_mismatch(&file.path))
+            .inspect_err(|error| self.record_failure(file, error))
+    }
+
+    fn compare_checksums(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
-        let result = self.open_file(file).and_then(|reader| {
-            match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
-                Ok(None) => Ok(()),
-                Ok(Some(offset)) => {
-                    let message = format!("checksum mismatch at byte {offset}");
-                    Err(StorageError::CorruptFile { path, message })
-                }
-                Err(error) => Err(StorageError::io("cannot read file", path, error)),
-            }
-        });
-        result.inspect_err(|error| self.record_failure(file, error))
+        match first_corrupt_offset(self.open_unverified(file)?.as_ref(), &file.crc32c) {
+            Ok(None) => Ok(()),
+            Ok(Some(offset)) => Err(corruption_error(&path, mismatch_message(offset))),
+            Err(error) => Err(StorageError::io("cannot read file", path, error)),
+        }
     }
 
     /// Writes and publishes a file; its name is durable after
@@ -257,23 +271,78 @@ impl DataFiles {
         if self.is_evicted(file) {
             return Ok(());
         }
+        let result = self.compare_length(file);
+        result.inspect_err(|error| self.record_failure(file, error))
+    }
+
+    fn compare_length(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
-        let result = match std::fs::metadata(&path) {
+        match std::fs::metadata(&path) {
             Ok(metadata) if metadata.len() == file.bytes => Ok(()),
             Ok(metadata) => {
                 let message = format!("it has {} bytes instead of {}", metadata.len(), file.bytes);
                 Err(StorageError::CorruptFile { path, message })
             }
             Err(error) => Err(StorageError::io("cannot open file", path, error)),
-        };
-        result.inspect_err(|error| self.record_failure(file, error))
+        }
     }
 
-    /// The number of files that were found corrupt or missing, with the error of the first.
+    /// Loads the catalog's records of corrupt files, and records further ones there.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn load_corrupt_files(&self, catalog: &Arc<Catalog>) -> Result<()> {
+        self.corrupt.load(catalog)
+    }
+
+    /// The paths of the files that were found corrupt or missing, sorted.
     #[must_use]
-    pub fn corrupt_files(&self) -> Option<(usize, String)> {
+    pub fn corrupt_paths(&self) -> Vec<String> {
+        self.corrupt.paths()
+    }
+
+    /// The error of a file that was found corrupt or missing.
+    #[must_use]
+    pub fn corruption(&self, path: &str) -> Option<StorageError> {
+        let corruption = self.corrupt.get(path)?;
+        Some(corruption_error(&self.store.path(path), corruption.reason))
+    }
+
+    /// Forgets the corruption of a file that has left the catalog.
+    pub fn forget_corruption(&self, path: &str) {
+        self.corrupt.forget(path);
+    }
+
+    /// Returns true if a file was found corrupt or missing, but may be intact now.
+    #[must_use]
+    pub fn needs_recheck(&self, file: &FileEntry) -> bool {
         self.corrupt
-            .count_and_first_error(|path| self.store.path(path))
+            .needs_check(&file.path, file_state(&self.local_path(file)))
+    }
+
+    /// Verifies a file that [needs it](Self::needs_recheck), and forgets its corruption if it is intact.
+    pub fn recheck(&self, file: &FileEntry) {
+        if !self.needs_recheck(file) {
+            return;
+        }
+        // Taken first, so that a repair during the check leads to another one.
+        let state = file_state(&self.local_path(file));
+        let result = match self.compare_length(file) {
+            _ if self.is_evicted(file) => Ok(()),
+            Ok(()) if !file.crc32c.is_empty() => self.compare_checksums(file),
+            result => result,
+        };
+        match result.map_err(|error| find_corruption(&error, state)) {
+            Ok(()) => {
+                tracing::info!(
+                    file = file.path,
+                    "a data file that was corrupt is intact again"
+                );
+                self.release(file);
+            }
+            Err(Some(corruption)) => self.corrupt.confirm(&file.path, corruption),
+            Err(None) => {}
+        }
     }
 
     /// The local path of a file.

@@ -1,64 +1,149 @@
-//! Tracks the data files that readers have found to be corrupt or missing, until those files are replaced.
+//! Tracks the data files that have been found corrupt or missing, until they are intact again or leave the catalog.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
 
-use crate::error::StorageError;
+use crate::catalog::corruption::{Corruption, FileState};
+use crate::catalog::{Catalog, CatalogTransaction};
+use crate::error::{Result, StorageError};
+use crate::files::MISMATCH;
 
-/// The corrupt files by path.
+/// The corrupt files by their paths in the catalog.
 #[derive(Default)]
-pub struct CorruptFiles(Mutex<BTreeMap<String, Corruption>>);
-
-struct Corruption {
-    message: String,
-    identity: Option<FileIdentity>,
+pub struct CorruptFiles {
+    files: Mutex<BTreeMap<String, Entry>>,
+    /// Weak, because a read view may outlive the engine and must not keep its catalog locked.
+    catalog: OnceLock<Weak<Catalog>>,
 }
 
-/// The inode number and modification time of a file, which change when it is replaced.
-type FileIdentity = (u64, i64, i64);
+struct Entry {
+    corruption: Corruption,
+    /// True for a mismatch that a reader has reported, or that was found before this start. It may concern a file that
+    /// has been replaced since, or a fault of the memory.
+    is_unconfirmed: bool,
+}
 
-fn file_identity(path: &Path) -> Option<FileIdentity> {
+impl Entry {
+    fn new(corruption: Corruption) -> Self {
+        Self {
+            is_unconfirmed: is_mismatch(&corruption),
+            corruption,
+        }
+    }
+}
+
+/// Returns true if verifying the file shows the corruption. That is not so for a file that cannot be decoded although
+/// it has no checksums, or has those of its damaged bytes.
+fn is_mismatch(corruption: &Corruption) -> bool {
+    corruption.reason.contains(MISMATCH)
+}
+
+/// The state of a file; `None` if it is missing.
+pub fn file_state(path: &Path) -> Option<FileState> {
     let metadata = std::fs::metadata(path).ok()?;
-    Some((metadata.ino(), metadata.mtime(), metadata.mtime_nsec()))
+    Some(FileState {
+        inode: metadata.ino(),
+        bytes: metadata.len(),
+        changed: (metadata.ctime(), metadata.ctime_nsec()),
+    })
+}
+
+/// Describes the corruption that an error shows; `None` for a read error, which may be temporary.
+pub fn find_corruption(error: &StorageError, state: Option<FileState>) -> Option<Corruption> {
+    let reason = match error {
+        StorageError::CorruptFile { message, .. } => message.clone(),
+        _ if state.is_none() => "the file is missing".to_string(),
+        _ => return None,
+    };
+    Some(Corruption { reason, state })
 }
 
 impl CorruptFiles {
-    /// Records and logs a file if the error means that it is corrupt or missing. Each file is logged only once. Other
-    /// read errors may be temporary, and are ignored.
+    /// Loads the records of a catalog, and keeps them up to date from now on.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn load(&self, catalog: &Arc<Catalog>) -> Result<()> {
+        let records = catalog.corruptions()?.into_iter();
+        let entries = records.map(|(path, corruption)| (path, Entry::new(corruption)));
+        self.files.lock().extend(entries);
+        self.catalog.get_or_init(|| Arc::downgrade(catalog));
+        Ok(())
+    }
+
+    /// Records and logs a file if the error means that it is corrupt or missing. Each file is logged only once.
     pub fn record(&self, path: &str, local_path: &Path, error: &StorageError) {
-        let identity = file_identity(local_path);
-        if !matches!(error, StorageError::CorruptFile { .. }) && identity.is_some() {
+        let Some(corruption) = find_corruption(error, file_state(local_path)) else {
             return;
+        };
+        let mut files = self.files.lock();
+        if !files.contains_key(path) {
+            tracing::error!(%error, "cannot read a data file: restore it from a copy");
+            crate::metrics::record_corrupt_file();
+            self.save(path, Some(&corruption));
+            files.insert(path.to_string(), Entry::new(corruption));
         }
-        let mut files = self.0.lock();
-        if files
-            .get(path)
-            .is_some_and(|corruption| corruption.identity == identity)
-        {
-            return;
-        }
-        tracing::error!(%error, "cannot read a data file: restore it from a copy");
-        crate::metrics::record_corrupt_file();
-        let message = error.to_string();
-        files.insert(path.to_string(), Corruption { message, identity });
     }
 
-    /// Forgets a file that is no longer read.
+    /// Replaces the record of a file that has been checked again and is still bad.
+    pub fn confirm(&self, path: &str, corruption: Corruption) {
+        if let Some(entry) = self.files.lock().get_mut(path) {
+            self.save(path, Some(&corruption));
+            *entry = Entry {
+                corruption,
+                is_unconfirmed: false,
+            };
+        }
+    }
+
+    /// Forgets a file that is intact or no longer read.
     pub fn forget(&self, path: &str) {
-        self.0.lock().remove(path);
+        let mut files = self.files.lock();
+        if files.remove(path).is_some() {
+            self.save(path, None);
+        }
     }
 
-    /// The number of corrupt files, with the error of the first. `local_path` returns the local path of a file.
-    pub fn count_and_first_error(
-        &self,
-        local_path: impl Fn(&str) -> std::path::PathBuf,
-    ) -> Option<(usize, String)> {
-        let mut files = self.0.lock();
-        files.retain(|path, corruption| file_identity(&local_path(path)) == corruption.identity);
-        let first = files.values().next()?;
-        Some((files.len(), first.message.clone()))
+    /// Forgets a file that has passed its checksums, unless it is corrupt in another way.
+    pub fn forget_mismatch(&self, path: &str) {
+        if self
+            .get(path)
+            .is_some_and(|corruption| is_mismatch(&corruption))
+        {
+            self.forget(path);
+        }
+    }
+
+    /// A query must not wait for an fsync, so a power failure may lose the change. The next read then repeats it.
+    fn save(&self, path: &str, corruption: Option<&Corruption>) {
+        let Some(catalog) = self.catalog.get().and_then(Weak::upgrade) else {
+            return;
+        };
+        let mut transaction = CatalogTransaction::default();
+        transaction.set_corruption(path, corruption);
+        if let Err(error) = catalog.prepare(transaction) {
+            tracing::warn!(%error, file = path, "cannot record in the catalog whether a file is corrupt");
+        }
+    }
+
+    pub fn get(&self, path: &str) -> Option<Corruption> {
+        Some(self.files.lock().get(path)?.corruption.clone())
+    }
+
+    /// Returns true if a file is recorded as corrupt, but may be intact in its current state.
+    pub fn needs_check(&self, path: &str, state: Option<FileState>) -> bool {
+        let files = self.files.lock();
+        files
+            .get(path)
+            .is_some_and(|entry| entry.is_unconfirmed || entry.corruption.state != state)
+    }
+
+    /// The paths of all corrupt files, sorted.
+    pub fn paths(&self) -> Vec<String> {
+        self.files.lock().keys().cloned().collect()
     }
 }

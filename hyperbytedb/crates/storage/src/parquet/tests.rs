@@ -286,6 +286,7 @@ fn check_round_trip(lengths: &[usize], shape: DataShape) {
     check_native_reader(&data, &entry, &rows, &index, &mut rng);
     let legacy_entry = FileEntry {
         path: "before.parquet".into(),
+        crc32c: Vec::new(),
         ..entry
     };
     write_legacy_file(&data.local_path(&legacy_entry), &path);
@@ -304,7 +305,7 @@ proptest! {
         check_round_trip(&lengths, DataShape { seed, nulls, keep_versions });
     }
 
-    /// Reading an arbitrarily corrupted file returns rows or an error.
+    /// Reading an arbitrarily corrupted file returns rows or an error, even if it has no checksums.
     #[test]
     fn reading_corrupt_file_never_panics(
         seed in any::<u64>(), fraction in 0.0..1.0_f64, byte in any::<u8>(), remove_bytes in any::<bool>(),
@@ -326,7 +327,7 @@ proptest! {
             clean_seq: 0,
             partition_ns: None,
         };
-        let entry = data.write(&contents).unwrap();
+        let entry = FileEntry { crc32c: Vec::new(), ..data.write(&contents).unwrap() };
         let path = data.local_path(&entry);
         let mut bytes = std::fs::read(&path).unwrap();
         let offset = (fraction * bytes.len() as f64) as usize;

@@ -146,6 +146,8 @@ fn compaction_does_not_rewrite_file_with_bad_checksum() {
     assert!(error.contains(&*corrupt_file.to_string_lossy()), "{error}");
     assert_eq!(node.files_per_day("m"), [3, 1]);
     assert_eq!(std::fs::read(&corrupt_file).unwrap(), bytes);
+    bytes[0] ^= 1;
+    std::fs::write(&corrupt_file, &bytes).unwrap();
     assert_eq!(visible_values(&node.engine, "m").len(), 10);
 }
 

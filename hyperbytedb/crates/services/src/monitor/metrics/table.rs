@@ -330,7 +330,7 @@ const METRICS: &[Metric] = &[
     ),
     counter(
         engine::FILES_CORRUPT,
-        "Corrupt or missing files detected at startup or by a query, a compaction or the scrub.",
+        "Corrupt or missing files detected at startup or by any reader, such as a query, a backup or the scrub.",
     ),
     counter(
         engine::RETENTION_FILES,

@@ -1,0 +1,55 @@
+//! The records of corrupt data files. They are separate from the files' own records, which summaries and the S3 mirror
+//! rely on never to change. Older releases ignore them.
+
+use serde::{Deserialize, Serialize};
+
+use super::transaction::{database_key, encode};
+use super::{CORRUPTION, Catalog, CatalogTransaction, decode, split_name, truncated_key_error};
+use crate::error::Result;
+
+/// What is known about a data file that is corrupt or missing.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Corruption {
+    /// What is wrong with the file.
+    pub reason: String,
+    /// The state in which the file was found to be bad; `None` if it was missing.
+    pub state: Option<FileState>,
+}
+
+/// Changes when a file is replaced or written to, even by a tool that keeps its inode and its modification time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileState {
+    pub inode: u64,
+    pub bytes: u64,
+    /// The time of the last change to the inode, in seconds and nanoseconds.
+    pub changed: (i64, i64),
+}
+
+impl CatalogTransaction {
+    /// Records the corruption of the file at a path, or removes the record.
+    pub fn set_corruption(&mut self, path: &str, corruption: Option<&Corruption>) {
+        let key = database_key(CORRUPTION, path);
+        match corruption {
+            Some(corruption) => self.batch.put(key, encode(corruption)),
+            None => self.batch.delete(key),
+        }
+    }
+}
+
+impl Catalog {
+    /// The corrupt files, by path.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn corruptions(&self) -> Result<Vec<(String, Corruption)>> {
+        let description = "a corrupt file";
+        let mut corruptions = Vec::new();
+        self.kv.scan_prefix(&[CORRUPTION], |key, value| {
+            let (path, _) =
+                split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
+            corruptions.push((path.to_string(), decode(description, value)?));
+            Ok(())
+        })?;
+        Ok(corruptions)
+    }
+}
