@@ -121,7 +121,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("migrate", &["client", "influxdb-files", "influxql", "migration-protocol", "points", "storage"]),
     ("commands", &[
         "client", "compare", "config", "export-formats", "file-formats", "file-store", "iceberg", "import",
-        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "s3", "storage", "storage-settings",
+        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "points", "s3", "storage",
+        "storage-settings",
     ]),
 ];
 

@@ -299,7 +299,7 @@ fn restore_of_two_full_influxdb_backups_leaves_out_what_was_dropped_between_them
 }
 
 #[test]
-fn restore_of_a_database_reports_subscriptions_and_points_that_it_omits() {
+fn restore_of_a_database_keeps_all_points_and_reports_subscriptions() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -312,11 +312,10 @@ fn restore_of_a_database_reports_subscriptions_and_points_that_it_omits() {
     ));
     tools::run(&mut influxd(&sandbox, &node, "backup -portable b"));
     let mut restore = influxd(&sandbox, &node, "restore -portable -db d -newdb e b");
-    let stderr = assert_failure(
-        &mut restore,
-        3,
-        "1 point whose names line protocol cannot express",
-    );
+    let output = restore.output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert_eq!(client.rows("e", "SELECT v FROM \"#hash\"").len(), 1);
     assert!(
         stderr.contains("not restored: subscription s on d.autogen"),
         "{stderr}"

@@ -15,4 +15,5 @@ mod inspect;
 mod migrate;
 mod migrate_model;
 mod prompt;
+mod round_trip;
 mod sql;

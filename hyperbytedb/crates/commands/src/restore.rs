@@ -1,10 +1,11 @@
 //! `hyperbytedb restore` and `recover`: restore nodes and databases from backups, buckets or data files.
 
+mod copy;
+
 use std::fs;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::sync::mpsc::{Receiver, sync_channel};
 
 use bytes::Bytes;
 use clap::Args;
@@ -15,15 +16,14 @@ use client::output::{
 };
 use client::progress::ProgressDisplay;
 use config::Config;
-use export_formats::{ExportRequest, write_lines};
+use export_formats::create_statements;
 use hyper::{Method, StatusCode};
-use import::import_lines;
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{
-    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError, TimeSpan,
+    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError,
 };
 use storage_settings::{MirrorSettings, engine_config, mirror_settings};
 use tempfile::TempDir;
@@ -33,8 +33,6 @@ use super::store::{FileStore, open_store_with_config};
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 const STAGING_DIR: &str = ".restoring";
-/// The number of chunks of lines that may wait to be sent.
-const QUEUE_CAPACITY: usize = 4;
 
 /// Restore a backup to an empty node, or one database to a running node.
 ///
@@ -278,7 +276,7 @@ fn restore_database(
     write_database(&store, manifest, database, new_name, connection)
 }
 
-/// Writes one database of a backup to a node that does not have it. The points are sent as ordinary client writes, so
+/// Writes one database of a backup to a node that does not have it. The points are sent as writes, so
 /// that they also reach the other nodes of a cluster.
 pub(crate) fn write_database(
     store: &FileStore,
@@ -303,8 +301,11 @@ pub(crate) fn write_database(
     fetch_files(store, &manifest, &engine_config.data_dir)?;
     backup::restore(&engine_config, &manifest)?;
     let engine = Engine::open(engine_config)?;
-    let rejected_count = copy_lines(&engine, name, connection)?;
     let mut session = connection.session()?;
+    for statement in create_statements(&source_database) {
+        import::execute(&mut session, &statement)?;
+    }
+    let rejected_count = copy::copy_points(&engine, name, connection)?;
     for query in &source_database.continuous_queries {
         match new_name {
             None => import::execute(&mut session, &query.text)?,
@@ -421,61 +422,6 @@ fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
         manifest
             .tombstones
             .retain(|(tombstone_database, _)| tombstone_database == stored_name);
-    }
-}
-
-/// Writes all points of a database to a node, after the statements that create the database. Returns the number of
-/// points that could not be written.
-fn copy_lines(
-    engine: &Engine,
-    database: &str,
-    connection: &Connection,
-) -> Result<u64, CommandError> {
-    let request = ExportRequest {
-        database: database.to_string(),
-        policy: None,
-        measurement: None,
-        time: TimeSpan::ALL,
-        lines_only: false,
-    };
-    let (sender, lines) = sync_channel(QUEUE_CAPACITY);
-    std::thread::scope(|scope| {
-        let exporter = scope
-            .spawn(move || write_lines(engine, &request, &mut |bytes| sender.send(bytes).is_ok()));
-        let lines = BufReader::new(ChunkReader {
-            chunks: lines,
-            chunk: Bytes::new(),
-        });
-        let rejected_count = import_lines(connection, &mut { lines } as &mut dyn BufRead);
-        let omitted_count = exporter.join().map_err(|_| "reading the backup failed")??;
-        if omitted_count > 0 {
-            warn(&format!(
-                "not restored: {} whose names line protocol cannot express, such as a name that ends with a backslash \
-                 or a measurement that starts with #; a restore of the whole node keeps them",
-                format_count(omitted_count, "point")
-            ));
-        }
-        Ok(rejected_count? + omitted_count)
-    })
-}
-
-/// Reads the lines exported from a backup.
-struct ChunkReader {
-    chunks: Receiver<Bytes>,
-    chunk: Bytes,
-}
-
-impl Read for ChunkReader {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        while self.chunk.is_empty() {
-            match self.chunks.recv() {
-                Ok(next) => self.chunk = next,
-                Err(_) => return Ok(0),
-            }
-        }
-        let length = buffer.len().min(self.chunk.len());
-        buffer[..length].copy_from_slice(&self.chunk.split_to(length));
-        Ok(length)
     }
 }
 

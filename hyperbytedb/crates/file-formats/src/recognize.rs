@@ -1,5 +1,6 @@
 //! Recognizes the format of a file from its first bytes.
 
+use points::line_protocol::EXPORT_HEADER;
 use points::{DecodeOptions, decode};
 
 use crate::csv::CsvDialect;
@@ -59,6 +60,9 @@ const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
 /// Recognizes a format from the first few KiB of a file. If the file is text, they must be UTF-8.
 #[must_use]
 pub fn recognize(head: &[u8]) -> FileFormat {
+    if is_own_export(head) {
+        return FileFormat::LineProtocol;
+    }
     if let Some(format) = detect_binary_format(head) {
         return FileFormat::Unsupported(format);
     }
@@ -80,6 +84,12 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     } else {
         FileFormat::LineProtocol
     }
+}
+
+/// Returns true if a file begins like an export of HyperbyteDB.
+pub(crate) fn is_own_export(head: &[u8]) -> bool {
+    let rest = head.strip_prefix(EXPORT_HEADER.as_bytes());
+    matches!(rest, Some([b'\r' | b'\n', ..]))
 }
 
 /// Returns true if one of the first lines is valid line protocol.

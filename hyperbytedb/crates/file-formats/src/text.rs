@@ -4,7 +4,7 @@ use std::io::{self, Cursor, Read};
 
 use encoding_rs::Encoding;
 
-use crate::recognize::has_points;
+use crate::recognize::{has_points, is_own_export};
 use crate::{FileFormat, Utf8Reader, recognize};
 
 /// The number of bytes to inspect.
@@ -51,6 +51,12 @@ impl<R: Read> TextReader<R> {
     #[must_use]
     pub fn has_points(&self) -> bool {
         has_points(self.head.get_ref())
+    }
+
+    /// Returns true if the file is an export of HyperbyteDB.
+    #[must_use]
+    pub fn is_own_export(&self) -> bool {
+        is_own_export(self.head.get_ref())
     }
 }
 

@@ -25,6 +25,8 @@ pub struct InputText {
     pub format: FileFormat,
     /// True if one of the first lines is valid line protocol.
     pub has_points: bool,
+    /// True for an export of HyperbyteDB.
+    pub is_own_export: bool,
     pub reader: Box<dyn BufRead>,
     /// The size in bytes, if known.
     pub length: Option<u64>,
@@ -141,6 +143,7 @@ impl InputFile {
         Ok(InputText {
             format: text.format(),
             has_points: text.has_points(),
+            is_own_export: text.is_own_export(),
             reader: Box::new(BufReader::with_capacity(BUFFER_BYTES, text)),
             length: length.filter(|_| !is_gzip),
         })

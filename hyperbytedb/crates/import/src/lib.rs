@@ -16,7 +16,7 @@ mod upload;
 mod uploaded_points;
 
 use std::fs::OpenOptions;
-use std::io::{self, BufRead};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -28,6 +28,7 @@ use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
 use file_formats::csv::RowConflicts;
 use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
+use points::line_protocol::EXPORT_MEDIA_TYPE;
 
 use csv::{CsvArguments, CsvRecords};
 use input::{InputFile, InputText};
@@ -190,6 +191,8 @@ struct DetectedInput<'a> {
     length: Option<u64>,
     /// The timestamp precision.
     precision: &'a str,
+    /// True for an export of HyperbyteDB.
+    is_own_export: bool,
     /// Notes on the columns for the user.
     notes: Vec<String>,
     /// How a CSV file is read.
@@ -202,7 +205,7 @@ pub fn run(command: &ImportCommand) -> ExitCode {
 }
 
 impl ImportCommand {
-    /// Creates a command with default settings, for importing lines that do not come from a file.
+    /// Creates a command with default settings.
     fn with_connection(connection: Connection) -> Self {
         Self {
             file: None,
@@ -240,7 +243,7 @@ impl ImportCommand {
     fn run(&self) -> Result<(), CommandError> {
         let mut input = InputFile::new(self.path(), self.encoding);
         let name = input.name();
-        self.read(&mut input, &mut |detected| {
+        self.read(&mut input, &mut |mut detected| {
             detected.notes.iter().for_each(|note| warn(note));
             let import = Self {
                 precision: Some(detected.precision.to_string()),
@@ -251,7 +254,7 @@ impl ImportCommand {
             }
             let (progress, checkpoint) = self.open_progress()?;
             import
-                .write(detected.records, detected.length, progress, checkpoint)?
+                .write(&mut detected, progress, checkpoint)?
                 .into_result(&name)
         })
     }
@@ -265,7 +268,8 @@ impl ImportCommand {
         let mut text = input.open()?;
         if !self.is_csv(input, &text)? {
             return consume(DetectedInput {
-                records: &mut LineRecords::new(&mut text.reader),
+                records: &mut LineRecords::new(&mut text.reader, text.is_own_export),
+                is_own_export: text.is_own_export,
                 length: text.length,
                 precision: self.precision(),
                 notes: Vec::new(),
@@ -285,6 +289,7 @@ impl ImportCommand {
             records: &mut CsvRecords::new(plan.points(open()?)?),
             length: None,
             precision: "ns",
+            is_own_export: false,
             notes: plan.notes(),
             plan: Some(&plan),
         })
@@ -342,8 +347,7 @@ impl ImportCommand {
     /// Writes all points starting at a checkpoint, and prints the summary.
     fn write(
         &self,
-        records: &mut dyn RecordSource,
-        length: Option<u64>,
+        input: &mut DetectedInput<'_>,
         progress: Option<ProgressFile>,
         checkpoint: Checkpoint,
     ) -> Result<ImportOutcome, CommandError> {
@@ -366,14 +370,19 @@ impl ImportCommand {
         );
         let started_at = Instant::now();
         let (batches, queue) = bounded(self.workers.max(1));
+        let media_type = if input.is_own_export {
+            EXPORT_MEDIA_TYPE
+        } else {
+            "text/plain"
+        };
         let read_failures = std::thread::scope(|scope| {
             for _ in 0..self.workers.max(1) {
                 let (queue, shared) = (queue.clone(), &shared);
-                scope.spawn(move || send_all(&self.connection, &queue, shared));
+                scope.spawn(move || send_all(&self.connection, media_type, &queue, shared));
             }
             drop(queue);
             // The workers end when all senders are dropped.
-            read_all(self, records, checkpoint, length, batches, &shared)
+            read_all(self, input, checkpoint, batches, &shared)
         });
         let rejected = shared.rejected.into_inner();
         let rejected_lines = rejected.print_reasons();
@@ -397,7 +406,7 @@ impl ImportCommand {
             started_at.elapsed().as_secs_f64()
         ));
         let counts = if read_failures.read_error.is_none() {
-            records.finish_csv()?
+            input.records.finish_csv()?
         } else {
             None
         };
@@ -464,28 +473,6 @@ impl ImportOutcome {
         } else {
             Err(PartialFailure(failures.join("; ")).into())
         }
-    }
-}
-
-/// Writes line protocol that does not come from a file. Returns the number of rejected lines.
-///
-/// # Errors
-/// When the text cannot be read to its end, or the node does not respond for a long time.
-pub fn import_lines(connection: &Connection, text: &mut dyn BufRead) -> Result<u64, CommandError> {
-    let import = ImportCommand::with_connection(connection.clone());
-    let ImportOutcome {
-        rejected_lines,
-        read_failures,
-        ..
-    } = import.write(
-        &mut LineRecords::new(text),
-        None,
-        None,
-        Checkpoint::default(),
-    )?;
-    match read_failures.read_error {
-        Some((_, error)) => Err(error.into()),
-        None => Ok(rejected_lines + read_failures.failed_statements),
     }
 }
 

@@ -48,6 +48,8 @@ pub trait RecordSource {
 
 /// The maximum length of a point that spans several lines because one of its strings contains line breaks.
 const MAX_POINT_BYTES: usize = 1 << 20;
+/// The same limit for an export of HyperbyteDB. Its quotes are always closed, and one string alone may exceed 1 MiB.
+const MAX_EXPORTED_POINT_BYTES: usize = 64 << 20;
 
 /// Reads records from line protocol.
 pub struct LineRecords<'a> {
@@ -57,15 +59,21 @@ pub struct LineRecords<'a> {
     position: FilePosition,
     /// True within a `# DDL` section, where each line is a statement.
     is_ddl: bool,
+    max_point_bytes: usize,
 }
 
 impl<'a> LineRecords<'a> {
-    pub fn new(text: &'a mut dyn BufRead) -> Self {
+    pub fn new(text: &'a mut dyn BufRead, is_own_export: bool) -> Self {
         Self {
             text,
             pushed_back: Cursor::default(),
             position: FilePosition::default(),
             is_ddl: false,
+            max_point_bytes: if is_own_export {
+                MAX_EXPORTED_POINT_BYTES
+            } else {
+                MAX_POINT_BYTES
+            },
         }
     }
 
@@ -94,14 +102,14 @@ impl<'a> LineRecords<'a> {
             return Ok(true);
         }
         let (first_line_end, mut extra_lines) = (points.len(), 0);
-        while points.len() - start < MAX_POINT_BYTES {
+        while points.len() - start < self.max_point_bytes {
             let line_start = points.len();
             if self.read_line(points)? == 0 {
                 break;
             }
             extra_lines += 1;
             // Only a quotation mark can end a string.
-            if points[line_start..].contains(&b'"') && is_complete_line(&points[start..]) {
+            if has_unescaped_quote(&points[line_start..]) && is_complete_line(&points[start..]) {
                 self.position.offset += (points.len() - first_line_end) as u64;
                 self.position.line += extra_lines;
                 return Ok(true);
@@ -113,6 +121,15 @@ impl<'a> LineRecords<'a> {
         self.pushed_back = Cursor::new(lookahead);
         Ok(false)
     }
+}
+
+fn has_unescaped_quote(line: &[u8]) -> bool {
+    let mut is_escaped = false;
+    line.iter().any(|&byte| {
+        let is_quote = byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        is_quote
+    })
 }
 
 impl RecordSource for LineRecords<'_> {
@@ -128,7 +145,9 @@ impl RecordSource for LineRecords<'_> {
                 return Ok(None);
             }
             let text = || String::from_utf8_lossy(line).trim().to_string();
-            let record = match line.trim_ascii_start().first() {
+            // The node skips only these blanks, so a measurement can begin with any other white space.
+            let mut content = line.trim_ascii_end().iter();
+            let record = match content.find(|byte| !b" \t\0".contains(byte)) {
                 Some(b'#') => {
                     let text = text().trim_start_matches('#').trim().to_string();
                     self.is_ddl = text == "DDL" || (self.is_ddl && text != "DML");
@@ -165,7 +184,7 @@ mod tests {
     use super::*;
 
     fn parse_records(mut text: &[u8]) -> Vec<(u64, Record, String)> {
-        let mut lines = LineRecords::new(&mut text);
+        let mut lines = LineRecords::new(&mut text, false);
         let (mut records, mut points) = (Vec::new(), Vec::new());
         while let Some((number, record)) = lines.next(&mut points).unwrap() {
             records.push((
@@ -211,13 +230,13 @@ mod tests {
     fn reading_resumes_at_saved_position() {
         let text = b"a v=1\n\nb v=\"\n\" 2\nc v=3\n";
         let mut source = &text[..];
-        let mut lines = LineRecords::new(&mut source);
+        let mut lines = LineRecords::new(&mut source, false);
         let mut points = Vec::new();
         lines.next(&mut points).unwrap();
         lines.next(&mut points).unwrap();
         let position = lines.position();
         let mut source = &text[..];
-        let mut resumed = LineRecords::new(&mut source);
+        let mut resumed = LineRecords::new(&mut source, false);
         resumed.skip_to(position).unwrap();
         points.clear();
         assert_eq!(resumed.next(&mut points).unwrap(), Some((5, Record::Point)));

@@ -7,13 +7,13 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 
-use super::lines::{Record, RecordSource};
+use super::lines::Record;
 use super::ordering::BatchDependencies;
 use super::progress::Checkpoint;
 use super::redirect::{DatabaseRedirect, RedirectError};
 use super::send::{BatchLine, ImportBatch, ImportState};
 use super::statements::execute;
-use super::{DirectiveMode, ImportCommand};
+use super::{DetectedInput, DirectiveMode, ImportCommand};
 
 /// The number of lines in a request.
 const BATCH_LINES: usize = 10_000;
@@ -55,12 +55,12 @@ struct BatchReader<'a> {
 /// When the node does not respond, or the file sets no target for its points.
 pub fn read_all(
     import: &ImportCommand,
-    records: &mut dyn RecordSource,
+    input: &mut DetectedInput<'_>,
     checkpoint: Checkpoint,
-    length: Option<u64>,
     batches: Sender<ImportBatch>,
     shared: &ImportState,
 ) -> Result<ReadFailures, CommandError> {
+    let records = &mut *input.records;
     records.skip_to(checkpoint.position)?;
     let mut reader = BatchReader {
         import,
@@ -77,7 +77,7 @@ pub fn read_all(
         text: Vec::with_capacity(BATCH_BYTES + (BATCH_BYTES >> 4)),
         lines: Vec::new(),
         next_batch: 0,
-        progress: ProgressDisplay::new(length),
+        progress: ProgressDisplay::new(input.length),
         failures: ReadFailures::default(),
         has_warned: false,
         started_at: Instant::now(),

@@ -93,11 +93,16 @@ impl ImportState {
 }
 
 /// Sends batches until the queue is closed.
-pub fn send_all(connection: &Connection, queue: &Receiver<ImportBatch>, shared: &ImportState) {
+pub fn send_all(
+    connection: &Connection,
+    media_type: &str,
+    queue: &Receiver<ImportBatch>,
+    shared: &ImportState,
+) {
     let result = connection.session().and_then(|mut session| {
         let on_backoff = |reason: &str| shared.report_backoff(reason);
         let mut post = |path: &str, body: &Bytes| {
-            write_with_retry(&mut session, path, "text/plain", body, &on_backoff)
+            write_with_retry(&mut session, path, media_type, body, &on_backoff)
         };
         let post = &mut post;
         let mut sender = BatchSender { post, shared };

@@ -98,8 +98,9 @@ pub struct RejectionReason {
     pub reason: String,
 }
 
-/// Writes lines with the given timestamp precision and returns the node's response.
-pub type WriteFn<'a> = dyn FnMut(&str, &Bytes) -> WriteResponse + 'a;
+/// Writes lines and returns the node's response. It gets their timestamp precision, and whether they are from an export
+/// of HyperbyteDB.
+pub type WriteFn<'a> = dyn FnMut(&str, bool, &Bytes) -> WriteResponse + 'a;
 
 impl FileUpload {
     fn to_command(&self) -> Result<ImportCommand, CommandError> {
@@ -147,7 +148,7 @@ impl FileUpload {
         }
     }
 
-    /// Writes all points. `write` is called with the timestamp precision and a batch of lines.
+    /// Writes all points. `write` is called for each batch of lines.
     ///
     /// # Errors
     /// Like [`FileUpload::preview`], and when nothing can be written.
@@ -339,8 +340,8 @@ fn write_all(
     warnings: &mut Vec<String>,
 ) -> Result<(), CommandError> {
     let (mut text, mut lines) = (Vec::new(), Vec::new());
-    let precision = detected.precision;
-    let mut post = |_: &str, body: &Bytes| Ok(write(precision, body));
+    let (precision, is_own_export) = (detected.precision, detected.is_own_export);
+    let mut post = |_: &str, body: &Bytes| Ok(write(precision, is_own_export, body));
     let mut sender = BatchSender {
         post: &mut post,
         shared,

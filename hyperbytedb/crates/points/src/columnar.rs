@@ -48,6 +48,9 @@ pub struct ColumnarOptions {
     pub max_points: usize,
     /// Whether unsigned integers are stored as such; otherwise they are rejected.
     pub allow_unsigned: bool,
+    /// Whether names may be empty, and fields be called `time`. Remote write and `INTO` can store such names, so a
+    /// restore must be able to send them.
+    pub allow_stored_names: bool,
 }
 
 /// The reason why a body is rejected.

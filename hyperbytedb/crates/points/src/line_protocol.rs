@@ -32,6 +32,12 @@ pub use line::is_complete_line;
 pub use precision::{InvalidPrecision, Precision};
 pub use print::{FieldValue, PrintError, write_line};
 
+/// The first line of HyperbyteDB's exports. In those of InfluxDB, a colon and a time range follow these words.
+pub const EXPORT_HEADER: &str = "# INFLUXDB EXPORT";
+
+/// The media type with which an import sends the lines of a HyperbyteDB export.
+pub const EXPORT_MEDIA_TYPE: &str = "application/vnd.hyperbytedb.export";
+
 /// The maximum length of a series key (measurement and tags as written). It also limits the combined length of a
 /// series key, a four-byte separator and a field key.
 pub const MAX_KEY_LENGTH: usize = 65_535;

@@ -54,9 +54,14 @@ pub async fn handle(
     };
     let runtime = Handle::current();
     let task = tokio::task::spawn_blocking(move || {
-        upload.write(&mut |precision, lines| {
+        upload.write(&mut |precision, is_own_export, lines| {
             let request = WriteRequest {
                 precision: Precision::parse(precision).unwrap_or(template.precision),
+                format: if is_own_export {
+                    BodyFormat::ExportedLines
+                } else {
+                    template.format
+                },
                 body: lines.clone(),
                 ..template.clone()
             };

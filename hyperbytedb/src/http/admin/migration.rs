@@ -135,6 +135,7 @@ fn compare(engine: &Engine, scope: &VerifyScope, body: &[u8]) -> Result<Value, H
         default_time_ns: 0,
         max_points: usize::MAX,
         allow_unsigned: true,
+        allow_stored_names: false,
     };
     let batch =
         columnar::decode(body, &options).map_err(|error| HttpError::Body(error.to_string()))?;

@@ -59,7 +59,9 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
         of rejected lines.\n\n\
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
-        header, the node rejects a point only if it has expired, and sends no points to subscriptions.",
+        header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
+        `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \
+        `application/vnd.hyperbytedb.export`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },

@@ -5,7 +5,7 @@ use http_server::layers::Authorize;
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HeaderName};
 use migration_protocol::COPY_USER;
-use points::line_protocol::Precision;
+use points::line_protocol::{EXPORT_MEDIA_TYPE, Precision};
 use replication::ConsistencyLevel;
 use services::subscriber::DELIVERED_BY_HEADER;
 use services::write::{
@@ -224,6 +224,7 @@ fn body_format(headers: &HeaderMap) -> Result<BodyFormat, HttpError> {
             BodyFormat::Columns
         }
         "application/msgpack" => BodyFormat::Rows,
+        EXPORT_MEDIA_TYPE => return Ok(BodyFormat::ExportedLines),
         _ => return Ok(BodyFormat::LineProtocol),
     };
     if cfg!(feature = "columnar-ingest") {

@@ -50,7 +50,9 @@ pub fn read_table(
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
-    let measurement = parts.measurement.filter(|name| !name.is_empty());
+    let measurement = parts
+        .measurement
+        .filter(|name| options.allow_stored_names || !name.is_empty());
     let measurement = measurement.ok_or_else(|| ColumnarError::new("missing measurement"))?;
     let fields = read_fields(&parts, options)?;
     let rows = fields.first().map_or(0, |field| field.values.len());
@@ -63,7 +65,7 @@ pub fn read_table(
     if rows > options.max_points {
         return Err(ColumnarError::TooManyPoints(options.max_points));
     }
-    let tags = read_tags(&parts, rows)?;
+    let tags = read_tags(&parts, rows, options)?;
     let (series, series_indexes) = build_series(&tags, rows, budget)?;
     if parts.timestamps.is_none() && series.len() < rows {
         let message = "several rows of a series without timestamps would overwrite each other";
@@ -83,7 +85,9 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
     let mut names: HashSet<String> = HashSet::new();
     let mut add = |name: &str, reader: MsgpackReader<'_>, path: String| {
         let column = read_column(reader, options.allow_unsigned).and_then(|(values, present)| {
-            check_name(name, "a field")?;
+            if !options.allow_stored_names {
+                check_name(name, "a field")?;
+            }
             if !names.insert(name.to_owned()) {
                 return Err(ColumnarError::new("duplicate field"));
             }
@@ -142,7 +146,11 @@ fn reject_empty_rows(fields: Vec<FieldColumn>) -> Result<Vec<FieldColumn>> {
     Ok(fields)
 }
 
-fn read_tags(parts: &TableParts<'_>, rows: usize) -> Result<Vec<(String, TagColumn)>> {
+fn read_tags(
+    parts: &TableParts<'_>,
+    rows: usize,
+    options: &ColumnarOptions,
+) -> Result<Vec<(String, TagColumn)>> {
     let Some(mut reader) = parts.tags.clone() else {
         return Ok(Vec::new());
     };
@@ -155,7 +163,9 @@ fn read_tags(parts: &TableParts<'_>, rows: usize) -> Result<Vec<(String, TagColu
             .read_string()
             .map_err(|error| error.with_context("tags"))?;
         let tag = reader.skip().and_then(|value| {
-            check_name(key, "a tag")?;
+            if !(options.allow_stored_names && key.is_empty()) {
+                check_name(key, "a tag")?;
+            }
             read_tag(value, rows)
         });
         let tag = tag.map_err(|error| error.with_context(&format!("tags[{key:?}]")))?;

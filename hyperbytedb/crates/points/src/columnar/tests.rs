@@ -69,6 +69,7 @@ fn options() -> ColumnarOptions {
         default_time_ns: 5,
         max_points: 10,
         allow_unsigned: true,
+        allow_stored_names: false,
     }
 }
 

@@ -55,6 +55,9 @@ pub struct WriteRequest {
 pub enum BodyFormat {
     #[default]
     LineProtocol,
+    /// Line protocol from an export of HyperbyteDB. A node has accepted these points before, so they may have unsigned
+    /// integers and, if an admin sends them, lie outside the write window.
+    ExportedLines,
     /// Line protocol with the rules of InfluxDB 3, which include unsigned integers.
     LineProtocolV3(V3Options),
     /// Columns in MessagePack.
@@ -281,14 +284,17 @@ impl WriteState {
             default_time_ns,
             max_points: self.max_points,
             allow_unsigned: self.accepts_unsigned || request.origin == WriteOrigin::Imported,
+            allow_stored_names: request.origin == WriteOrigin::Imported,
         };
         let batch = match request.format {
-            BodyFormat::LineProtocol => {
+            BodyFormat::LineProtocol | BodyFormat::ExportedLines => {
                 let options = DecodeOptions {
                     precision: request.precision,
                     default_time_ns,
                     max_points: self.max_points,
-                    allow_unsigned: self.accepts_unsigned || request.migrated.is_some(),
+                    allow_unsigned: self.accepts_unsigned
+                        || request.migrated.is_some()
+                        || request.format == BodyFormat::ExportedLines,
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
@@ -326,6 +332,8 @@ impl WriteState {
         let mut destination =
             WriteDestination::new(database, request.policy.take(), request.old_names);
         destination.options.migrated = request.migrated;
+        destination.options.ignores_write_window =
+            request.format == BodyFormat::ExportedLines && request.identity.is_admin();
         let renames = self
             .resolve(&request.identity, &mut destination, request.origin)
             .await?;

@@ -36,6 +36,8 @@ pub struct WriteOptions {
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
     pub widen_integers: bool,
+    /// Stores points outside the policy's `PAST LIMIT` and `FUTURE LIMIT`.
+    pub ignores_write_window: bool,
     /// Gives the points a lower version than any client write or delete on this node.
     pub migrated: Option<MigratedWrite>,
 }
@@ -94,6 +96,9 @@ impl Engine {
             None => WriteTarget::for_request(&self.state, names, origin, options.pin.as_ref())?,
         };
         target.widen_integers |= options.widen_integers;
+        if options.ignores_write_window {
+            (target.policy.past_limit_ns, target.policy.future_limit_ns) = (0, 0);
+        }
         let rejected = match origin {
             // A migration's names are used as given, without forwarding.
             WriteOrigin::Imported => RejectedPoints::default(),

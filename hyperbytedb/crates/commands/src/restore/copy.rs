@@ -1,0 +1,185 @@
+//! Sends the points of a database to a running node as columnar MessagePack, which can express every name and type.
+
+use std::collections::{HashMap, HashSet};
+
+use bytes::Bytes;
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::output::{CommandError, warn};
+use client::retry::write_with_retry;
+use points::columnar::ColumnarEncoder;
+use points::{Batch, FieldColumn, Table, TagSet, TimeSpan};
+use storage::Engine;
+
+/// The target size of a request body.
+const BODY_BYTES: usize = 1 << 20;
+
+/// Writes all points of a database to the node's database of the same name. Returns the number of rejected points.
+pub fn copy_points(
+    engine: &Engine,
+    database: &str,
+    connection: &Connection,
+) -> Result<u64, CommandError> {
+    // A node has accepted these points before, so the limits and type rules for new points must not apply.
+    let connection = connection
+        .clone()
+        .with_header("x-hyperbytedb-import", "true");
+    let mut sender = PointSender {
+        session: connection.session()?,
+        path: String::new(),
+        pending: Vec::new(),
+        body: ColumnarEncoder::default(),
+        rejected_count: 0,
+        reported_measurements: HashSet::new(),
+    };
+    for table in engine.with_schema(|schema| schema.tables(Some(database))) {
+        sender.set_target(database, &table.name().policy)?;
+        let mut result = Ok(());
+        engine.visit_points(&table, TimeSpan::ALL, &mut |chunk| {
+            result = uniform_parts(chunk)
+                .into_iter()
+                .try_for_each(|part| sender.push(part));
+            result.is_ok()
+        })?;
+        result?;
+    }
+    sender.flush()?;
+    Ok(sender.rejected_count)
+}
+
+/// Splits sorted rows into what the encoder takes: tables of one series, in which each field has one type.
+fn uniform_parts(mut table: Table) -> Vec<Table> {
+    // `slice` takes time for each series of its table, so the series are attached afterwards.
+    let (series, rows) = (std::mem::take(&mut table.series), table.rows());
+    let series_indexes = std::mem::replace(&mut table.series_indexes, vec![0; rows]);
+    table.series.push(TagSet::default());
+
+    let mut type_counts: HashMap<&str, usize> = HashMap::new();
+    for field in &table.fields {
+        *type_counts.entry(field.name.as_str()).or_default() += 1;
+    }
+    let fields = table.fields.iter();
+    let mixed: Vec<&FieldColumn> = fields
+        .filter(|field| type_counts[field.name.as_str()] > 1)
+        .collect();
+    let has_value = |row: &usize| table.fields.iter().any(|field| field.is_present(*row));
+    let rows: Vec<usize> = (0..rows).filter(has_value).collect();
+    let runs = rows.chunk_by(|&a, &b| {
+        a + 1 == b
+            && series_indexes[a] == series_indexes[b]
+            && mixed
+                .iter()
+                .all(|field| field.is_present(a) == field.is_present(b))
+    });
+    let tables = runs.map(|run| Table {
+        series: vec![series[series_indexes[run[0]] as usize].clone()],
+        ..table.slice(run[0]..run[0] + run.len())
+    });
+    let batches = tables.flat_map(|part| Batch { tables: vec![part] }.split(BODY_BYTES));
+    batches.flat_map(|batch| batch.tables).collect()
+}
+
+fn encode(body: &mut ColumnarEncoder, part: &Table) {
+    body.push(
+        &part.measurement,
+        &part.series[0],
+        &part.times,
+        &part.fields,
+    );
+}
+
+/// Collects [`uniform_parts`] into requests.
+struct PointSender {
+    session: HttpSession,
+    path: String,
+    /// The parts that are encoded in `body`.
+    pending: Vec<Table>,
+    body: ColumnarEncoder,
+    rejected_count: u64,
+    reported_measurements: HashSet<String>,
+}
+
+impl PointSender {
+    fn set_target(&mut self, database: &str, policy: &str) -> Result<(), ConnectionError> {
+        let [database, policy] = [database, policy].map(encode_parameter);
+        let path = format!("/write?db={database}&rp={policy}&forward=false");
+        if path != self.path {
+            self.flush()?;
+            self.path = path;
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, part: Table) -> Result<(), ConnectionError> {
+        encode(&mut self.body, &part);
+        self.pending.push(part);
+        if self.body.len() >= BODY_BYTES {
+            self.flush()?;
+        }
+        Ok(())
+    }
+
+    fn flush(&mut self) -> Result<(), ConnectionError> {
+        let (parts, body) = (
+            std::mem::take(&mut self.pending),
+            std::mem::take(&mut self.body),
+        );
+        if parts.is_empty() {
+            return Ok(());
+        }
+        self.send(&parts, body)
+    }
+
+    /// Sends the `body` that encodes `parts`. If the node refuses it as a whole, it is sent again in halves.
+    fn send(&mut self, parts: &[Table], body: ColumnarEncoder) -> Result<(), ConnectionError> {
+        let on_backoff = |reason: &str| {
+            warn(&format!(
+                "the node is not accepting writes, retrying: {}",
+                reason.trim()
+            ));
+        };
+        let (media_type, body) = ("application/x-msgpack", Bytes::from(body.finish()));
+        let response = write_with_retry(
+            &mut self.session,
+            &self.path,
+            media_type,
+            &body,
+            &on_backoff,
+        )?;
+        let (status, message) = (response.status, response.message);
+        let is_malformed = status == 400 && message.starts_with("unable to parse");
+        match (status, parts) {
+            (204, _) => Ok(()),
+            // These points have expired since they were read.
+            (400, _) if !is_malformed && message.contains("beyond retention policy") => Ok(()),
+            _ if status != 413 && !is_malformed => {
+                Err(ConnectionError::Rejected(format!("{status}: {message}")))
+            }
+            (_, [part]) if is_malformed || part.rows() == 1 => {
+                self.rejected_count += part.rows() as u64;
+                if self.reported_measurements.insert(part.measurement.clone()) {
+                    warn(&format!(
+                        "not restored: points of {:?}: {message}",
+                        part.measurement
+                    ));
+                }
+                Ok(())
+            }
+            (_, [part]) => {
+                let (middle, end) = (part.rows() / 2, part.rows());
+                self.send_halves(&[part.slice(0..middle), part.slice(middle..end)])
+            }
+            _ => self.send_halves(parts),
+        }
+    }
+
+    fn send_halves(&mut self, parts: &[Table]) -> Result<(), ConnectionError> {
+        for half in parts.chunks(parts.len().div_ceil(2)) {
+            let mut body = ColumnarEncoder::default();
+            for part in half {
+                encode(&mut body, part);
+            }
+            self.send(half, body)?;
+        }
+        Ok(())
+    }
+}
