@@ -297,6 +297,8 @@ fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) ->
         return fail(&error);
     }
     tracing::info!("{limits}");
+    let directories = commands::node_directories::describe_directories(&config);
+    tracing::info!("{directories}");
     if let Some(Err(error)) = restart {
         tracing::warn!(%error, "cannot apply the allocator settings for small machines");
     }

@@ -14,6 +14,7 @@ mod influxd;
 mod inspect;
 mod migrate;
 mod migrate_model;
+mod node_directories;
 mod prompt;
 mod round_trip;
 mod sql;

@@ -18,7 +18,8 @@ use storage::inspect::{
     OrphanReport, PolicyReport, WalReport, inspect_file,
 };
 use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
-use storage_settings::engine_config;
+
+use crate::node_directories::{absolute_engine_config, describe_directories};
 
 /// The number of series of a file that are printed as text.
 const MAX_PRINTED_SERIES: usize = 20;
@@ -72,6 +73,10 @@ impl Drop for ScratchDir {
 
 /// Runs the command. Fails if anything is corrupt or missing.
 pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
+    let reads_directories = !matches!(command.subcommand, InspectSubcommand::Parquet { .. });
+    if reads_directories && !command.json {
+        print(&format!("{}\n", describe_directories(config)));
+    }
     let scratch = ScratchDir::new();
     let result = match command.subcommand {
         InspectSubcommand::Bucket { read } => {
@@ -80,7 +85,8 @@ pub fn run(command: &InspectCommand, config: &Config) -> ExitCode {
                 exit_code(report.is_intact())
             })
         }
-        _ => inspect_local(command, &engine_config(config), &scratch.0).map_err(CommandError::from),
+        _ => inspect_local(command, &absolute_engine_config(config), &scratch.0)
+            .map_err(CommandError::from),
     };
     result.unwrap_or_else(|error| fail(&error))
 }

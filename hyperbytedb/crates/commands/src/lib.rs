@@ -17,6 +17,7 @@ pub mod influxd;
 pub mod inspect;
 mod line_editor;
 pub mod manual;
+pub mod node_directories;
 pub mod query;
 mod rate_limit;
 pub mod restore;

@@ -3,8 +3,7 @@
 mod copy;
 
 use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use bytes::Bytes;
@@ -22,17 +21,16 @@ use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
-use storage::{
-    DeclaredType, DirectoryLock, Engine, EngineConfig, LOCK_FILE, Privilege, StorageError,
-};
-use storage_settings::{MirrorSettings, engine_config, mirror_settings};
+use storage::{DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, StorageError};
+use storage_settings::{MirrorSettings, mirror_settings};
 use tempfile::TempDir;
 
 use super::backup::{file_key, list_backup_names, read_manifest};
+use super::node_directories::{
+    Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
+    move_contents, remove_node,
+};
 use super::store::{FileStore, open_store_with_config};
-
-/// The subdirectory of the data directory that holds the files of a backup until all have arrived.
-const STAGING_DIR: &str = ".restoring";
 
 /// Restore a backup to an empty node, or one database to a running node.
 ///
@@ -46,7 +44,7 @@ pub struct RestoreCommand {
     /// Name of the backup, as printed by `backup list` (default: the newest)
     #[arg(long)]
     manifest: Option<String>,
-    /// Delete everything in the node's directories first, and let the backup replace the contents of its bucket
+    /// Delete the node's data first, and let the backup replace the contents of its bucket
     #[arg(long)]
     force: bool,
     /// Restore only this database, to the node at `--url`.
@@ -70,55 +68,31 @@ pub struct RecoverCommand {
     /// Source to recover from
     #[arg(long, value_parser = ["files", "s3"])]
     from: String,
-    /// With `s3`: delete everything in the node's directories first
+    /// With `s3`: delete the node's data first
     #[arg(long)]
     force: bool,
 }
 
-/// The contents of a node's directories, except incoming files and lock files.
-fn existing_entries(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    for directory in [&config.data_dir, &config.wal_dir, &config.meta_dir] {
-        let entries = match fs::read_dir(directory) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-            entries => entries?,
-        };
-        for entry in entries {
-            let path = entry?.path();
-            if !path.ends_with(STAGING_DIR) && !path.ends_with(LOCK_FILE) {
-                paths.push(path);
-            }
-        }
+/// Locks the directories that are about to be filled. They must be empty or, with `force`, belong to a node.
+fn lock_for_replacement(config: &Config, force: bool) -> Result<DirectoryLock, CommandError> {
+    let engine_config = absolute_engine_config(config);
+    // This comes first, because taking the lock creates directories and files.
+    let contents = examine(&engine_config)?;
+    if let Contents::Foreign(file) = &contents {
+        return Err(foreign_error(file));
     }
-    Ok(paths)
-}
-
-/// Fails if the directories of a node are not empty, unless `force` is set.
-fn check_empty(config: &EngineConfig, force: bool) -> Result<(), CommandError> {
-    match existing_entries(config)?.first().filter(|_| !force) {
-        None => Ok(()),
-        Some(path) => {
-            let directory = path.parent().unwrap_or(path).display();
-            Err(format!("{directory} is not empty; use --force to delete its contents").into())
-        }
+    let lock = DirectoryLock::acquire(&engine_config)?;
+    if contents == Contents::Node && !force {
+        return Err(
+            "these directories are not empty; use --force to delete the node's data".into(),
+        );
     }
-}
-
-/// Empties the directories of a node. The directories themselves stay, since they may be mount points.
-fn clear_directories(config: &EngineConfig) -> io::Result<()> {
-    for path in existing_entries(config)? {
-        let result = if path.is_dir() {
-            fs::remove_dir_all(path)
-        } else {
-            fs::remove_file(path)
-        };
-        match result {
-            // One directory may contain another.
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
+    if contents == Contents::Nothing && force && Path::new(&config.storage.data_dir).is_relative() {
+        warn(
+            "there is no node here to replace: if you meant an existing node, run the command in its working directory",
+        );
     }
-    fs::create_dir_all(&config.data_dir)
+    Ok(lock)
 }
 
 #[must_use]
@@ -167,9 +141,9 @@ fn select_backup(
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
     let (name, manifest) = select_backup(command, &store, |manifest| manifest.database.is_none())?;
-    let (bucket, config) = (mirror_settings(config), engine_config(config));
-    let _lock = DirectoryLock::acquire(&config)?;
-    check_empty(&config, command.force)?;
+    print(&format!("{}\n", describe_directories(config)));
+    let _lock = lock_for_replacement(config, command.force)?;
+    let (bucket, config) = (mirror_settings(config), absolute_engine_config(config));
     let predecessors = match &bucket {
         Some(bucket) => check_bucket(bucket, &config, &manifest, command.force)?,
         None => None,
@@ -181,12 +155,8 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     }
     fs::create_dir_all(&staging_dir)?;
     fetch_files(&store, &manifest, &staging_dir)?;
-    clear_directories(&config)?;
-    for entry in fs::read_dir(&staging_dir)? {
-        let entry = entry?;
-        fs::rename(entry.path(), config.data_dir.join(entry.file_name()))?;
-    }
-    fs::remove_dir(staging_dir)?;
+    remove_node(&config)?;
+    move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, &manifest)?;
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
@@ -428,22 +398,25 @@ fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
 /// Runs `hyperbytedb recover`.
 #[must_use]
 pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
+    print(&format!("{}\n", describe_directories(config)));
     report_outcome(match recover.from.as_str() {
         "s3" => recover_from_bucket(config, recover.force),
-        _ => recover_from_files(&engine_config(config), mirror_settings(config).is_some()),
+        _ => recover_from_files(
+            &absolute_engine_config(config),
+            mirror_settings(config).is_some(),
+        ),
     })
 }
 
 fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
     let settings = mirror_settings(config);
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
-    let engine_config = engine_config(config);
+    let engine_config = absolute_engine_config(config);
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     // No local data is removed until the bucket is known to contain a mirrored node.
-    let _lock = DirectoryLock::acquire(&engine_config)?;
-    check_empty(&engine_config, force)?;
-    clear_directories(&engine_config)?;
+    let _lock = lock_for_replacement(config, force)?;
+    remove_node(&engine_config)?;
     let recovered = runtime.block_on(remote.restore(&engine_config, &settings))?;
     print(&format!(
         "{} of {} in {}, as of {}; start the node\n",
@@ -456,6 +429,15 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
 }
 
 fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
+    match examine(config)? {
+        Contents::Node => {}
+        Contents::Foreign(file) => return Err(foreign_error(&file)),
+        Contents::Nothing => {
+            let advice =
+                "pass the node's --config, and run the command in the node's working directory";
+            return Err(format!("there is no node in these directories: {advice}").into());
+        }
+    }
     let _lock = DirectoryLock::acquire(config)?;
     let recovered = match backup::recover(config) {
         Err(StorageError::EvictedFiles { files }) => {

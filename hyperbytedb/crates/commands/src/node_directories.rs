@@ -1,0 +1,345 @@
+//! Tells a node's files from other files in its directories, so that offline commands change only the former.
+//!
+//! Relative paths in a configuration depend on the current directory, so they may well lead to somebody else's files.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use client::output::CommandError;
+use config::Config;
+use storage::inspect::inspect_file;
+use storage::{EngineConfig, LOCK_FILE};
+use storage_settings::engine_config;
+
+/// The subdirectory of the data directory that holds the files of a backup until all have arrived.
+pub(crate) const STAGING_DIR: &str = ".restoring";
+const SUMMARY_DIR: &str = ".summaries";
+/// What a node keeps in its data directory besides data files.
+const DATA_ENTRIES: [&str; 2] = [SUMMARY_DIR, ".writable"];
+/// The least number of digits in the id of a data file.
+const DATA_ID_DIGITS: usize = 12;
+/// The least number of digits in the names of RocksDB's files.
+const STORE_ID_DIGITS: usize = 6;
+/// What a node keeps next to its WAL and its catalog, in the notation of [`name_pattern`]. Directories for temporary
+/// files are left out, since the node clears them when it starts.
+const STORE_ENTRIES: [&str; 14] = [
+    "CURRENT",
+    "IDENTITY",
+    "MANIFEST-000000",
+    "OPTIONS-000000",
+    "LOG",
+    "000000.sst",
+    "000000.log",
+    "000000.blob",
+    "000000.dbtmp",
+    "damaged",
+    "damaged-0",
+    "bucket-predecessors",
+    "bucket-uploads",
+    "first-start-incomplete",
+];
+/// Those of them that hardly any other program would create.
+const STORE_MARKERS: [&str; 3] = ["MANIFEST-000000", "OPTIONS-000000", "000000.sst"];
+/// What RocksDB and the node append to the names of temporary files and copies.
+const STORE_SUFFIXES: [&str; 6] = ["", ".damaged", ".dbtmp", ".new", ".old.000000", ".tmp"];
+/// The level of the days in `database/policy/measurement/day/file`.
+const DAY_DEPTH: usize = 4;
+
+/// The settings of the storage engine, with absolute paths.
+pub(crate) fn absolute_engine_config(config: &Config) -> EngineConfig {
+    let mut engine = engine_config(config);
+    for directory in [
+        &mut engine.data_dir,
+        &mut engine.wal_dir,
+        &mut engine.meta_dir,
+    ] {
+        // If the current directory is gone, the first use of the path reports that.
+        if let Ok(absolute) = std::path::absolute(&*directory) {
+            *directory = absolute;
+        }
+    }
+    engine
+}
+
+/// Names the directories of a node by their absolute paths.
+#[must_use]
+pub fn describe_directories(config: &Config) -> String {
+    let engine = absolute_engine_config(config);
+    format!(
+        "data files in {}, WAL in {}, catalog in {}",
+        engine.data_dir.display(),
+        engine.wal_dir.display(),
+        engine.meta_dir.display()
+    )
+}
+
+/// What the directories of a node contain.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Contents {
+    Nothing,
+    /// At least one of a catalog, a WAL and data files, and possibly other files too.
+    Node,
+    /// Only files of other programs, such as this one.
+    Foreign(PathBuf),
+}
+
+/// Examines the directories without changing them.
+pub(crate) fn examine(config: &EngineConfig) -> io::Result<Contents> {
+    if has_store(config)? || has_data(&config.data_dir)? {
+        return Ok(Contents::Node);
+    }
+    let mut pending = vec![
+        config.meta_dir.clone(),
+        config.wal_dir.clone(),
+        config.data_dir.clone(),
+    ];
+    while let Some(directory) = pending.pop() {
+        for path in list(&directory)? {
+            if !path.symlink_metadata()?.is_dir() {
+                return Ok(Contents::Foreign(path));
+            }
+            pending.push(path);
+        }
+    }
+    Ok(Contents::Nothing)
+}
+
+/// Returns true if there is a catalog or a WAL, even a corrupt one.
+fn has_store(config: &EngineConfig) -> io::Result<bool> {
+    let is_marker =
+        |path: &PathBuf| STORE_MARKERS.contains(&name_pattern(path, STORE_ID_DIGITS).as_str());
+    Ok(store_entries(config)?.iter().any(is_marker))
+}
+
+/// Returns true if a data directory shows on its own that it is a node's.
+fn has_data(data_dir: &Path) -> io::Result<bool> {
+    // Summaries are what `rm -r DIRECTORY/*` leaves.
+    let is_summary = |path: &PathBuf| name_pattern(path, 1) == "0.summary";
+    let is_data = |path: &PathBuf| !DATA_ENTRIES.iter().any(|name| path.ends_with(name));
+    Ok(list(&data_dir.join(SUMMARY_DIR))?.iter().any(is_summary)
+        || data_entries(data_dir, 1, is_proven_data_file)?
+            .iter()
+            .any(is_data))
+}
+
+/// The error for directories that hold `file`, but no node.
+pub(crate) fn foreign_error(file: &Path) -> CommandError {
+    format!(
+        "{} is not a node's file, and there is no node in these directories, so nothing was changed. Pass the node's \
+         --config and run the command in the node's working directory, or move the other files away",
+        file.display()
+    )
+    .into()
+}
+
+/// Removes the files of a node, and no others. The three directories stay, since they may be mount points.
+pub(crate) fn remove_node(config: &EngineConfig) -> io::Result<()> {
+    let store = store_entries(config)?;
+    check_store_can_be_created(config, &store)?;
+    let is_configured = |path: &Path| {
+        let directories = [&config.data_dir, &config.wal_dir, &config.meta_dir];
+        directories
+            .iter()
+            .any(|directory| directory.starts_with(path))
+    };
+    // Beside a catalog or a WAL the name is enough, so that corrupt files go too.
+    let is_data_file = if has_store(config)? {
+        has_data_file_name
+    } else {
+        is_proven_data_file
+    };
+    let data = data_entries(&config.data_dir, 1, is_data_file)?;
+    for path in [store, data].concat() {
+        if is_configured(&path) {
+            continue;
+        }
+        if path.symlink_metadata()?.is_dir() {
+            fs::remove_dir_all(&path)?;
+        } else {
+            fs::remove_file(&path)?;
+        }
+        // This stops at the first directory that is not empty.
+        for parent in path.ancestors().skip(1) {
+            if is_configured(parent) || fs::remove_dir(parent).is_err() {
+                break;
+            }
+        }
+    }
+    fs::create_dir_all(&config.data_dir)
+}
+
+/// Fails if the removal of `store` would leave a file that the storage engine takes for the rest of a corrupt catalog
+/// or WAL, and beside which it creates no new one.
+fn check_store_can_be_created(config: &EngineConfig, store: &[PathBuf]) -> io::Result<()> {
+    for path in [list(&config.meta_dir)?, list(&config.wal_dir)?].concat() {
+        let extension = path.extension().unwrap_or_default();
+        if (extension == "log" || extension == "sst") && !store.contains(&path) {
+            return Err(io::Error::other(format!(
+                "{} is not a node's file, but the node would take it for one, so nothing was deleted. Move it away",
+                path.display()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Moves the contents of `source` into `target`, which may have subdirectories of the same names, and removes `source`.
+pub(crate) fn move_contents(source: &Path, target: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(source)? {
+        let entry = entry?;
+        let destination = target.join(entry.file_name());
+        if destination.is_dir() {
+            move_contents(&entry.path(), &destination)?;
+        } else {
+            fs::rename(entry.path(), destination)?;
+        }
+    }
+    // A file is still here if its destination was already a hard link to it, because `rename` then does nothing.
+    fs::remove_dir_all(source)
+}
+
+/// The entries of a directory, except what an earlier attempt or the file system has left there.
+fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = match fs::read_dir(directory) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => {
+            let message = format!("{}: {error}", directory.display());
+            return Err(io::Error::new(error.kind(), message));
+        }
+    };
+    let mut paths = Vec::new();
+    for entry in entries {
+        let path = entry?.path();
+        // A database, a policy or a measurement may have the name of the lock file. The other names would be encoded.
+        let is_lock = path.ends_with(LOCK_FILE) && !path.is_dir();
+        if !is_lock && !path.ends_with(STAGING_DIR) && !path.ends_with("lost+found") {
+            paths.push(path);
+        }
+    }
+    Ok(paths)
+}
+
+/// The last part of a path, with `0` in place of each digit, and with longer numbers cut to `max_digits`.
+fn name_pattern(path: &Path, max_digits: usize) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let longest_number = "0".repeat(max_digits);
+    let mut pattern = String::new();
+    for character in name.chars() {
+        if !character.is_ascii_digit() {
+            pattern.push(character);
+        } else if !pattern.ends_with(&longest_number) {
+            pattern.push('0');
+        }
+    }
+    pattern
+}
+
+/// Returns true if a file is named like the data file of a day, an hour or several days.
+fn has_data_file_name(path: &Path) -> bool {
+    let pattern = name_pattern(path, DATA_ID_DIGITS);
+    // Temporary, evicted, orphaned and corrupt files have further extensions.
+    let (stem, extensions) = pattern.split_once('.').unwrap_or_default();
+    let is_span = |span: &str| {
+        matches!(span, "" | "00-") || span.starts_with('0') && span.trim_start_matches('0') == "d-"
+    };
+    let span = stem.strip_suffix(&"0".repeat(DATA_ID_DIGITS));
+    span.is_some_and(is_span) && extensions.contains("parquet")
+}
+
+/// Returns true if a file has the name and the footer of a data file, or marks one that is only in the bucket.
+fn is_proven_data_file(path: &Path) -> bool {
+    has_data_file_name(path)
+        && path.is_file()
+        && (path.to_string_lossy().ends_with(".parquet.away") || inspect_file(path).is_ok())
+}
+
+/// The node's entries in the directories of the WAL and the catalog.
+fn store_entries(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
+    let mut paths = [list(&config.meta_dir)?, list(&config.wal_dir)?].concat();
+    paths.retain(|path| {
+        let pattern = name_pattern(path, STORE_ID_DIGITS);
+        let mut stems = STORE_SUFFIXES
+            .iter()
+            .filter_map(|suffix| pattern.strip_suffix(suffix));
+        stems.any(|stem| STORE_ENTRIES.contains(&stem))
+    });
+    Ok(paths)
+}
+
+/// The node's entries in a directory whose entries are `depth` levels below the data directory.
+fn data_entries(
+    directory: &Path,
+    depth: usize,
+    is_data_file: fn(&Path) -> bool,
+) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for path in list(directory)? {
+        let pattern = name_pattern(&path, DATA_ID_DIGITS);
+        if depth > DAY_DEPTH {
+            if is_data_file(&path) {
+                paths.push(path);
+            }
+        } else if depth == 1 && DATA_ENTRIES.contains(&pattern.as_str()) {
+            paths.push(path);
+        } else if path.is_dir() && (depth < DAY_DEPTH || pattern == "0000-00-00") {
+            let inner = data_entries(&path, depth + 1, is_data_file)?;
+            // Nothing is removed through a link, which may lead to another node.
+            if path.is_symlink() && !inner.is_empty() {
+                paths.push(path);
+            } else {
+                paths.extend(inner);
+            }
+        }
+    }
+    Ok(paths)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn data_file_names_need_the_widths_that_a_node_writes() {
+        for (name, is_data_file) in [
+            ("000000000001.parquet", true),
+            ("1234567890123.parquet.orphan", true),
+            ("07-000000000001.parquet.away", true),
+            ("512d-000000000001.scratch.parquet.tmp", true),
+            ("1.parquet", false),
+            ("20260101.parquet", false),
+            ("2026-000000000001.parquet", false),
+            ("d-000000000001.parquet", false),
+            ("000000000001.csv", false),
+        ] {
+            assert_eq!(has_data_file_name(Path::new(name)), is_data_file, "{name}");
+        }
+    }
+
+    #[test]
+    fn data_files_of_every_earlier_format_are_recognized_without_a_catalog() {
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../storage/tests/fixtures");
+        for format in 1..=5 {
+            let data_dir = fixtures.join(format!("format-{format}/data"));
+            let mut files = vec![data_dir.clone()];
+            for _ in 0..=DAY_DEPTH {
+                files = files.iter().flat_map(|path| list(path).unwrap()).collect();
+            }
+            assert!(!files.is_empty(), "{format}");
+            let recognized = data_entries(&data_dir, 1, is_proven_data_file).unwrap();
+            assert_eq!(recognized, files);
+        }
+    }
+
+    #[test]
+    fn moving_a_file_onto_a_hard_link_to_it_removes_the_source() {
+        let target = tempfile::tempdir().unwrap();
+        let (source, file) = (target.path().join("source"), target.path().join("file"));
+        fs::create_dir(&source).unwrap();
+        fs::write(&file, "points").unwrap();
+        fs::hard_link(&file, source.join("file")).unwrap();
+        move_contents(&source, target.path()).unwrap();
+        assert_eq!(list(target.path()).unwrap(), [file]);
+    }
+}
