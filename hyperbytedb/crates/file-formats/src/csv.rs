@@ -51,7 +51,7 @@ pub use preview::{ColumnPreview, TablePreview};
 pub use series::format_series;
 pub use suggest::SuggestedOptions;
 pub use table::ColumnRole;
-pub use time::TimeOccurrence;
+pub use time::{TimeOccurrence, plausible_coarse_unit};
 
 /// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells
 /// would be compiled with the calling crate, which has a lower optimization level.

@@ -1,5 +1,6 @@
 //! `hyperbytedb import` and `hyperbytedb write`: write the points in files to a node.
 
+mod clock;
 mod csv;
 mod input;
 mod lines;
@@ -30,6 +31,7 @@ use file_formats::csv::RowConflicts;
 use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
 use points::line_protocol::EXPORT_MEDIA_TYPE;
 
+use clock::PrecisionCheck;
 use csv::{CsvArguments, CsvRecords};
 use input::{InputFile, InputText};
 use lines::{LineRecords, Record, RecordSource};
@@ -250,7 +252,7 @@ impl ImportCommand {
                 ..self.clone()
             };
             if self.dry_run {
-                return preview(detected.records);
+                return preview(&mut detected);
             }
             let (progress, checkpoint) = self.open_progress()?;
             import
@@ -477,13 +479,18 @@ impl ImportOutcome {
 }
 
 /// Prints the first points.
-fn preview(records: &mut dyn RecordSource) -> Result<(), CommandError> {
+fn preview(input: &mut DetectedInput<'_>) -> Result<(), CommandError> {
+    let mut precision_check = PrecisionCheck::new(input);
+    let records = &mut *input.records;
     let (mut points, mut point_count) = (Vec::new(), 0);
     while point_count < PREVIEW_POINTS {
         let start = points.len();
         match records.next(&mut points)? {
             None => break,
-            Some((_, Record::Point)) => point_count += 1,
+            Some((line, Record::Point)) => {
+                precision_check.observe(line, &points[start..]);
+                point_count += 1;
+            }
             Some((line, record)) => {
                 points.truncate(start);
                 if let Record::Invalid(reason) = record {

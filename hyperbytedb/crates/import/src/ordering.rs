@@ -171,9 +171,8 @@ impl BatchDependencies {
     }
 }
 
-/// Returns the timestamp at the end of a line. The node assigns the arrival time to lines without a timestamp. Here
-/// they all get `i64::MAX`, so that their batches overlap and are written in order.
-fn line_timestamp(line: &[u8]) -> i64 {
+/// Returns the timestamp at the end of a line, or `i64::MAX` if it has none.
+pub fn line_timestamp(line: &[u8]) -> i64 {
     let last_token = memrchr(b' ', line).map_or(&b""[..], |index| &line[index + 1..]);
     let digits = last_token.strip_prefix(b"-").unwrap_or(last_token);
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {

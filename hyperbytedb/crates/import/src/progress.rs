@@ -40,6 +40,9 @@ pub struct Checkpoint {
     /// True if a line was rejected or a statement failed, so that a resumed import must not report success.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
+    /// The time of lines without a timestamp, so that a resumed import does not store some of them a second time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_time_ns: Option<i64>,
 }
 
 /// Identifies a file, to detect that it was replaced.

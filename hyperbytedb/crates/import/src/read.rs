@@ -7,6 +7,7 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 
+use super::clock::{ImportClock, PrecisionCheck, now_ns};
 use super::lines::Record;
 use super::ordering::BatchDependencies;
 use super::progress::Checkpoint;
@@ -35,6 +36,10 @@ struct BatchReader<'a> {
     session: HttpSession,
     batches: Sender<ImportBatch>,
     dependencies: BatchDependencies,
+    clock: ImportClock,
+    /// True for a pipe. It may deliver current values for days, so each batch gets a new time.
+    is_stream: bool,
+    precision_check: PrecisionCheck,
     /// The position in the file and the target of its lines.
     checkpoint: Checkpoint,
     text: Vec<u8>,
@@ -60,6 +65,8 @@ pub fn read_all(
     batches: Sender<ImportBatch>,
     shared: &ImportState,
 ) -> Result<ReadFailures, CommandError> {
+    let precision_check = PrecisionCheck::new(input);
+    let default_time_ns = checkpoint.default_time_ns.unwrap_or_else(now_ns);
     let records = &mut *input.records;
     records.skip_to(checkpoint.position)?;
     let mut reader = BatchReader {
@@ -69,7 +76,11 @@ pub fn read_all(
         batches,
         // The window must cover a full queue, one batch in flight per worker, and the batch that is being filled.
         dependencies: BatchDependencies::new(2 * import.workers.max(1) as u64 + 2),
+        clock: ImportClock::new(import.precision(), default_time_ns),
+        is_stream: !import.path().is_file(),
+        precision_check,
         checkpoint: Checkpoint {
+            default_time_ns: Some(default_time_ns),
             database: checkpoint.database.or(import.database.clone()),
             policy: checkpoint.policy.or(import.retention_policy.clone()),
             ..checkpoint
@@ -112,6 +123,12 @@ pub fn read_all(
 impl BatchReader<'_> {
     fn add_point(&mut self, line_number: u64, start: usize) -> Result<(), CommandError> {
         self.checkpoint.used_default |= self.checkpoint.source_database.is_none();
+        if self.is_stream && self.lines.is_empty() {
+            self.clock = ImportClock::new(self.import.precision(), now_ns());
+        }
+        self.precision_check
+            .observe(line_number, &self.text[start..]);
+        self.clock.add_missing_time(&mut self.text, start);
         self.dependencies.add_line(&self.text[start..]);
         let end = self.text.len();
         self.lines.push(BatchLine {

@@ -8,6 +8,7 @@ use file_formats::csv::{BatchDuplicates, TablePreview};
 use points::{Batch, DecodeOptions};
 use serde::Serialize;
 
+use super::clock::{ImportClock, now_ns};
 use super::input::InputFile;
 use super::lines::Record;
 use super::ordering::CompletionTracker;
@@ -15,7 +16,7 @@ use super::rejected::RejectedLines;
 use super::send::{BatchLine, BatchSender, ImportState};
 use super::summary::{CsvSummary, dry_run_warnings};
 use super::table::TableResponse;
-use super::uploaded_points::{FirstMeasurement, LineOverlap, UploadClock};
+use super::uploaded_points::{FirstMeasurement, LineOverlap};
 use super::{DetectedInput, ImportCommand};
 
 /// The options of `hyperbytedb import` that control how a file is read.
@@ -154,13 +155,13 @@ impl FileUpload {
     /// Like [`FileUpload::preview`], and when nothing can be written.
     pub fn write(&self, write: &mut WriteFn<'_>) -> Result<UploadResult, CommandError> {
         let (import, mut input) = self.open()?;
-        let clock = UploadClock::new(import.precision());
+        let clock = ImportClock::new(import.precision(), now_ns());
         let mut duplicates = BatchDuplicates::default();
         let mut result = read(&import, &mut input, &mut |detected, result| {
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
             let is_csv = detected.plan.is_some();
             let clock = if is_csv {
-                &UploadClock::new(detected.precision)
+                &ImportClock::new(detected.precision, now_ns())
             } else {
                 &clock
             };
@@ -221,7 +222,7 @@ impl FileUpload {
     fn count_overlap(
         &self,
         duplicates: BatchDuplicates,
-        clock: &UploadClock,
+        clock: &ImportClock,
     ) -> Result<LineOverlap, CommandError> {
         let Some(mut overwrites) = duplicates.second_pass() else {
             return Ok(LineOverlap::default());
@@ -333,7 +334,7 @@ fn warn_ignored_directives(record: &Record, warnings: &mut Vec<String>) {
 
 fn write_all(
     detected: &mut DetectedInput<'_>,
-    clock: &UploadClock,
+    clock: &ImportClock,
     shared: &ImportState,
     write: &mut WriteFn<'_>,
     observe: &mut dyn FnMut(&Batch),

@@ -1,9 +1,7 @@
 //! Describes the points of an upload: where to find them, and how many overwrite each other.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use file_formats::csv::OverwriteStats;
-use points::{Batch, DecodeOptions, FieldType, Precision};
+use points::{Batch, FieldType};
 use serde::Serialize;
 
 const MILLISECOND_NS: i64 = 1_000_000;
@@ -65,45 +63,5 @@ impl From<OverwriteStats> for LineOverlap {
             merged: stats.merged_rows,
             conflicts: stats.conflicts.map_or(0, |conflicts| conflicts.rows),
         }
-    }
-}
-
-/// The times of an upload's lines.
-pub struct UploadClock {
-    precision: Precision,
-    /// The timestamp of lines that have none, after a space.
-    suffix: String,
-}
-
-impl UploadClock {
-    pub fn new(precision: &str) -> Self {
-        let precision = Precision::parse(precision).unwrap_or(Precision::Nanosecond);
-        let now = SystemTime::now()
-            .duration_since(UNIX_EPOCH)
-            .unwrap_or_default();
-        let now = i64::try_from(now.as_nanos()).unwrap_or(i64::MAX);
-        Self {
-            precision,
-            suffix: format!(" {}\n", now / precision.nanoseconds()),
-        }
-    }
-
-    /// Adds the time of the upload to the last line of `text`, which begins at `start`, if it has fields but no
-    /// timestamp. A batch with a rejected line is sent again in parts, and would otherwise get new times each time.
-    pub fn add_missing_time(&self, text: &mut Vec<u8>, start: usize) {
-        let line = text[start..].trim_ascii_end();
-        let last_word = memchr::memrchr(b' ', line).map(|space| &line[space..]);
-        if last_word.is_some_and(|word| word.contains(&b'=') || word.ends_with(b"\"")) {
-            text.truncate(start + line.len());
-            text.extend_from_slice(self.suffix.as_bytes());
-        }
-    }
-
-    pub fn decode(&self, text: &[u8]) -> Batch {
-        let options = DecodeOptions {
-            precision: self.precision,
-            ..DecodeOptions::default()
-        };
-        points::decode(text, &options).batch
     }
 }

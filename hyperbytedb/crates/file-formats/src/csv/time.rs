@@ -168,7 +168,8 @@ impl TimeFormat {
 }
 
 /// Returns the unit (`s`, `ms` or `us`) in which the number is a plausible time, if there is one.
-pub(super) fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
+#[must_use]
+pub fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
     let is_plausible =
         |unit: i64| parse_scaled(text, unit).is_some_and(|time| PLAUSIBLE_TIMES.contains(&time));
     UNITS[..3]

@@ -1,0 +1,87 @@
+//! The times of line protocol: supplies missing ones, and notices a wrong precision.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use client::output::warn;
+use file_formats::csv::plausible_coarse_unit;
+use points::calendar::DAY_NS;
+use points::{Batch, DecodeOptions, Precision};
+
+use super::DetectedInput;
+use super::ordering::line_timestamp;
+
+/// The current time in nanoseconds since 1970.
+pub fn now_ns() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    i64::try_from(now.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// The precision of an import's lines, and the time of those that have none.
+pub struct ImportClock {
+    precision: Precision,
+    /// The timestamp of lines that have none, after a space.
+    suffix: String,
+}
+
+impl ImportClock {
+    pub fn new(precision: &str, time_ns: i64) -> Self {
+        let precision = Precision::parse(precision).unwrap_or_default();
+        Self {
+            precision,
+            suffix: format!(" {}\n", time_ns / precision.nanoseconds()),
+        }
+    }
+
+    /// Adds the time to the last line of `text`, which begins at `start`, if it has fields but no timestamp. A batch
+    /// may be sent again, as a whole or in parts, and the node would give the line a new time each time.
+    pub fn add_missing_time(&self, text: &mut Vec<u8>, start: usize) {
+        let line = text[start..].trim_ascii_end();
+        let last_word = memchr::memrchr(b' ', line).map(|space| &line[space..]);
+        if last_word.is_some_and(|word| word.contains(&b'=') || word.ends_with(b"\"")) {
+            text.truncate(start + line.len());
+            text.extend_from_slice(self.suffix.as_bytes());
+        }
+    }
+
+    pub fn decode(&self, text: &[u8]) -> Batch {
+        let options = DecodeOptions {
+            precision: self.precision,
+            ..DecodeOptions::default()
+        };
+        points::decode(text, &options).batch
+    }
+}
+
+/// Warns once about a timestamp that falls into 1970, but would be a plausible time in a coarser unit.
+pub struct PrecisionCheck {
+    /// The timestamps from 0 up to this one fall into 1970. `None` if there is nothing (more) to check.
+    end_of_1970: Option<i64>,
+}
+
+impl PrecisionCheck {
+    pub fn new(input: &DetectedInput<'_>) -> Self {
+        // The precision of these files is known.
+        let is_known = input.is_own_export || input.plan.is_some();
+        let precision = Precision::parse(input.precision).ok().filter(|_| !is_known);
+        Self {
+            end_of_1970: precision.map(|precision| 365 * DAY_NS / precision.nanoseconds()),
+        }
+    }
+
+    pub fn observe(&mut self, line_number: u64, line: &[u8]) {
+        let Some(end) = self.end_of_1970 else {
+            return;
+        };
+        let timestamp = line_timestamp(line.trim_ascii_end());
+        if (0..end).contains(&timestamp)
+            && let Some(unit) = plausible_coarse_unit(&timestamp.to_string())
+        {
+            let unit = if unit == "us" { "u" } else { unit };
+            warn(&format!(
+                "line {line_number}: the timestamp {timestamp} is read as a time in 1970; if that is wrong, use \
+                 --precision {unit}"
+            ));
+            self.end_of_1970 = None;
+        }
+    }
+}
