@@ -25,6 +25,7 @@ mod points;
 mod preview;
 mod record;
 mod row_buffer;
+mod row_lengths;
 mod row_reader;
 mod series;
 mod suggest;

@@ -66,7 +66,7 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     if let Some(format) = detect_binary_format(head) {
         return FileFormat::Unsupported(format);
     }
-    let text = String::from_utf8_lossy(head);
+    let text = String::from_utf8_lossy(head).replace('\0', "");
     let text = text.trim_start();
     if CsvDialect::detect(text) != CsvDialect::Plain {
         return FileFormat::Csv;
@@ -134,10 +134,23 @@ fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
     if let Some((_, name, advice)) = entry {
         return Some(UnsupportedFormat { name, advice });
     }
-    head.contains(&0).then_some(UnsupportedFormat {
+    is_binary(head).then_some(UnsupportedFormat {
         name: "not a text file",
         advice: CONVERT_ADVICE,
     })
+}
+
+/// Tells binary data from text in which power cuts have left runs of zero bytes. A tenth of random bytes are control
+/// characters, and so is every other byte of UTF-16.
+fn is_binary(head: &[u8]) -> bool {
+    if !head.contains(&0) {
+        return false;
+    }
+    let mut bytes = head.to_vec();
+    bytes.dedup_by(|a, b| *a == 0 && *b == 0);
+    let is_control = |byte: &&u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    let controls = bytes.iter().filter(is_control).count();
+    !bytes.contains(&b'\n') || (controls - 1) * 20 > bytes.len()
 }
 
 /// Recognizes JSON, HTML and XML by prefixes that a measurement name would not start with.
@@ -193,6 +206,10 @@ mod tests {
             (b"PK\x03\x04....xl/workbook.xml", "a spreadsheet"),
             (b"PK\x03\x04....a.txt", "a ZIP archive"),
             (b"ab\0\0\x01\x02", "not a text file"),
+            (b"\0\0\0\0", "not a text file"),
+            (b"\x22\x04t\0,\0v\0\n\0", "not a text file"),
+            (b"time,v\n\0\0\0\0 2026-01-01,1\n", "csv"),
+            (b"m v=1 1\n\0\0\0\0", "lines"),
         ] {
             assert_eq!(
                 format_name(head),

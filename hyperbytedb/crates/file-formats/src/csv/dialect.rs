@@ -18,7 +18,9 @@ pub enum CsvDialect {
 impl CsvDialect {
     /// Detects the dialect from the start of a text.
     pub fn detect(text: &str) -> Self {
-        let lines = text.lines().map(str::trim_end);
+        let lines = text
+            .lines()
+            .map(|line| line.trim_start_matches('\0').trim_end());
         let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with("sep="));
         let Some(first_line) = lines.clone().find(|line| !line.starts_with("# ")) else {
             return Self::Plain;

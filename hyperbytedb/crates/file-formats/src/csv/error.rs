@@ -229,6 +229,8 @@ pub enum RowError {
         "the row has {cells} cells, but the header names {columns} columns; quote values that contain the delimiter, or use --columns to name all columns"
     )]
     TooManyCells { cells: usize, columns: usize },
+    #[error("the row has zero bytes, as a power cut leaves them, so it may be incomplete")]
+    ZeroBytes,
     #[error("the file ends in the middle of this row")]
     Truncated,
     #[error(

@@ -5,6 +5,7 @@ use std::io::{self, BufReader, Cursor, Read};
 use super::header::{CsvLayout, HEAD_BYTES};
 use super::overwrites::ConflictCause;
 use super::points::PointReader;
+use super::row_lengths::ShortestRows;
 use super::row_reader::RowReader;
 use super::survey::FileSurvey;
 use super::table::CsvTable;
@@ -17,13 +18,14 @@ pub struct CsvPlan {
     pub(super) options: CsvOptions,
     layout: CsvLayout,
     explicit_zone: Option<TimeZoneSpec>,
+    shortest_rows: ShortestRows,
     pub(super) survey: FileSurvey,
     pub(super) notation: NumberNotation,
 }
 
 impl CsvPlan {
     /// Runs the first pass over a UTF-8 text. `open` must return a reader positioned at the start of the text, and is
-    /// called once or twice.
+    /// called up to three times.
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
@@ -46,16 +48,19 @@ impl CsvPlan {
         source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let layout = CsvLayout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
-        let survey = FileSurvey::run(
-            RowReader::new(
-                Box::new(source),
-                layout,
-                options,
-                explicit_zone,
-                CsvTable::new,
-            )?,
-            options,
-        )?;
+        let new_reader = |source: CsvSource<'a>| {
+            RowReader::new(source, layout, options, explicit_zone, CsvTable::new)
+        };
+        let mut reader = new_reader(Box::new(source))?;
+        let mut survey = FileSurvey::run(&mut reader, options);
+        let shortest_rows = reader.lengths.known;
+        if !shortest_rows.is_empty() {
+            // Rows that have turned out to be too long must not affect the result.
+            let mut reader = new_reader(open()?)?;
+            reader.lengths.resume(shortest_rows.clone());
+            survey = FileSurvey::run(&mut reader, options);
+        }
+        let survey = survey?;
         // The other dialects are machine-generated and use a decimal point regardless of the user's locale.
         let default_mark = (layout.dialect != CsvDialect::Plain).then_some(DecimalMark::Point);
         let mark = options
@@ -65,6 +70,7 @@ impl CsvPlan {
             options: options.clone(),
             layout,
             explicit_zone,
+            shortest_rows,
             survey,
             notation: NumberNotation {
                 mark,
@@ -100,13 +106,15 @@ impl CsvPlan {
     }
 
     pub(super) fn reader<'a>(&'a self, source: CsvSource<'a>) -> Result<RowReader<'a>, CsvError> {
-        RowReader::new(
+        let mut reader = RowReader::new(
             source,
             self.layout,
             &self.options,
             self.explicit_zone,
             CsvTable::new,
-        )
+        )?;
+        reader.lengths.resume(self.shortest_rows.clone());
+        Ok(reader)
     }
 
     /// Notes for the user on how the file is read, such as skipped or renamed lines and columns.

@@ -32,6 +32,10 @@ pub(super) struct Record {
     pub(super) is_terminated: bool,
     /// True if text follows the closing quotation mark of a cell, so that the cell's end is unknown.
     pub(super) has_stray_quote: bool,
+    /// True if zero bytes came before the text. A power cut leaves them in place of what had not reached the disk.
+    pub(super) follows_zero_bytes: bool,
+    /// True if there are such bytes within the text. The record may then have no cells.
+    pub(super) contains_zero_bytes: bool,
 }
 
 impl Record {
@@ -110,8 +114,13 @@ impl<'a> RecordReader<'a> {
         record.spans.clear();
         record.line = self.line + 1;
         record.has_stray_quote = false;
+        (record.follows_zero_bytes, record.contains_zero_bytes) = (false, false);
         if !self.append_line(record)? {
             return Ok(false);
+        }
+        if record.contains_zero_bytes {
+            // A quotation mark may have been lost, and must not swallow the following rows.
+            return Ok(true);
         }
         // If several files were concatenated, a byte order mark can appear at the start of any record.
         if record.text.starts_with(BYTE_ORDER_MARK) {
@@ -225,6 +234,30 @@ impl<'a> RecordReader<'a> {
         }
     }
 
+    /// Marks a record whose current line has zero bytes, and removes those at its start.
+    fn handle_zero_bytes(&mut self, record: &mut Record) {
+        if record.text.is_empty() {
+            let count = self.buffer.iter().take_while(|byte| **byte == 0).count();
+            self.buffer.drain(..count);
+            record.follows_zero_bytes = count > 0;
+        }
+        // A string that a database has exported may contain a single zero byte.
+        let run = if self.dialect == CsvDialect::Plain {
+            1
+        } else {
+            2
+        };
+        if self
+            .buffer
+            .windows(run)
+            .any(|bytes| bytes.iter().all(|byte| *byte == 0))
+        {
+            record.contains_zero_bytes = true;
+            // The cut may have split a character.
+            self.buffer.retain(u8::is_ascii);
+        }
+    }
+
     fn append_line(&mut self, record: &mut Record) -> Result<bool, CsvError> {
         self.buffer.clear();
         let remaining_bytes = MAX_RECORD_BYTES.saturating_sub(record.text.len());
@@ -236,6 +269,9 @@ impl<'a> RecordReader<'a> {
             return Ok(false);
         }
         self.line += 1;
+        if self.buffer.contains(&0) {
+            self.handle_zero_bytes(record);
+        }
         let text = str::from_utf8(&self.buffer).map_err(|error| {
             let start = error.valid_up_to().saturating_sub(20);
             let (preview, ..) = WINDOWS_1252.decode(&self.buffer[start..]);

@@ -6,6 +6,7 @@ use super::header::{CsvLayout, MAX_UNIT_ROWS, resembles_time};
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::row_buffer::RowBuffer;
+use super::row_lengths::RowLengths;
 use super::series::parse_series;
 use super::table::{ColumnRole, CsvColumn, CsvTable, find_column, is_time_name, plain_columns};
 use super::time::TimeZoneSpec;
@@ -62,6 +63,7 @@ pub(super) struct RowReader<'a> {
     annotations: Annotations,
     expects_header: bool,
     state: TableState,
+    pub(super) lengths: RowLengths,
     /// The current row.
     pub(super) row: RowBuffer<'a>,
     pub(super) notes: ImportNotes,
@@ -97,6 +99,7 @@ impl<'a> RowReader<'a> {
             annotations: Annotations::default(),
             expects_header: true,
             state: TableState::default(),
+            lengths: RowLengths::default(),
             row: RowBuffer::new(layout.dialect, options),
             notes: ImportNotes::default(),
             has_declared_tags: true,
@@ -117,7 +120,17 @@ impl<'a> RowReader<'a> {
     /// Reads the next row into `self.row`; `None` at the end of the file.
     pub(super) fn next(&mut self) -> Result<Option<RowKind>, CsvError> {
         while self.records.read(&mut self.row.record)? {
-            if self.row.record.width() > 0 && !self.read_comment()? && !self.read_header()? {
+            let record = &self.row.record;
+            let has_zero_bytes = record.contains_zero_bytes || record.follows_zero_bytes;
+            let has_cells = record.width() > 0 && !record.contains_zero_bytes;
+            // After a power cut, a logger may start again with a header.
+            if has_cells && (self.read_comment()? || self.read_header()?) {
+                continue;
+            }
+            if has_zero_bytes && !self.state.header.is_empty() {
+                return Ok(Some(RowKind::Invalid(RowError::ZeroBytes)));
+            }
+            if has_cells {
                 return self.classify().map(Some);
             }
         }
@@ -188,6 +201,7 @@ impl<'a> RowReader<'a> {
                     .map(|name| name.trim()))
             };
             if matches_row(&self.state.header) || self.state.unit_rows.iter().any(matches_row) {
+                self.lengths.start_below(record.line);
                 return Ok(true);
             }
             if time_index.is_none() || !self.has_time_column_name(record) {
@@ -273,6 +287,7 @@ impl<'a> RowReader<'a> {
             ..TableState::default()
         };
         self.expects_header = false;
+        self.lengths.start_below(line);
         self.row.zone = self
             .annotations
             .zone
@@ -286,15 +301,12 @@ impl<'a> RowReader<'a> {
         let (line, width) = (record.line, record.width());
         let (cells, columns) = (record.len(), self.row.table.width);
         let is_short = cells < self.state.named_width;
-        let format_error = if record.has_stray_quote {
+        let is_terminated = record.is_terminated;
+        let mut format_error = if record.has_stray_quote {
             Some(RowError::StrayQuote)
         } else if cells > columns && width > self.state.named_width {
             Some(RowError::TooManyCells { cells, columns })
-        } else if is_short
-            && !record.is_terminated
-            && self.state.has_data
-            && !self.state.has_short_rows
-        {
+        } else if is_short && !is_terminated && self.state.has_data && !self.state.has_short_rows {
             Some(RowError::Truncated)
         } else {
             None
@@ -307,6 +319,11 @@ impl<'a> RowReader<'a> {
         } else if let Some(line) = self.state.possible_header {
             let time = self.row.table.time_name();
             return Err(CsvError::UnknownHeader { line, time });
+        } else if format_error.is_none()
+            && !is_short
+            && self.lengths.observe(cells, columns, is_terminated)
+        {
+            format_error = Some(RowError::TooManyCells { cells, columns });
         }
         if let Some(error) = format_error.or(prepare_result.err()) {
             return Ok(RowKind::Invalid(error));

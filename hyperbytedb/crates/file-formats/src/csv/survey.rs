@@ -35,7 +35,7 @@ struct FieldSurvey<'a> {
 }
 
 impl FileSurvey {
-    pub(super) fn run(mut reader: RowReader<'_>, options: &CsvOptions) -> Result<Self, CsvError> {
+    pub(super) fn run(reader: &mut RowReader<'_>, options: &CsvOptions) -> Result<Self, CsvError> {
         let mut detector = TimeDetector::new(options)?;
         let mut field_survey = FieldSurvey::new(options);
         let mut qualifiers = QualifierCheck::default();
@@ -61,7 +61,7 @@ impl FileSurvey {
             }
         }
         let mut fields = field_survey.fields;
-        check_option_names(&reader, &fields)?;
+        check_option_names(reader, &fields)?;
         if let Some((line, error)) = first_invalid.filter(|_| !has_data) {
             return Err(CsvError::NoValidRow { line, error });
         }
@@ -82,7 +82,7 @@ impl FileSurvey {
             return Err(CsvError::RepeatedHour { line });
         }
         let skips_units = fields.numeric().next().is_some() || !options.columns.is_empty();
-        let mut notes = reader.notes;
+        let mut notes = std::mem::take(&mut reader.notes);
         unit_notes
             .0
             .into_iter()

@@ -1,5 +1,6 @@
 //! Tests that files written by people, programs and spreadsheets become the expected points.
 
+mod broken_rows;
 mod dialects;
 mod overwrites;
 mod preview;

@@ -387,3 +387,54 @@ fn unused_time_zone_gets_a_note() {
         );
     }
 }
+
+#[test]
+fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_note() {
+    let notes = |header: &str, time: &str, more: &str| {
+        let options = options(&format!("time {header}; {more}"));
+        import(&format!("{header},v\n{time},1\n"), &options)
+            .notes
+            .concat()
+    };
+    for header in [
+        "Start (CET/CEST)",
+        "Time PDT",
+        "time_pst",
+        "Zeit [MESZ]",
+        "Date-AEST",
+        "t (ET)",
+        "Time (Pacific Time)",
+        "Local time (Eastern)",
+        "time_new_york",
+        "Date (India Standard Time)",
+        "Central European Time",
+    ] {
+        for (time, more) in [
+            ("2026-07-01 12:00", ""),
+            ("2026-07-01", ""),
+            ("2026070112", "time-format %Y%m%d%H"),
+        ] {
+            assert!(
+                notes(header, time, more).contains("read as UTC"),
+                "{header} {time}"
+            );
+        }
+        assert_eq!(
+            notes(header, "2026-07-01 12:00", "timezone Europe/Berlin"),
+            ""
+        );
+        assert_eq!(notes(header, "2026-07-01 12:00+02:00", ""), "");
+        assert_eq!(notes(header, "1769860800", ""), "");
+    }
+    for header in [
+        "Time (UTC)",
+        "GMT",
+        "START TIME",
+        "date et heure",
+        "Wake time",
+        "Berlin sunrise (UTC)",
+        "Coordinated Universal Time",
+    ] {
+        assert_eq!(notes(header, "2026-07-01 12:00", ""), "", "{header}");
+    }
+}

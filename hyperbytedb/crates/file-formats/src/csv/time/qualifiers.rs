@@ -2,7 +2,8 @@
 //!
 //! A time is valid without them, so leaving one out would store wrong times without any error.
 
-use chrono::Timelike;
+use chrono::{TimeZone, Timelike};
+use chrono_tz::{OffsetName, TZ_VARIANTS};
 
 use super::date::{DateOrder, parse_date_time};
 use super::zone::{LocalTime, TimeZoneSpec};
@@ -10,6 +11,28 @@ use crate::csv::error::shell_quote_list;
 use crate::csv::row_buffer::RowBuffer;
 use crate::csv::table::ColumnRole;
 use crate::csv::{CsvError, CsvOptions};
+
+/// Abbreviations of time zones that are common, but not in the time zone database.
+const INFORMAL_ABBREVIATIONS: [&str; 11] = [
+    "ET", "CT", "MT", "PT", "MEZ", "MESZ", "BRT", "GST", "ICT", "MYT", "SGT",
+];
+/// Parts of the spoken names of zones, such as India Standard Time. The time zone database has the other names.
+const ZONE_PHRASES: [&str; 7] = [
+    "standard time",
+    "daylight time",
+    "daylight saving",
+    "daylight savings",
+    "summer time",
+    "european",
+    "beijing",
+];
+/// Names in the time zone database that mean something else in a header.
+const ORDINARY_WORDS: [&str; 9] = [
+    "center", "east", "factory", "general", "north", "oral", "south", "wake", "west",
+];
+const UTC_NAMES: [&str; 5] = ["gmt", "greenwich", "universal", "utc", "zulu"];
+/// A day in January and one in July, in seconds since 1970.
+const WINTER_AND_SUMMER: [i64; 2] = [1_736_899_200, 1_752_537_600];
 
 /// What a column adds to a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +120,8 @@ pub struct QualifierCheck {
     candidates: Vec<Candidate>,
     /// True if the times have no zone and nothing sets one.
     assumes_utc: bool,
+    /// Like `assumes_utc`, but also for dates without a time of day, and for times that need a pattern.
+    may_be_local: bool,
     /// True if the last time column holds the zone.
     ends_with_zone: bool,
 }
@@ -133,11 +158,19 @@ impl QualifierCheck {
         self.time_columns = names
             .map(|index| table.columns[*index].name.clone())
             .collect();
-        let time = parse_any_order(row.time()).filter(|_| row.time().contains(':'));
-        let Some((_, zone)) = time else { return };
+        let time = parse_any_order(row.time());
+        let is_local_pattern =
+            |format: &String| format.contains(['%', 'H']) && !format.contains(['z', 'Z', 'X']);
+        let lacks_zone = match time {
+            Some((_, zone)) => zone.is_none(),
+            None => options.time_format.as_ref().is_some_and(is_local_pattern),
+        };
+        self.may_be_local = lacks_zone && options.zone.is_none() && row.zone == TimeZoneSpec::UTC;
+        let Some((_, zone)) = time.filter(|_| row.time().contains(':')) else {
+            return;
+        };
         self.ends_with_zone = zone.is_some();
-        self.assumes_utc =
-            zone.is_none() && options.zone.is_none() && row.zone == TimeZoneSpec::UTC;
+        self.assumes_utc = self.may_be_local;
         // A complete timestamp or a pattern leaves no doubt about the hour.
         let has_pattern = options
             .time_format
@@ -166,8 +199,10 @@ impl QualifierCheck {
         if let Some((column, time)) = self.find(TimeQualifier::AmPm) {
             return Err(CsvError::SeparateAmPm { column, time });
         }
+        let mut names = self.time_columns.iter().filter(|_| self.may_be_local);
+        let zone_in_header = names.find_map(|name| header_note(name));
         if !self.assumes_utc {
-            return Ok(None);
+            return Ok(zone_in_header);
         }
         if let Some((column, time)) = self.find(TimeQualifier::Offset) {
             return Err(CsvError::SeparateOffset { column, time });
@@ -178,7 +213,7 @@ impl QualifierCheck {
                 "column {column:?} holds time zones, but the times are read as UTC; use --time {time} to apply them, or --timezone 'UTC' if the times are in UTC"
             )
         });
-        Ok(column_note.or_else(|| self.time_columns.iter().find_map(|name| header_note(name))))
+        Ok(column_note.or(zone_in_header))
     }
 
     /// The column of this kind that changes a time, and the value of `--time` that includes it.
@@ -192,17 +227,66 @@ impl QualifierCheck {
     }
 }
 
-/// A note for a header such as `Date Time, GMT-05:00` or `time (Europe/Berlin)`.
+/// A note for a header such as `Date Time, GMT-05:00`, `time (Europe/Berlin)`, `Start (CET/CEST)` or `Pacific Time`.
 fn header_note(name: &str) -> Option<String> {
     let is_zone = |word: &&str| match TimeZoneSpec::from_name(word) {
         Some(TimeZoneSpec::Fixed(seconds)) => seconds != 0 && word.len() >= 5,
-        Some(TimeZoneSpec::Named(_)) => !word.contains("UTC"),
+        Some(TimeZoneSpec::Named(_)) => !UTC_NAMES
+            .iter()
+            .any(|name| word.to_lowercase().ends_with(name)),
         None => false,
     };
-    let zone = name
-        .split(|ch: char| !ch.is_alphanumeric() && !"+-:/_".contains(ch))
-        .find(is_zone)?;
+    let mut words = name.split(|ch: char| !ch.is_alphanumeric() && !"+-:/_".contains(ch));
+    let advice = match words.find(is_zone) {
+        Some(zone) => format!("use --timezone '{zone}' to apply it"),
+        None => {
+            let mut words = name.split(|ch: char| !ch.is_alphabetic());
+            if !words.any(is_abbreviation) && !has_spoken_zone(name) {
+                return None;
+            }
+            // Such names have several meanings, so no zone is proposed.
+            "use --timezone with the name of that zone, in the form Europe/Berlin".to_string()
+        }
+    };
     Some(format!(
-        "the header {name:?} names a time zone, but the times are read as UTC; use --timezone '{zone}' to apply it"
+        "the header {name:?} names a time zone, but the times are read as UTC; {advice}"
     ))
+}
+
+/// Returns true if a header names a zone other than UTC in words, such as `Eastern` or `New York`.
+fn has_spoken_zone(header: &str) -> bool {
+    let to_words = |text: &str| {
+        text.to_lowercase()
+            .replace(|ch: char| !ch.is_alphabetic(), " ")
+    };
+    let header = format!(" {} ", to_words(header));
+    let has = |phrase: &str| header.contains(&format!(" {phrase} "));
+    // Shorter names are abbreviations, or as likely to be something else.
+    let mut places = TZ_VARIANTS
+        .iter()
+        .filter_map(|zone| zone.name().rsplit('/').next())
+        .map(to_words)
+        .filter(|place| place.len() > 3 && !ORDINARY_WORDS.contains(&place.as_str()));
+    !UTC_NAMES.into_iter().any(has)
+        && (ZONE_PHRASES.into_iter().any(has) || places.any(|place| has(&place)))
+}
+
+/// Returns true if a word is the abbreviation of a time zone other than UTC.
+fn is_abbreviation(word: &str) -> bool {
+    // In lower case, two letters are more likely a word.
+    let word = if word.len() > 2 {
+        word.to_uppercase()
+    } else {
+        word.to_string()
+    };
+    let word = word.as_str();
+    let times = TZ_VARIANTS
+        .iter()
+        .flat_map(|zone| WINTER_AND_SUMMER.map(|time| zone.timestamp_opt(time, 0).single()));
+    (2..=5).contains(&word.len())
+        && !["UTC", "GMT"].contains(&word)
+        && (INFORMAL_ABBREVIATIONS.contains(&word)
+            || times
+                .flatten()
+                .any(|time| time.offset().abbreviation() == Some(word)))
 }
