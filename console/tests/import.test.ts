@@ -56,6 +56,12 @@ test('a measurement column takes the place of a typed name', () => {
   deepEqual(importParameters(detected, settings), { measurement_column: 'kind' })
 })
 
+test('the name column stays the measurement when tags are chosen', () => {
+  const detected = table({ name: 'measurement', time: 'time', host: 'field' })
+  const settings = withRole(NO_SETTINGS, detected, 'host', 'tag')
+  deepEqual(importParameters(detected, settings), { tags: 'host', measurement_column: 'name' })
+})
+
 test('commas and backslashes in names do not split a list', () => {
   const names = ['a\\', 'b,c']
   const detected = table(Object.fromEntries(names.map((name) => [name, 'field'])))

@@ -104,6 +104,8 @@ export function importParameters(detected: Table, settings: Settings): ImportPar
   setList('ignore', changedTo('ignored'))
   const [measurementColumn] = changedTo('measurement')
   if (measurementColumn) parameters.measurement_column = measurementColumn
+  // With `tags` alone, the node reads InfluxDB's CSV as a plain table if a spreadsheet has saved it.
+  else if (parameters.tags && having('measurement').includes('name')) parameters.measurement_column = 'name'
   const measurement = settings.options.measurement?.trim()
   if (measurement && !having('measurement').length) parameters.measurement = measurement
   // In a table with a `_field` column, a type can also belong to a field that is not a column.

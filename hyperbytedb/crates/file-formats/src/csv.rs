@@ -52,6 +52,7 @@ pub use preview::{ColumnPreview, TablePreview};
 pub use series::format_series;
 pub use suggest::SuggestedOptions;
 pub use table::ColumnRole;
+pub(crate) use table::is_time_name;
 pub use time::{TimeOccurrence, plausible_coarse_unit};
 
 /// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells

@@ -3,10 +3,11 @@
 use points::line_protocol::EXPORT_HEADER;
 use points::{DecodeOptions, decode};
 
-use crate::csv::CsvDialect;
+use crate::csv::{CsvDialect, is_time_name};
 
 /// The number of lines to inspect.
 const MAX_INSPECTED_LINES: usize = 20;
+const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,15 +76,36 @@ pub fn recognize(head: &[u8]) -> FileFormat {
         return FileFormat::Unsupported(format);
     }
     // An export starts with comments and statements, so its first lines may not contain any points.
-    if text.starts_with('#') || has_points(head) {
-        return FileFormat::LineProtocol;
-    }
-    let has_any = |characters: &[char]| first_lines(text).any(|line| line.contains(characters));
-    if has_any(&[',', ';', '\t', '|']) && !has_any(&['=']) {
+    if !has_export_comment(text) && has_csv_header(text, has_points(head)) {
         FileFormat::Csv
     } else {
         FileFormat::LineProtocol
     }
+}
+
+fn has_export_comment(text: &str) -> bool {
+    let mut comments = text
+        .lines()
+        .filter_map(|line| Some(line.strip_prefix('#')?.trim()));
+    comments.any(|comment| matches!(comment, "DDL" | "DML") || comment.starts_with("CONTEXT-"))
+}
+
+/// Returns true if the first lines include the header of a table. The rows below it say little: they may contain equals
+/// signs, and `1;GET /?q=1` is even valid line protocol.
+fn has_csv_header(text: &str, has_points: bool) -> bool {
+    let names_time = |line: &str| {
+        let mut cells = line.split(DELIMITERS);
+        line.contains(DELIMITERS) && cells.any(|cell| is_time_name(cell.trim_matches(['"', ' '])))
+    };
+    // The lines after the start of a string may be part of it.
+    let mut lines = first_lines(text).take_while(|line| !line.contains("=\""));
+    if has_points {
+        return lines
+            .next()
+            .is_some_and(|line| !line.contains('=') && names_time(line));
+    }
+    let mut rows = lines.filter(|line| line.contains(DELIMITERS)).peekable();
+    rows.peek().is_some_and(|row| !row.contains('=')) || rows.any(names_time)
 }
 
 /// Returns true if a file begins like an export of HyperbyteDB.
@@ -196,6 +218,14 @@ mod tests {
             (b"time,temp\n2026-01-01,1\n", "csv"),
             (b"Report\n\nDatum;Wert\n01.02.2026;1,5\n", "csv"),
             (b"#datatype,string,long\n", "csv"),
+            (b"timeStamp,URL\n1,https://a.example/?q=tea\n", "csv"),
+            (b"when;request\n1;a=b\n", "csv"),
+            (b"time;request\n1;GET /?q=1\n", "csv"),
+            (b"rate=5, unit=C\ntime,v (k=2)\n1,2\n", "csv"),
+            (b"# Weather\ntime,v\n1,2\n", "csv"),
+            (b"m,h=a v=\nm,h=b v=\n", "lines"),
+            (b"log text=\"a\ntime,b\nc\" 1\n", "lines"),
+            (b"# DDL\nSELECT a,b INTO d..m FROM d..n\n", "lines"),
             (b"name,tags,time,v\n", "csv"),
             (b"name,time,v\n", "csv"),
             (b"# m,h=a\ntime,v\n", "csv"),

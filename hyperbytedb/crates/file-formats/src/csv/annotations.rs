@@ -225,7 +225,7 @@ impl Annotations {
             if !annotation(&self.defaults).is_empty() {
                 column.default = annotation(&self.defaults);
             }
-            let is_group = annotation(&self.groups).trim() == "true";
+            let is_group = parse_group(cell, &annotation(&self.groups))?;
             // In a Flux result, the columns other than `_value` identify the series.
             let is_tag = is_group || is_unannotated && has_value_column && !cell.contains('|');
             if is_tag && matches!(column.role, ColumnRole::Field | ColumnRole::Time) {
@@ -254,6 +254,17 @@ impl Annotations {
         keep_single_role(&mut columns, ColumnRole::Time, "_time");
         keep_single_role(&mut columns, ColumnRole::Measurement, "_measurement");
         Ok(columns)
+    }
+}
+
+/// Reads a cell of `#group`. Spreadsheets save it in capitals, and may translate it.
+fn parse_group(column: &str, cell: &str) -> Result<bool, String> {
+    match cell.trim().to_ascii_lowercase().as_str() {
+        "true" => Ok(true),
+        "false" | "" => Ok(false),
+        _ => Err(format!(
+            "#group is {cell:?} for the column {column:?}; write true or false"
+        )),
     }
 }
 

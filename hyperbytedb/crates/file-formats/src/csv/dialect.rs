@@ -18,19 +18,11 @@ pub enum CsvDialect {
 impl CsvDialect {
     /// Detects the dialect from the start of a text.
     pub fn detect(text: &str) -> Self {
-        let lines = text
-            .lines()
-            .map(|line| line.trim_start_matches('\0').trim_end());
-        let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with("sep="));
-        let Some(first_line) = lines.clone().find(|line| !line.starts_with("# ")) else {
+        let Some(first_line) = header_line(text) else {
             return Self::Plain;
         };
-        let follows_comment = lines.next() != Some(first_line);
-        let cells = || {
-            first_line
-                .split([',', ';', '\t'])
-                .map(|cell| cell.trim_matches('"'))
-        };
+        let follows_comment = content_lines(text).next() != Some(first_line);
+        let cells = || header_cells(first_line);
         let has_cell = |name: &str| cells().any(|cell| cell == name);
         // Line protocol may also follow a comment and contain any of these words, but it always contains a `=`.
         let is_header = !first_line.contains('=');
@@ -40,7 +32,8 @@ impl CsvDialect {
             || is_header && (is_flux || cells().any(is_typed_name))
         {
             Self::Annotated
-        } else if first_line.starts_with("name,time,") || first_line.starts_with("name,tags,time,")
+        } else if starts_with_names(first_line, &["name", "time"])
+            || starts_with_names(first_line, &["name", "tags", "time"])
         {
             Self::InfluxV1
         } else if is_header
@@ -53,6 +46,33 @@ impl CsvDialect {
             Self::Plain
         }
     }
+}
+
+fn content_lines(text: &str) -> impl Iterator<Item = &str> {
+    text.lines()
+        .map(|line| line.trim_start_matches('\0').trim_end())
+        .filter(|line| !line.is_empty() && !line.starts_with("sep="))
+}
+
+fn header_line(text: &str) -> Option<&str> {
+    content_lines(text).find(|line| !line.starts_with("# "))
+}
+
+/// Returns true if the header has the delimiter of InfluxDB 1.x and, like its headers, no quotes around the first names.
+pub(super) fn has_verbatim_v1_header(text: &str) -> bool {
+    header_line(text)
+        .is_some_and(|line| line.starts_with("name,time,") || line.starts_with("name,tags,time,"))
+}
+
+fn header_cells(line: &str) -> impl Iterator<Item = &str> {
+    line.split([',', ';', '\t'])
+        .map(|cell| cell.trim_matches('"'))
+}
+
+/// Returns true if a header begins with these columns and has more, however it is delimited and quoted.
+pub(super) fn starts_with_names(header: &str, names: &[&str]) -> bool {
+    let mut cells = header_cells(header);
+    names.iter().all(|name| cells.next() == Some(*name)) && cells.next().is_some()
 }
 
 /// Returns true if the text starts with a single comment of the form `# measurement,` or `# measurement,tag=value`.

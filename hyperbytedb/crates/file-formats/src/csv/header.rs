@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use super::dialect::{has_verbatim_v1_header, starts_with_names};
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::suggest::is_time;
@@ -26,6 +27,9 @@ pub(super) struct CsvLayout {
     pub(super) skipped_lines: u64,
     /// How many of the skipped lines were detected as a title, rather than skipped by an option.
     pub(super) title_lines: u64,
+    /// True if the header has the names of InfluxDB 1.x, but other delimiters or quotes. The file is then either its
+    /// output after a spreadsheet has saved it, or a plain table that happens to begin with these names.
+    pub(super) has_resaved_header: bool,
 }
 
 /// The first rows of a file, as split by one delimiter.
@@ -46,10 +50,21 @@ impl CsvLayout {
                 ..layout
             });
         }
-        let dialect = match CsvDialect::detect(&text) {
+        let detected = CsvDialect::detect(&text);
+        let layout = Self {
+            has_resaved_header: detected == CsvDialect::InfluxV1 && !has_verbatim_v1_header(&text),
+            ..layout
+        };
+        // A user who names the tags describes a plain table, unless `name` is said to be the measurement.
+        let is_described_as_plain =
+            options.tags.is_some() && options.measurement_column.as_deref() != Some("name");
+        let dialect = match detected {
+            CsvDialect::InfluxV1 if layout.has_resaved_header && is_described_as_plain => {
+                CsvDialect::Plain
+            }
             // If `--measurement` is given, the `name` column is ordinary data and must not be dropped.
             CsvDialect::InfluxV1
-                if options.measurement.is_some() && text.starts_with("name,time,") =>
+                if options.measurement.is_some() && starts_with_names(&text, &["name", "time"]) =>
             {
                 CsvDialect::Plain
             }
@@ -135,6 +150,7 @@ impl CsvLayout {
             delimiter: b',',
             skipped_lines,
             title_lines: 0,
+            has_resaved_header: false,
         };
         let samples = delimiters
             .iter()

@@ -61,8 +61,11 @@ impl CsvPlan {
             survey = FileSurvey::run(&mut reader, options);
         }
         let survey = survey?;
-        // The other dialects are machine-generated and use a decimal point regardless of the user's locale.
-        let default_mark = (layout.dialect != CsvDialect::Plain).then_some(DecimalMark::Point);
+        // The other dialects are machine-generated and use a decimal point regardless of the user's locale. But if the
+        // output of InfluxDB 1.x has another delimiter, a spreadsheet has saved it.
+        let is_resaved = layout.dialect == CsvDialect::InfluxV1 && layout.delimiter != b',';
+        let default_mark =
+            (layout.dialect != CsvDialect::Plain && !is_resaved).then_some(DecimalMark::Point);
         let mark = options
             .decimal
             .map_or_else(|| survey.fields.infer_mark(default_mark), Ok)?;
@@ -127,9 +130,26 @@ impl CsvPlan {
         };
         title_note
             .into_iter()
+            .chain(self.name_column_note())
             .chain(self.survey.notes.0.iter().cloned())
             .chain(self.separator_note())
             .collect()
+    }
+
+    /// Tells the user what becomes of the column `name`, if neither the header nor an option settles that.
+    fn name_column_note(&self) -> Option<String> {
+        let options = &self.options;
+        let is_settled = options.measurement.is_some()
+            || options.measurement_column.is_some()
+            || options
+                .assigned_roles()
+                .any(|(_, name, _)| name.eq_ignore_ascii_case("name"));
+        let note = if self.layout.dialect == CsvDialect::Plain {
+            "column \"name\" is stored as a field; if the file comes from InfluxDB, use --measurement-column 'name'"
+        } else {
+            "column \"name\" is assumed to hold the measurement, as in CSV from InfluxDB; use --tags to read a plain table"
+        };
+        (self.layout.has_resaved_header && !is_settled).then(|| note.to_string())
     }
 
     /// Tells the user how an ambiguous separator was interpreted, since a wrong guess is off by a factor of 1,000.

@@ -281,7 +281,7 @@ pub(super) fn unique_names<'a>(cells: impl Iterator<Item = &'a str>) -> Vec<Stri
     names
 }
 
-pub(super) fn is_time_name(name: &str) -> bool {
+pub(crate) fn is_time_name(name: &str) -> bool {
     TIME_NAMES
         .iter()
         .any(|time_name| time_name.eq_ignore_ascii_case(name))

@@ -109,6 +109,7 @@ fn options(text: &str) -> CsvOptions {
         };
         match name {
             "measurement" => options.measurement = Some(value.into()),
+            "measurement-column" => options.measurement_column = Some(value.into()),
             "tags" => {
                 options.tags = Some(list().into_iter().filter(|name| !name.is_empty()).collect());
             }

@@ -225,3 +225,76 @@ fn number_violating_declared_format_is_rejected() {
         ("m v=1021.5 2\n", 1)
     );
 }
+
+#[test]
+fn group_annotation_is_read_in_any_case_and_rejected_in_other_words() {
+    let text = |yes: &str, no: &str| {
+        format!(
+            "#group,{no},{no},{yes}\n#datatype,dateTime:RFC3339,double,string\n,_time,v,room\n,2026-01-31T12:00:00Z,1,hall\n"
+        )
+    };
+    for (yes, no) in [("TRUE", "FALSE"), ("True", "")] {
+        assert_eq!(convert(&text(yes, no)), format!("m,room=hall v=1 {NOON}\n"));
+    }
+    assert_rejected(&text("WAHR", "FALSCH"), &options(""), "write true or false");
+}
+
+#[test]
+fn name_column_of_influxdb_1_is_the_measurement_with_any_delimiter_and_quotes() {
+    for text in [
+        "name;time;v\ncpu;NOON;1,5\n",
+        "name\ttime\tv\ncpu\tNOON\t1.5\n",
+        "\"name\",\"time\",\"v\"\n\"cpu\",\"NOON\",\"1.5\"\n",
+        "sep=;\n\"name\";\"tags\";\"time\";\"v\"\n\"cpu\";\"\";NOON;1,5\n",
+    ] {
+        let text = text.replace("NOON", &NOON.to_string());
+        assert_eq!(convert(&text), format!("cpu v=1.5 {NOON}\n"), "{text}");
+    }
+    let text = format!("name;time;v\ncpu;{NOON};1,234\n");
+    assert_rejected(&text, &options(""), "--decimal");
+    assert_rejected(
+        &text.replace(",234", ""),
+        &options("measurement x"),
+        "--tags 'name'",
+    );
+}
+
+#[test]
+fn resaved_header_is_plain_if_tags_are_named_and_gets_a_note_if_the_role_of_name_is_open() {
+    let check = |text: &str, given: &str, line: &str, note: Option<&str>| {
+        let result = import(&text.replace("NOON", &NOON.to_string()), &options(given));
+        assert_eq!(result.lines, format!("{line} {NOON}\n"), "{text} {given}");
+        let notes = result.notes.concat();
+        assert!(
+            note.map_or(notes.is_empty(), |note| notes.contains(note)),
+            "{text} {given}: {notes}"
+        );
+    };
+    for text in [
+        "\"name\",\"time\",\"score\"\n\"Anna\",NOON,1\n",
+        "name;time;score\nAnna;NOON;1\n",
+    ] {
+        check(text, "", "Anna score=1", Some("hold the measurement"));
+        check(
+            text,
+            "tags",
+            "m name=\"Anna\",score=1",
+            Some("--measurement-column"),
+        );
+        check(text, "tags name", "m,name=Anna score=1", None);
+    }
+    check(
+        "name;tags;time;room;v\ncpu;h=a;NOON;b;1\n",
+        "tags room; measurement-column name",
+        "cpu,h=a,room=b v=1",
+        None,
+    );
+    for given in ["", "tags"] {
+        check(
+            "name,time,score\nAnna,NOON,1\n",
+            given,
+            "Anna score=1",
+            None,
+        );
+    }
+}
