@@ -228,7 +228,9 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
             {
                 quote_csv(&format!("'{text}"))
             }
-            // Quotes distinguish these strings from null.
+            (OutputFormat::Csv | OutputFormat::Spreadsheet, Value::Null) => String::new(),
+            // Quotes distinguish these strings from null. An import reads a bare `-` as null too, because earlier
+            // versions wrote that.
             (OutputFormat::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
                 format!("\"{text}\"")
             }
@@ -294,7 +296,7 @@ mod tests {
         );
         assert_eq!(
             format_results(&document, OutputFormat::Csv),
-            "# m,h=a\ntime,v\n1,2.5\n22,-\n3,\"a,b\"\n"
+            "# m,h=a\ntime,v\n1,2.5\n22,\n3,\"a,b\"\n"
         );
         let formula = json!({ "results": [{ "series": [{ "name": "m", "columns": ["v", "w"],
             "values": [["=1+1", -1]] }] }] });
