@@ -18,7 +18,7 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
     inspect, manual, query, restore,
 };
-use config::Config;
+use config::LoadedConfig;
 use daemon::private_files::{make_private, set_private_umask};
 use http_server::layers::VERSION;
 use observability::secrets::redact_url;
@@ -247,22 +247,23 @@ fn run_subcommand() -> ExitCode {
         }
         _ => {}
     }
-    let (config, warnings, limits) = match config::load_with_warnings(config) {
+    let loaded = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
         Err(error) => {
             let _failed = fail(&error);
             return ExitCode::from(EXIT_MISCONFIGURED);
         }
     };
+    let config = &loaded.config;
     match arguments.command {
         Some(Command::Config { subcommand }) => {
             match subcommand {
                 ConfigCommand::Check { offline } => {
-                    for warning in &warnings {
+                    for warning in &loaded.warnings {
                         print(&format!("note: {warning}\n"));
                     }
-                    let mut problems = check::find_problems(&config, offline);
-                    problems.extend(preflight::find_problems(&config));
+                    let mut problems = check::find_problems(config, offline);
+                    problems.extend(preflight::find_problems(config));
                     if !problems.is_empty() {
                         let _failed = fail(&problems.join("\n"));
                         return ExitCode::from(EXIT_MISCONFIGURED);
@@ -274,28 +275,36 @@ fn run_subcommand() -> ExitCode {
             }
             ExitCode::SUCCESS
         }
-        Some(Command::MigrateVolume(command)) => command.run(&config),
-        Some(Command::Health(health)) => health::run(&health, &config),
-        Some(Command::Inspect(inspect)) => inspect::run(&inspect, &config),
-        Some(Command::Restore(restore)) => restore::run(&restore, &config),
-        Some(Command::Recover(recover)) => restore::run_recover(&recover, &config),
-        _ => serve(config, &warnings, &limits),
+        Some(Command::MigrateVolume(command)) => command.run(config),
+        Some(Command::Health(health)) => health::run(&health, config),
+        Some(Command::Inspect(inspect)) => inspect::run(&inspect, config),
+        Some(Command::Restore(restore)) => restore::run(&restore, config),
+        Some(Command::Recover(recover)) => restore::run_recover(&recover, config),
+        _ => serve(loaded),
     }
 }
 
 fn serve_from_environment() -> ExitCode {
     match config::load_with_warnings(None) {
-        Ok((config, warnings, limits)) => serve(config, &warnings, &limits),
+        Ok(loaded) => serve(loaded),
         Err(error) => report_outcome(Err::<(), _>(error)),
     }
 }
 
-fn serve(config: Config, warnings: &[String], limits: &config::DerivedLimits) -> ExitCode {
+fn serve(loaded: LoadedConfig) -> ExitCode {
+    let summary = loaded.summary();
+    let LoadedConfig {
+        config,
+        warnings,
+        limits,
+        ..
+    } = loaded;
     let is_small = config.memory().is_small();
     let restart = is_small.then(services::memory::restart_with_low_memory_allocator);
     if let Err(error) = observability::tracing::init(&config.tracing()) {
         return fail(&error);
     }
+    tracing::info!("{summary}");
     tracing::info!("{limits}");
     let directories = commands::node_directories::describe_directories(&config);
     tracing::info!("{directories}");

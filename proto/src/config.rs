@@ -5,6 +5,7 @@ mod address;
 mod environment;
 mod file;
 mod section;
+mod unread;
 
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ pub use address::{
 pub use environment::{ENV_PREFIX, environment};
 pub use file::{Toml, describe_toml_error};
 pub use section::{ConfigKey, ConfigSection};
+pub use unread::{KeySpellings, UnreadSetting};
 
 use crate::ids::MAX_NODE_ID;
 use crate::limits::MAX_MESSAGE_BYTES;

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use figment::Figment;
 use figment::providers::{Format, Serialized};
-use proto::config::{Cluster, HintedHandoff, SecuritySettings, Toml, environment};
+use proto::config::{Cluster, HintedHandoff, KeySpellings, SecuritySettings, Toml, environment};
 use serde::{Deserialize, Serialize};
 
 /// All errors in a configuration, each with its key.
@@ -84,6 +84,12 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     })?;
     let mut errors = config.cluster.validate(config.security_settings());
     errors.extend(config.hinted_handoff.validate());
+    let misspelt = KeySpellings::new(&Config::default()).misspelt_variables();
+    errors.extend(
+        misspelt
+            .iter()
+            .filter_map(|variable| variable.error(&config)),
+    );
     if !config.cluster.enabled {
         errors.push(
             "cluster.enabled: is false; a standalone node does not need a replicator".to_string(),

@@ -2,6 +2,7 @@
 
 mod influxdb_files;
 mod scripts;
+mod unread_settings;
 
 use std::fs;
 

@@ -79,7 +79,7 @@ const RESTORE_FLAGS: [(&str, FlagKind); 5] = [
 
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]
-        Run a node. FILE is an influxdb.conf (default: INFLUXDB_CONFIG_PATH).
+        Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH).
   influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
         Back up a running node, in HyperbyteDB's format. A directory may hold many backups.
   influxd restore -portable [-db NAME [-newdb NAME]] [-host HOST:8088] [-config FILE] DIRECTORY

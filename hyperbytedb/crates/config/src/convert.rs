@@ -238,6 +238,33 @@ fn add_implied_settings(keys: &InfluxDbKeys, settings: &mut Table) {
     }
 }
 
+/// Returns true if InfluxDB has a key, given as in [`InfluxDbKeys`].
+pub(super) fn is_influxdb_key(key: &str) -> bool {
+    let (section, _, name) = split_key(key);
+    key.starts_with(HEADERS_PREFIX) || section == OPENTSDB || find_rule(section, name).is_some()
+}
+
+/// Returns true if a file is written for HyperbyteDB: it has a key that only we have, and none that only InfluxDB has.
+pub(super) fn is_native_file(keys: &InfluxDbKeys) -> bool {
+    let defaults = serde_json::json!(Config::default());
+    let is_our_key = |key: &str| {
+        let (section, _, name) = split_key(key);
+        let mut names = section.split('.').chain([name]);
+        names.try_fold(&defaults, serde_json::Value::get).is_some()
+    };
+    // Early versions of InfluxDB have a `[cluster]` too.
+    let is_in_our_section = |key: &str| {
+        let section = key.split('.').next().unwrap_or_default();
+        section != "cluster"
+            && defaults.get(section).is_some()
+            && rules().all(|(theirs, ..)| *theirs != section)
+    };
+    let is_only_ours =
+        |key: &String| !is_influxdb_key(key) && (is_our_key(key) || is_in_our_section(key));
+    let is_only_theirs = |key: &String| is_influxdb_key(key) && !is_our_key(key);
+    keys.keys().any(is_only_ours) && !keys.keys().any(is_only_theirs)
+}
+
 fn find_rule(section: &str, name: &str) -> Option<&'static ConversionRule> {
     let find = |rule_name: &str| {
         rules().find(|(rule_section, name, _)| *rule_section == section && *name == rule_name)
@@ -246,7 +273,7 @@ fn find_rule(section: &str, name: &str) -> Option<&'static ConversionRule> {
     entry.map(|(_, _, rule)| rule)
 }
 
-fn display_value(value: &Value) -> String {
+pub(super) fn display_value(value: &Value) -> String {
     value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_string)

@@ -83,7 +83,20 @@ pub fn ineffective_key_warnings(config: &Config) -> Vec<String> {
     let excludes_group = server
         .unix_socket_mode()
         .is_some_and(|mode| mode & GROUP_MAY_WRITE == 0);
+    let has_certificate = !server.tls_cert_path.is_empty() || !server.tls_key_path.is_empty();
     let warnings = [
+        (
+            !server.tls_enabled && has_certificate,
+            "server.tls_cert_path, server.tls_key_path: have no effect without server.tls_enabled = true",
+        ),
+        (
+            !config.auth.enabled && !config.auth.jwt_secret.is_empty(),
+            "auth.jwt_secret: has no effect without auth.enabled = true",
+        ),
+        (
+            !config.auth.enabled && config.metrics.require_auth,
+            "metrics.require_auth: has no effect without auth.enabled = true",
+        ),
         (
             !logging.access_log && !logging.access_log_path.is_empty(),
             "logging.access_log_path: has no effect without logging.access_log = true",

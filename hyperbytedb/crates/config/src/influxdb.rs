@@ -2,25 +2,34 @@
 //!
 //! Most settings without an equivalent only cause a warning. Settings that restrict access are different: the node
 //! either enforces them or refuses to start, because a mere warning would leave it unprotected.
+//!
+//! The file may also be in our own format, since `influxd config` prints that. The variables override it all the same.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 
-use proto::config::describe_toml_error;
+use proto::config::{KeySpellings, UnreadSetting, describe_toml_error};
 use toml::{Table, Value};
 
 use super::Config;
-use super::convert::{ConvertedConfig, InfluxDbKeys, convert_keys, flatten, parse_bool, set_key};
+use super::convert::{
+    ConvertedConfig, InfluxDbKeys, convert_keys, display_value, flatten, is_influxdb_key,
+    is_native_file, parse_bool, set_key,
+};
+use super::native_file::NativeFile;
 use super::repeated::instance_path;
 use super::sources::Settings;
-use super::variables::InfluxDbVariables;
+use super::variables::{InfluxDbVariables, PREFIX};
 
 /// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. That path is
 /// never read by default, because outside a container it belongs to an InfluxDB on the same machine.
 pub const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 /// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
 const IMAGE_CONFIG_PATH: &str = "/etc/influxdb/influxdb.conf";
+/// The certificate that InfluxDB's default configuration names although HTTPS is off.
+const DEFAULT_CERTIFICATE: &str = "/etc/ssl/influxdb.pem";
 
 const AUTH_ADVICE: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
                         INFLUXDB_ADMIN_PASSWORD and INFLUXDB_DB instead; clients then use the token USER:PASSWORD";
@@ -43,7 +52,10 @@ const V2_V3_VARIABLES: [(&str, &str); 6] = [
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {
     pub converted: ConvertedConfig,
+    pub native: NativeFile,
     keys: InfluxDbKeys,
+    /// The keys and variables that InfluxDB lacks, but that spell a key of ours.
+    unread: Vec<UnreadSetting>,
     environment: BTreeMap<String, String>,
 }
 
@@ -68,18 +80,45 @@ impl InfluxDbSettings {
 
     pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {
         let mut keys = flatten(file);
+        let mut native = NativeFile::default();
+        if is_native_file(&keys) {
+            native.0.clone_from(file);
+            keys.clear();
+        }
         let variables = InfluxDbVariables::parse(&environment);
+        let spellings = KeySpellings::new(&Config::default());
+        let unknown_keys = keys.iter().filter(|(key, _)| !is_influxdb_key(key));
+        let unread_keys = unknown_keys.filter_map(|(key, value)| {
+            let origin = format!("{key} among InfluxDB's settings");
+            spellings.recognize(&origin, key, &display_value(value))
+        });
+        let unread_variables = variables.unknown.iter().filter_map(|name| {
+            spellings.recognize(name, name.strip_prefix(PREFIX)?, environment.get(name)?)
+        });
+        let unread = unread_keys.chain(unread_variables).collect();
         variables.apply(&mut keys);
-        let mut converted = convert_keys(&keys);
+        let mut inputs = native.conversion_inputs();
+        inputs.extend(keys.clone());
+        let mut converted = convert_keys(&inputs);
         for (key, directory) in variables.directories {
             set_key(&mut converted.settings, key, directory);
         }
-        converted.unsupported.extend(variables.unknown);
+        let unknown = variables.unknown.iter();
+        let warnings = unknown.map(|name| format!("{name}: InfluxDB has no such variable"));
+        converted.unsupported.extend(warnings);
         Self {
             converted,
+            native,
             keys,
+            unread,
             environment,
         }
+    }
+
+    /// The path of the file that was read, if any.
+    pub fn path(&self) -> Option<&Path> {
+        let path = self.environment.get(CONFIG_PATH_VARIABLE).map(Path::new);
+        path.filter(|path| path.exists())
     }
 
     /// Lets each listener that InfluxDB's settings enable without an address use the IP address of the HTTP server.
@@ -108,6 +147,12 @@ impl InfluxDbSettings {
                  INFLUXDB_HTTP_AUTH_ENABLED=true is set"
                     .to_string(),
             );
+        }
+        let certificate = self.keys.get("http.https-certificate").map(display_value);
+        let is_chosen = |path: String| !path.is_empty() && path != DEFAULT_CERTIFICATE;
+        if !config.server.tls_enabled && certificate.is_some_and(is_chosen) {
+            let warning = "http.https-certificate: has no effect without https-enabled = true";
+            warnings.push(warning.to_string());
         }
         warnings
     }
@@ -149,13 +194,20 @@ impl InfluxDbSettings {
             ),
             (
                 self.overrides_bind_restriction(config),
-                "bind-address in [http]: the node would listen on all addresses; set \
-                 HYPERBYTEDB__SERVER__BIND_ADDRESS to one address, such as 127.0.0.1, or remove the setting",
+                "bind-address in [http], or server.bind_address in its file: the node would listen on all addresses; \
+                 set HYPERBYTEDB__SERVER__BIND_ADDRESS to one address, such as 127.0.0.1, or remove the setting",
             ),
         ];
         let failed = checks.into_iter().filter(|(has_failed, _)| *has_failed);
         let failed = failed.map(|(_, message)| format!("InfluxDB's setting {message}"));
-        failed.chain(self.v2_v3_variable_errors()).collect()
+        let unread = self
+            .unread
+            .iter()
+            .filter_map(|setting| setting.error(config));
+        failed
+            .chain(unread)
+            .chain(self.v2_v3_variable_errors())
+            .collect()
     }
 
     fn flag(&self, key: &str) -> Option<bool> {
@@ -169,7 +221,13 @@ impl InfluxDbSettings {
         let is_wildcard = |host: &str| host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
         let server = self.converted.settings.get("server");
         let requested_host = server.and_then(|keys| keys.get("bind_address")?.as_str());
-        requested_host.is_some_and(|host| !is_wildcard(host))
+        // An address that could not be converted, such as one without a port, asks for a restriction all the same.
+        let written = self.keys.get("http.bind-address").and_then(Value::as_str);
+        let written = written.filter(|address| !address.is_empty() && !address.starts_with(':'));
+        requested_host
+            .or(written)
+            .or_else(|| self.native.text("server", "bind_address"))
+            .is_some_and(|host| !is_wildcard(host))
             && is_wildcard(&config.server.bind_address)
     }
 

@@ -13,6 +13,7 @@ mod limits;
 mod listeners;
 mod memory;
 mod monitoring;
+mod native_file;
 pub mod reference;
 mod repeated;
 mod sources;
@@ -20,7 +21,9 @@ mod sql;
 mod validate;
 mod variables;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use proto::config::KeySpellings;
 
 use self::influxdb::InfluxDbSettings;
 use self::sources::Settings;
@@ -42,6 +45,47 @@ pub use validate::parse_positive_duration;
 #[error("the configuration has {} error(s):\n  {}", .0.len(), .0.join("\n  "))]
 pub struct ConfigError(pub Vec<String>);
 
+/// The name that the manual gives to the configuration file. It is read only if it is named.
+const USUAL_FILE: &str = "node.toml";
+
+/// A configuration, with what a starting node reports about it.
+pub struct LoadedConfig {
+    pub config: Config,
+    /// A warning for each setting that has no effect.
+    pub warnings: Vec<String>,
+    /// The limits that were derived from the memory.
+    pub limits: DerivedLimits,
+    /// The files that were read.
+    files: Vec<PathBuf>,
+}
+
+impl LoadedConfig {
+    /// One line that says which files, directories, authentication and TLS are in use.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let absolute = |path: &Path| {
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.into());
+            absolute.display().to_string()
+        };
+        let files: Vec<String> = self.files.iter().map(|path| absolute(path)).collect();
+        let files = if files.is_empty() {
+            "no file".to_string()
+        } else {
+            files.join(" and ")
+        };
+        let config = &self.config;
+        let storage = &config.storage;
+        let [data, wal, catalog] = [&storage.data_dir, &storage.wal_dir, &storage.meta_dir]
+            .map(|directory| absolute(Path::new(directory)));
+        let [auth, tls] = [config.auth.enabled, config.server.tls_enabled]
+            .map(|is_on| if is_on { "on" } else { "off" });
+        format!(
+            "configuration: {files}; data files in {data}, WAL in {wal}, catalog in {catalog}; authentication {auth}, \
+             TLS {tls}"
+        )
+    }
+}
+
 /// The number of cores that this process may use.
 #[must_use]
 pub fn core_count() -> usize {
@@ -53,19 +97,16 @@ pub fn core_count() -> usize {
 /// # Errors
 /// When the file cannot be read, or there are unknown keys, wrong types or invalid values. The error lists all of them.
 pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
-    load_with_warnings(file).map(|(config, ..)| config)
+    load_with_warnings(file).map(|loaded| loaded.config)
 }
 
-/// Like [`load`], but also returns a warning for each key that has no effect in this version, and the limits that were
-/// derived from the memory.
+/// Like [`load`], but also returns what a starting node reports.
 ///
 /// # Errors
 /// Like [`load`].
-pub fn load_with_warnings(
-    file: Option<&Path>,
-) -> Result<(Config, Vec<String>, DerivedLimits), ConfigError> {
+pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
     let influxdb = InfluxDbSettings::load().map_err(|error| ConfigError(vec![error]))?;
-    let settings = Settings::load(&influxdb.converted.settings, file).map_err(ConfigError)?;
+    let settings = Settings::load(&influxdb, file).map_err(ConfigError)?;
     let mut warnings = settings.ignored_key_warnings();
     let mut config = deserialize::to_config(&settings).map_err(ConfigError)?;
     influxdb.bind_listeners_like_http(&mut config, &settings);
@@ -76,11 +117,27 @@ pub fn load_with_warnings(
     warnings.extend(http::ineffective_key_warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));
-    if errors.is_empty() {
-        Ok((config, warnings, limits))
-    } else {
-        Err(ConfigError(errors))
+    warnings.extend(influxdb.native.overridden_directories(&config));
+    errors.extend(influxdb.native.abandoned_directories(&config));
+    for variable in KeySpellings::new(&Config::default()).misspelt_variables() {
+        errors.extend(variable.error(&config));
+        warnings.push(variable.warning());
     }
+    if file.is_none() && influxdb.native.0.is_empty() && Path::new(USUAL_FILE).is_file() {
+        warnings.push(format!(
+            "./{USUAL_FILE}: is not read unless you pass --config {USUAL_FILE}"
+        ));
+    }
+    if !errors.is_empty() {
+        return Err(ConfigError(errors));
+    }
+    let files = influxdb.path().into_iter().chain(file);
+    Ok(LoadedConfig {
+        config,
+        warnings,
+        limits,
+        files: files.map(PathBuf::from).collect(),
+    })
 }
 
 impl Config {

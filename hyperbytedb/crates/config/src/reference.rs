@@ -64,6 +64,11 @@ A configuration file only needs the keys that differ from the defaults:
 Unknown keys are errors. Each error names its key. If you set a key that has no effect, both
 the log and `config check` tell you so.
 
+They also report a `./node.toml` that `--config` does not name, and a variable that spells a key with the wrong
+underscores, such as `HYPERBYTEDB_SERVER_PORT`. If such a variable asks for a protection that the node would lack, as
+`HYPERBYTEDB_AUTH_ENABLED=true` does, the node does not start. At the start, the log line that begins with
+`configuration:` names the files and directories in use, and says whether authentication and TLS are on.
+
 - `hyperbytedb config check` checks a configuration.
 - `hyperbytedb config show --changed` prints the settings that differ from the defaults.
 - `hyperbytedb config convert influxdb.conf` converts an InfluxDB configuration file.

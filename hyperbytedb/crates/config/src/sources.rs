@@ -9,19 +9,24 @@ use serde_json::{Map, Value};
 
 use super::Config;
 use super::ignored_keys::IGNORED_KEYS;
+use super::influxdb::InfluxDbSettings;
 use super::repeated::{REPEATED_SECTIONS, number_instances, parse_index};
 
 /// The keys that any source sets, without the defaults.
 pub struct Settings(pub Value);
 
 impl Settings {
-    /// Merges the settings converted from InfluxDB's, the file and the environment. Later ones take precedence.
+    /// Merges a file of ours in place of InfluxDB's, the settings converted from InfluxDB's, the file of `--config` and
+    /// the environment. Later ones take precedence.
     ///
     /// # Errors
     /// When the file cannot be read, or there are unknown keys or wrong types.
-    pub fn load(influxdb: &toml::Table, file: Option<&Path>) -> Result<Self, Vec<String>> {
+    pub fn load(influxdb: &InfluxDbSettings, file: Option<&Path>) -> Result<Self, Vec<String>> {
         let defaults = serde_json::json!(Config::default());
-        let mut sources = vec![serde_json::json!(influxdb)];
+        let mut sources = vec![
+            check_socket_mode(serde_json::json!(influxdb.native.0))?,
+            serde_json::json!(influxdb.converted.settings),
+        ];
         if let Some(file) = file {
             sources.push(read_file(file)?);
         }
@@ -68,7 +73,10 @@ fn read_file(file: &Path) -> Result<Value, Vec<String>> {
         let file = file.display();
         return Err(vec![format!("--config: {file} is not a readable file")]);
     }
-    let settings = extract(&Figment::from(Toml::file(file)))?;
+    check_socket_mode(extract(&Figment::from(Toml::file(file)))?)
+}
+
+fn check_socket_mode(settings: Value) -> Result<Value, Vec<String>> {
     // TOML's 0o660 arrives as 432, which read as an octal mode would let everybody connect.
     if settings["server"]["unix_socket_permissions"].is_number() {
         let message =

@@ -77,7 +77,9 @@ fn ignored_key_is_accepted_with_warning() {
     let text =
         "[flush]\nwal_batch_size = 60\n[cluster]\nnode_id = 3\nreplication_max_retries = 4\n";
     file.write_all(text.as_bytes()).unwrap();
-    let (config, warnings, _) = load_with_warnings(Some(file.path())).unwrap();
+    let LoadedConfig {
+        config, warnings, ..
+    } = load_with_warnings(Some(file.path())).unwrap();
     assert_eq!(config.cluster.node_id, 3);
     assert_eq!(
         warnings,

@@ -10,7 +10,7 @@ use super::convert::{InfluxDbKeys, is_listener, key_for_variable, split_key};
 use super::influxdb::CONFIG_PATH_VARIABLE;
 use super::repeated::{instance_path, parse_index};
 
-const PREFIX: &str = "INFLUXDB_";
+pub const PREFIX: &str = "INFLUXDB_";
 /// InfluxDB's directory variables and the keys that they set. They are honoured so that data stays on the volumes that
 /// are mounted at those paths.
 const DIRECTORIES: [(&str, &str); 3] = [
@@ -25,7 +25,7 @@ pub struct InfluxDbVariables {
     overrides: Vec<KeyOverride>,
     /// The HyperbyteDB key and the path of each configured directory.
     pub directories: Vec<(&'static str, String)>,
-    /// A warning for each variable that matches no key.
+    /// The variables that match no key.
     pub unknown: Vec<String>,
 }
 
@@ -114,10 +114,7 @@ impl InfluxDbVariables {
             }
             match KeyOverride::parse(name, value) {
                 Some(key_override) => parsed.overrides.push(key_override),
-                None => {
-                    let warning = format!("{variable}: InfluxDB has no such variable");
-                    parsed.unknown.push(warning);
-                }
+                None => parsed.unknown.push(variable.clone()),
             }
         }
         parsed.overrides.sort();
