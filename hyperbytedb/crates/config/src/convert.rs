@@ -21,6 +21,8 @@ pub(super) type InfluxDbKeys = BTreeMap<String, Value>;
 /// InfluxDB's only listener that has no equivalent. It is reported only if it is enabled.
 pub(super) const OPENTSDB: &str = "opentsdb";
 const HEADERS_PREFIX: &str = "http.headers.";
+/// The limits that only InfluxDB's `inmem` index enforces. With `tsi1`, a database may be far above them.
+const INMEM_LIMITS: [&str; 2] = ["data.max-series-per-database", "data.max-values-per-tag"];
 
 /// A converted configuration.
 #[derive(Debug, Default)]
@@ -126,8 +128,16 @@ pub fn key_for_variable(variable: &str) -> Option<(&'static str, &str)> {
 /// Converts InfluxDB's settings.
 pub(super) fn convert_keys(keys: &InfluxDbKeys) -> ConvertedConfig {
     let mut converted = ConvertedConfig::default();
+    let index = keys.get("data.index-version").and_then(Value::as_str);
     for (key, value) in keys {
-        converted.add(key, value);
+        if index == Some("tsi1") && INMEM_LIMITS.contains(&key.as_str()) {
+            converted.add(key, &Value::Integer(0));
+            converted.ignored.push(format!(
+                "{key}: InfluxDB does not enforce it with index-version = \"tsi1\", so there is no limit"
+            ));
+        } else {
+            converted.add(key, value);
+        }
     }
     let settings = &mut converted.settings;
     normalize_tls_paths(settings);

@@ -2,8 +2,8 @@
 
 use self::ConversionRule::{Ignored, MapsTo, UnsupportedUnless};
 use self::ValueConversion::{
-    ByteSize, DurationText, FsyncDelay, HostAndPort, Limit, List, LogFormat, Mebibytes,
-    Milliseconds, Negated, NonEmpty, Seconds, SocketAddress, TimeoutMs, Unchanged,
+    ByteSize, DurationText, HostAndPort, Limit, List, LogFormat, Mebibytes, Milliseconds, Negated,
+    NonEmpty, Seconds, SocketAddress, TimeoutMs, Unchanged,
 };
 
 /// How a key is converted.
@@ -42,8 +42,6 @@ pub enum ValueConversion {
     Milliseconds,
     /// Milliseconds. InfluxDB's 0 (no limit) keeps our default.
     TimeoutMs,
-    /// The interval between fsyncs. 0 syncs every write.
-    FsyncDelay,
     /// `json` is kept; any other format becomes `text`.
     LogFormat,
 }
@@ -82,7 +80,11 @@ const GENERAL_RULES: &[Rule] = &[
     ("meta", "logging-enabled", Ignored(SEE_DEBUG_LOG)),
     ("data", "dir", Ignored(SEPARATE_DIRECTORIES)),
     ("data", "wal-dir", Ignored(SEPARATE_DIRECTORIES)),
-    ("data", "wal-fsync-delay", MapsTo("wal.sync", FsyncDelay)),
+    (
+        "data",
+        "wal-fsync-delay",
+        Ignored("concurrent writes share one fsync, and are acknowledged after it"),
+    ),
     (
         "data",
         "cache-max-memory-size",
@@ -309,7 +311,7 @@ const GENERAL_RULES: &[Rule] = &[
     (
         "http",
         "max-concurrent-write-limit",
-        MapsTo("server.max_concurrent_requests", Limit),
+        Ignored("writes wait for their turn within server.max_concurrent_requests"),
     ),
     ("http", "max-enqueued-write-limit", UnsupportedUnless("0")),
     (

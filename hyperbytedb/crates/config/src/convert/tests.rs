@@ -15,6 +15,7 @@ const INFLUXDB_CONF: &str = r#"
           https-enabled = true
           https-certificate = "/etc/ssl/influxdb.pem"
           max-connection-limit = 0
+          max-concurrent-write-limit = 2
           bnid-address = "x"
         [[graphite]]
           enabled = true
@@ -167,9 +168,6 @@ fn keys_are_converted_or_reported() {
     let expected = r#"
             [storage]
             cache_max_memory_mb = 1024
-            [wal]
-            sync = "interval"
-            sync_interval_ms = 100
             [server]
             query_timeout_secs = 90
             bind_address = "0.0.0.0"
@@ -196,12 +194,31 @@ fn keys_are_converted_or_reported() {
     };
     assert!(series.starts_with("coordinator.max-select-series = 7"));
     assert!(unknown.starts_with("http.bnid-address: InfluxDB has no such key"));
-    assert!(
-        converted
-            .ignored
-            .iter()
-            .any(|key| key.starts_with("data.dir: "))
-    );
+    for key in [
+        "data.dir: ",
+        "data.wal-fsync-delay: ",
+        "http.max-concurrent-write-limit: ",
+    ] {
+        let mut ignored = converted.ignored.iter();
+        assert!(ignored.any(|line| line.starts_with(key)), "{key}");
+    }
+}
+
+#[test]
+fn cardinality_limits_apply_only_with_the_index_that_enforces_them() {
+    for (index, limit) in [("inmem", 3), ("tsi1", 0)] {
+        let text = format!(
+            "[data]\nindex-version = '{index}'\nmax-series-per-database = 3\nmax-values-per-tag = 3"
+        );
+        let settings = convert(&text).unwrap().settings;
+        for key in ["max_series_per_database", "max_tag_values_per_measurement"] {
+            assert_eq!(
+                settings["cardinality"][key],
+                Value::Integer(limit),
+                "{index}"
+            );
+        }
+    }
 }
 
 /// Covers the keys that `influxd config` prints in versions after 1.6.
@@ -253,7 +270,7 @@ fn converted_config_can_be_loaded() {
             Limit => 100.into(),
             Mebibytes => "50m".into(),
             ByteSize => "1m".into(),
-            Seconds | Milliseconds | TimeoutMs | FsyncDelay | DurationText => "10s".into(),
+            Seconds | Milliseconds | TimeoutMs | DurationText => "10s".into(),
         };
         assert!(
             convert_key(&mut settings, key, *conversion, &value),

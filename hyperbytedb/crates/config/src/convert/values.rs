@@ -5,8 +5,8 @@ use std::time::Duration;
 use toml::{Table, Value};
 
 use super::rules::ValueConversion::{
-    self, ByteSize, DurationText, FsyncDelay, HostAndPort, Limit, List, LogFormat, Mebibytes,
-    Milliseconds, Negated, NonEmpty, Seconds, SocketAddress, TimeoutMs, Unchanged,
+    self, ByteSize, DurationText, HostAndPort, Limit, List, LogFormat, Mebibytes, Milliseconds,
+    Negated, NonEmpty, Seconds, SocketAddress, TimeoutMs, Unchanged,
 };
 use super::set_key;
 use crate::Config;
@@ -96,14 +96,6 @@ pub fn convert_key(
             }
             .into(),
         ),
-        FsyncDelay => duration().map(|duration| match duration.as_nanos() {
-            0 => "always".into(),
-            _ => {
-                let interval_ms = in_units(duration, 1_000_000).unwrap_or(i64::MAX);
-                set_key(settings, "wal.sync_interval_ms", interval_ms);
-                "interval".into()
-            }
-        }),
         SocketAddress => parse_address(value).map(|(host, port)| {
             if host.contains(':') {
                 format!("[{host}]:{port}").into()
