@@ -7,6 +7,7 @@ mod receiver;
 use std::net::UdpSocket;
 use std::time::Duration;
 
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::tools::{self, free_address};
 use process_tests::{Client, InfluxDb, Sandbox, wait};
 use serde_json::json;
@@ -224,4 +225,42 @@ fn partial_write_at_a_destination_loses_only_the_rejected_points() {
     });
     assert_eq!(logged_losses(&sandboxes[0]), 2);
     assert_eq!(subscriber_counter(client, "pointsWritten"), 198);
+}
+
+#[test]
+fn destination_with_a_body_limit_loses_only_the_points_that_exceed_it() {
+    const BODY_LIMIT: usize = 20_000;
+    let limited = Sandbox::new().with("server", "max_body_size_bytes", &BODY_LIMIT.to_string());
+    let sandbox = Sandbox::new();
+    let (node, receiver) = (sandbox.start(), limited.start());
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    receiver.client().run("CREATE DATABASE d");
+    subscribe(client, "s", "ALL", &[receiver.url()]);
+    let mut rng = SeededRng::new(seed_or(1));
+    let (mut lines, mut oversized) = (Vec::new(), 0);
+    for time in 0..3000 {
+        let text = if time % 1000 == 500 {
+            oversized += 1;
+            "x".repeat(BODY_LIMIT)
+        } else {
+            "a=\\\"b\\\" 1\n".repeat(rng.below(20))
+        };
+        lines.push(format!(
+            "m fits={},text=\"{text}\" {time}",
+            text.len() < BODY_LIMIT
+        ));
+    }
+    for write in lines.chunks(1000) {
+        client.write("d", &write.join("\n"));
+    }
+    wait::until("every point is delivered or lost", TIMEOUT, || {
+        let settled = subscriber_counter(client, "pointsWritten") + logged_losses(&sandbox);
+        (settled == 3000).then_some(())
+    });
+    assert_eq!(logged_losses(&sandbox), oversized);
+    assert_eq!(
+        receiver.client().rows("d", "SELECT text FROM m"),
+        client.rows("d", "SELECT text FROM m WHERE fits = true")
+    );
 }

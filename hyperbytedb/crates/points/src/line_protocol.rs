@@ -28,7 +28,7 @@ pub use decode::{
     Aliases, DecodeOptions, DecodeResult, DroppedPoints, MAX_ERRORS, decode, decode_with_aliases,
 };
 pub use error::{LineError, LineErrorKind};
-pub use line::is_complete_line;
+pub use line::{is_complete_line, split_lines};
 pub use precision::{InvalidPrecision, Precision};
 pub use print::{FieldValue, PrintError, write_line};
 

@@ -26,6 +26,15 @@ pub fn is_complete_line(text: &[u8]) -> bool {
     line_end(text, 0) < text.len()
 }
 
+/// Splits line protocol into lines, each with its final newline. A newline in a quoted field value does not end a line.
+pub fn split_lines(mut text: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (line, rest) = text.split_at(text.len().min(line_end(text, 0) + 1));
+        text = rest;
+        (!line.is_empty()).then_some(line)
+    })
+}
+
 /// Finds the end of a line that contains quotes or escapes, as InfluxDB does before parsing it. A quote counts only
 /// inside a field value, which is detected by counting the `=` and `,` after the first space. The parser may later
 /// disagree about where the values are.

@@ -4,7 +4,7 @@
 //! and time, is thus independent of the number of destinations. A page is freed when all cursors have passed it, or
 //! when the backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
 //!
-//! Each request carries the unsent part of one page. Sealed pages are shared without copying. The last page is still
+//! A request carries at most the rest of one page. Sealed pages are shared without copying. The last page is still
 //! growing, so a cursor copies its unsent part. If that part exceeds [`MAX_COPY_BYTES`], the cursor seals the page.
 //!
 //! Closing a cursor fixes its end at the end of the backlog. That seals the last page, so no request crosses the end.
@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use points::line_protocol::split_lines;
 use tokio::sync::{Notify, watch};
 
 /// The maximum size of a page, and thus of a request, unless a single write is larger.
@@ -205,6 +206,32 @@ pub struct BacklogChunk {
     /// The [`super::DELIVERED_BY_HEADER`] header.
     pub delivered_by: Arc<str>,
     end: BacklogPosition,
+}
+
+impl BacklogChunk {
+    /// Keeps the first points that fit into `max_bytes`, and at least one. Returns true if that leaves some out, which
+    /// stay in the backlog.
+    pub fn truncate(&mut self, max_bytes: usize) -> bool {
+        if self.lines.len() <= max_bytes {
+            return false;
+        }
+        let (mut bytes, mut points) = (0, 0);
+        for line in split_lines(&self.lines) {
+            if points > 0 && bytes + line.len() > max_bytes {
+                break;
+            }
+            bytes += line.len();
+            points += 1;
+        }
+        if bytes == self.lines.len() || points >= self.points {
+            return false;
+        }
+        self.end.bytes -= (self.lines.len() - bytes) as u64;
+        self.end.points -= self.points - points;
+        self.lines.truncate(bytes);
+        self.points = points;
+        true
+    }
 }
 
 /// The progress of one delivery task through a backlog.

@@ -54,12 +54,14 @@ impl DestinationRotation {
 
 /// When all destinations fail, the error with the highest precedence decides what happens to the points. They wait for
 /// a destination that is down, unless another one finds them invalid: then they would only block the points after them.
-/// Among such destinations, the one that stored the most points counts.
+/// Among such destinations, the one that stored the most points counts. A destination that only wants smaller
+/// requests may still take them all.
 fn precedence(error: &DeliveryError) -> (u8, Option<Reverse<u64>>) {
     match error {
         DeliveryError::Refused(_) => (0, None),
         DeliveryError::Temporary(_) => (1, None),
         DeliveryError::InvalidPoints { rejected, .. } => (2, rejected.map(Reverse)),
+        DeliveryError::TooLarge(_) => (3, None),
     }
 }
 

@@ -13,6 +13,7 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::percent_decode_str;
+use points::line_protocol::split_lines;
 use rustls::ClientConfig;
 use tokio::net::UdpSocket;
 use url::Url;
@@ -35,6 +36,9 @@ pub enum DeliveryError {
     /// The destination refuses the request whatever its points are, for example with 401 or 404.
     #[error(transparent)]
     Refused(DeliveryCause),
+    /// The destination refuses a request of this size.
+    #[error(transparent)]
+    TooLarge(DeliveryCause),
     /// The destination refuses these points, or some of them.
     #[error("{cause}")]
     InvalidPoints {
@@ -132,7 +136,8 @@ impl SubscriptionDestination {
         connection.ready().await?;
         let response = connection.send_request(request).await?;
         let outcome = (response.status(), rejected_points(response).await);
-        self.connection = Some(connection);
+        // After 413, the destination may never read the rest of the body.
+        self.connection = (outcome.0 != StatusCode::PAYLOAD_TOO_LARGE).then_some(connection);
         Ok(outcome)
     }
 
@@ -231,7 +236,8 @@ fn check_status(status: StatusCode, rejected: Option<u64>) -> Result<(), Deliver
     match status.as_u16() {
         200..=299 => Ok(()),
         408 | 429 | 500..=599 => Err(DeliveryError::Temporary(cause)),
-        400 | 413 | 422 => Err(DeliveryError::InvalidPoints { cause, rejected }),
+        413 => Err(DeliveryError::TooLarge(cause)),
+        400 | 422 => Err(DeliveryError::InvalidPoints { cause, rejected }),
         _ => Err(DeliveryError::Refused(cause)),
     }
 }
@@ -240,7 +246,7 @@ fn check_status(status: StatusCode, rejected: Option<u64>) -> Result<(), Deliver
 fn split_datagrams(lines: &[u8]) -> Vec<&[u8]> {
     let mut datagrams = Vec::new();
     let (mut start, mut end) = (0, 0);
-    for line in lines.split_inclusive(|byte| *byte == b'\n') {
+    for line in split_lines(lines) {
         if end > start && end + line.len() - start > MAX_DATAGRAM_BYTES {
             datagrams.push(&lines[start..end]);
             start = end;
@@ -265,6 +271,14 @@ mod tests {
         let lengths: Vec<usize> = datagrams.iter().map(|datagram| datagram.len()).collect();
         assert_eq!(lengths, [1202, 1202, 601]);
         assert!(split_datagrams(b"").is_empty());
+    }
+
+    #[test]
+    fn datagrams_do_not_end_inside_a_string() {
+        let line = format!("m,t=\"a s=\"{}\\\\\" 1\n", "x=\\\"\n".repeat(120));
+        let lines = line.repeat(3);
+        let datagrams = split_datagrams(lines.as_bytes());
+        assert_eq!(datagrams, [line.repeat(2).as_bytes(), line.as_bytes()]);
     }
 
     #[test]
