@@ -125,14 +125,13 @@ RUN (command -v curl && command -v wget) \
 COPY --from=binaries /src/dist/libchdb.so /usr/lib/hyperbytedb/
 COPY --from=binaries /src/dist/hyperbytedb /src/dist/hyperbytedb-engine /usr/lib/hyperbytedb/
 COPY scripts/docker-entrypoint /entrypoint.sh
-# Custom entry points call /init-influxdb.sh before `influxd`, which here does that work itself. InfluxDB 1.8 runs as
-# root, so its users expect to write to the usual places for backups and logs, and to named volumes there. Some
-# commands name its default configuration file without mounting one.
+COPY scripts/init-influxdb /init-influxdb.sh
+# InfluxDB 1.8 runs as root, so its users expect to write to the usual places for backups and logs, and to named volumes
+# there. Some commands name its default configuration file without mounting one.
 RUN for name in hyperbytedb influx influxd; do ln -s /usr/lib/hyperbytedb/hyperbytedb /usr/bin/$name || exit; done \
     && hyperbytedb version \
-    && chmod 755 /entrypoint.sh \
+    && chmod 755 /entrypoint.sh /init-influxdb.sh \
     && install -D -m 644 /dev/null /etc/influxdb/influxdb.conf \
-    && ln -s /bin/true /init-influxdb.sh \
     && install -d -o 1500 -g 1500 /backup /backups /var/log/influxdb
 USER 1500:1500
 # InfluxDB's names of these directories: who has set them for its image moves ours with them, and our own

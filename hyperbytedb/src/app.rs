@@ -13,6 +13,7 @@ pub mod preflight;
 pub mod settings;
 mod stack;
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,6 +78,10 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
+    #[error(
+        "a cluster node sets itself up once the cluster has formed: start it without /init-influxdb.sh or `influxd init`"
+    )]
+    InitializeInCluster,
     #[error("iceberg.location: {0}")]
     IcebergLocation(file_store::StoreError),
     /// `key` names a listener's section, or a key in it.
@@ -95,6 +100,27 @@ impl App {
     /// # Errors
     /// When one of them cannot be used; the message contains the cause.
     pub async fn start(config: Config) -> Result<Self, AppError> {
+        // As in InfluxDB's image, the first start creates users only if authentication is on.
+        let with_users = config.auth.enabled;
+        Self::open(config, with_users).await
+    }
+
+    /// Runs the first start of a standalone node, if it is new, and stops. Users are created even if authentication is
+    /// off: the node may be started with other settings, and anybody could then create the first admin.
+    ///
+    /// # Errors
+    /// Like [`App::start`], and on a cluster node.
+    pub async fn initialize(config: Config) -> Result<(), AppError> {
+        if config.cluster.enabled {
+            return Err(AppError::InitializeInCluster);
+        }
+        let app = Self::open(config, true).await?;
+        app.run_until(Box::pin(async {})).await;
+        tracing::info!("the node is set up");
+        Ok(())
+    }
+
+    async fn open(config: Config, with_users: bool) -> Result<Self, AppError> {
         preflight::check_iceberg_location(&config)?;
         let servers = HttpServers::bind(&config)?;
         let remote = match mirror_settings(&config) {
@@ -138,7 +164,7 @@ impl App {
             ));
         }
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
-        let servers = first_start::run(&config, &services, &http, servers).await?;
+        let servers = first_start::run(&config, &services, &http, servers, with_users).await?;
         let listeners = ingest::bind_listeners(&config, engine, statistics).await?;
         let backend = WriteBackend {
             engine: engine.clone(),
@@ -168,7 +194,12 @@ impl App {
     pub async fn run(self) {
         self.servers.log_addresses();
         daemon::supervisor::notify_ready();
-        let stop = daemon::shutdown::wait_for_signal();
+        self.run_until(Box::pin(daemon::shutdown::wait_for_signal()))
+            .await;
+    }
+
+    /// `stop` is boxed, so that the large code of the servers is compiled only once.
+    async fn run_until(self, stop: Pin<Box<dyn Future<Output = ()>>>) {
         let draining = self.servers.run(self.http, self.clickhouse, stop).await;
         self.workers.stop().await;
         tracing::info!("stopping: finishing requests");

@@ -13,6 +13,7 @@ use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use client::output::{EXIT_MISCONFIGURED, fail, print, print_json, report_outcome};
 use commands::compact::CompactCommand;
+use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
@@ -280,18 +281,18 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, config),
         Some(Command::Restore(restore)) => restore::run(&restore, config),
         Some(Command::Recover(recover)) => restore::run_recover(&recover, config),
-        _ => serve(loaded),
+        _ => serve(loaded, RunMode::Serve),
     }
 }
 
-fn serve_from_environment() -> ExitCode {
+fn serve_from_environment(mode: RunMode) -> ExitCode {
     match config::load_with_warnings(None) {
-        Ok(loaded) => serve(loaded),
+        Ok(loaded) => serve(loaded, mode),
         Err(error) => report_outcome(Err::<(), _>(error)),
     }
 }
 
-fn serve(loaded: LoadedConfig) -> ExitCode {
+fn serve(loaded: LoadedConfig, mode: RunMode) -> ExitCode {
     let summary = loaded.summary();
     let LoadedConfig {
         config,
@@ -338,7 +339,10 @@ fn serve(loaded: LoadedConfig) -> ExitCode {
         Err(error) => return fail(&error),
     };
     let result: Result<(), AppError> = runtime.block_on(async {
-        App::start(config).await?.run().await;
+        match mode {
+            RunMode::Serve => App::start(config).await?.run().await,
+            RunMode::Initialize => App::initialize(config).await?,
+        }
         Ok(())
     });
     // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.

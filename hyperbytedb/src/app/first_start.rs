@@ -32,13 +32,14 @@ pub(super) async fn run(
     services: &NodeServices,
     http: &HttpService,
     servers: HttpServers,
+    with_users: bool,
 ) -> Result<HttpServers, AppError> {
     let engine = &services.components.engine;
     if !engine.is_new()? {
         return Ok(servers);
     }
     let cluster = services.components.cluster.clone();
-    let first_start = FirstStart::from_environment(config.auth.enabled, cluster.is_some())?;
+    let first_start = FirstStart::from_environment(with_users, cluster.is_some())?;
     if let Some(cluster) = cluster {
         let authenticator = services.authenticator.clone();
         first_start.spawn_in_cluster(services.query.clone(), authenticator, cluster)?;

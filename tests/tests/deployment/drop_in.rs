@@ -168,6 +168,7 @@ fn check_typical_compose_file(containers: &DockerRunner) {
     project.run(&influx("scripted", "SHOW MEASUREMENTS"));
     let files = project.run("docker exec influxdb find /backup/nightly -type f");
     assert!(files.contains(".parquet"), "{files}");
+    project.run("docker-compose stop");
     let other_program = project
         .run("docker-compose run --rm -T influxdb bash -c '/init-influxdb.sh && id influxdb'");
     assert!(other_program.contains("uid=1500"), "{other_program}");

@@ -80,6 +80,8 @@ const RESTORE_FLAGS: [(&str, FlagKind); 5] = [
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]
         Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH).
+  influxd init [-config FILE]
+        Create the database and users of a new node, run its init scripts, and exit.
   influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
         Back up a running node, in HyperbyteDB's format. A directory may hold many backups.
   influxd restore -portable [-db NAME [-newdb NAME]] [-host HOST:8088] [-config FILE] DIRECTORY
@@ -97,8 +99,16 @@ const CONFIG_HEADER: &str = "\
 
 ";
 
+/// What a node does after its first start.
+#[derive(Debug, Clone, Copy)]
+pub enum RunMode {
+    Serve,
+    /// It exits, as InfluxDB's `/init-influxdb.sh` does.
+    Initialize,
+}
+
 enum InfluxdCommand {
-    Run,
+    Run(RunMode),
     Config,
     Version,
     Backup,
@@ -108,13 +118,13 @@ enum InfluxdCommand {
 /// Runs `influxd`. `version` is the InfluxDB version that the program reports, and `serve` runs a node with
 /// the configuration in the environment.
 #[must_use]
-pub fn run(arguments: &[OsString], version: &str, serve: fn() -> ExitCode) -> ExitCode {
+pub fn run(arguments: &[OsString], version: &str, serve: fn(RunMode) -> ExitCode) -> ExitCode {
     let (command, flags) = match parse(arguments) {
         Ok(parsed) => parsed,
         Err(error) => return error.report("influxd", USAGE),
     };
     let outcome = match command {
-        InfluxdCommand::Run => run_node(&flags, serve),
+        InfluxdCommand::Run(mode) => run_node(&flags, || serve(mode)),
         InfluxdCommand::Config => print_config(&flags).map(|()| ExitCode::SUCCESS),
         InfluxdCommand::Version => {
             print(&format!("InfluxDB v{version} (HyperbyteDB)\n"));
@@ -140,7 +150,11 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
     };
     let only_flags = |known| GoFlags::parse(known, arguments)?.without_operands();
     Ok(match name {
-        Some("run") => (InfluxdCommand::Run, only_flags(&RUN_FLAGS)?),
+        Some("run") => (InfluxdCommand::Run(RunMode::Serve), only_flags(&RUN_FLAGS)?),
+        Some("init") => (
+            InfluxdCommand::Run(RunMode::Initialize),
+            only_flags(&RUN_FLAGS)?,
+        ),
         Some("config") => (
             InfluxdCommand::Config,
             only_flags(&[("config", FlagKind::Value)])?,
@@ -160,7 +174,7 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
         Some("help") => return Err(FlagError::Help),
         _ => {
             return Err(FlagError::Operands(
-                "run, backup, restore, config, version or help",
+                "run, backup, restore, config, init, version or help",
             ));
         }
     })
@@ -186,7 +200,7 @@ fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
     Err(format!("cannot apply -config: {error}; set {CONFIG_PATH_VARIABLE} instead").into())
 }
 
-fn run_node(flags: &GoFlags, serve: fn() -> ExitCode) -> Result<ExitCode, CommandError> {
+fn run_node(flags: &GoFlags, serve: impl FnOnce() -> ExitCode) -> Result<ExitCode, CommandError> {
     use_influxdb_config(flags.get("config").map(Path::new))?;
     // The file is created before the umask changes, because other users must be able to read it.
     let _pid_file = flags.get("pidfile").map(PidFile::create).transpose()?;

@@ -143,8 +143,8 @@ impl InfluxDbSettings {
         let mut warnings = self.converted.unsupported.clone();
         if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
             warnings.push(
-                "INFLUXDB_ADMIN_USER: no user is created and anybody has access, as in InfluxDB's image, until \
-                 INFLUXDB_HTTP_AUTH_ENABLED=true is set"
+                "INFLUXDB_ADMIN_USER: `influxd run` and `serve` create no user and anybody has access, as in \
+                 InfluxDB's image, until INFLUXDB_HTTP_AUTH_ENABLED=true is set"
                     .to_string(),
             );
         }

@@ -152,7 +152,7 @@ fn generate_password(variable: &str) -> Result<String> {
 }
 
 impl FirstStart {
-    /// Reads the environment of this process. As in InfluxDB's image, users are created only if authentication is on.
+    /// Reads the environment of this process. Users are created only if `with_users` is set.
     ///
     /// # Errors
     /// When a file cannot be read, a statement cannot be parsed, or a cluster node lacks a password or has a script.

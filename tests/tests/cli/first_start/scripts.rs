@@ -242,3 +242,38 @@ fn shell_script_on_a_cluster_node_is_refused() {
         exit.output
     );
 }
+
+#[test]
+fn init_influxdb_script_prepares_the_directories_once_and_exits() {
+    let scripts = [
+        (
+            "1.iql",
+            "\u{feff}CREATE DATABASE a\r\nCREATE DATABASE b\r\n",
+        ),
+        (
+            "2.sh",
+            "\u{feff}#!/bin/bash\ninflux -database home -execute 'INSERT m v=1'\n",
+        ),
+    ];
+    let variables = [
+        "INFLUXDB_DB=\"home\"",
+        "INFLUXDB_ADMIN_USER=root",
+        "INFLUXDB_ADMIN_PASSWORD=x",
+    ];
+    let sandbox = sandbox_with_scripts(&scripts, &variables);
+    sandbox.write_config();
+    let script = process_tests::tests_path("../scripts/init-influxdb");
+    for arguments in [&["-config", "node.toml"][..], &["run", "-config=node.toml"]] {
+        tools::run(&mut sandbox.command_for(&script, arguments));
+    }
+
+    let mut sandbox = sandbox.with("auth", "enabled", "true");
+    sandbox.launcher.clear();
+    let node = sandbox.start();
+    let values = |statement: &str| {
+        let target = format!("/query?u=root&p=x&db=home&epoch=s&q={statement}");
+        node.client().get(&target).json()["results"][0]["series"][0]["values"].clone()
+    };
+    assert_eq!(values("SHOW+DATABASES"), json!([["a"], ["b"], ["home"]]));
+    assert_eq!(values("SELECT+count(v)+FROM+m"), json!([[0, 1]]));
+}

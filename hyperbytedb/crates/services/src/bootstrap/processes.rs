@@ -21,7 +21,8 @@ use super::{FirstStartError, Result};
 /// environment. The node's own umask would hide the files that a script writes for other containers.
 ///
 /// Without the two functions, `influx` would reach whichever server has port 8086, and `influxd` the node's own port,
-/// which is still closed. The script's flags come last, so they win.
+/// which is still closed. The script's flags come last, so they win. Bash would take a byte order mark for a part
+/// of the first command.
 const SHELL_PROGRAM: &str = r#"
 set -e
 umask 022
@@ -37,7 +38,11 @@ influxd() {
 }
 export -f influx influxd
 while IFS= read -r -d '' f; do
-    . "$f" </dev/null
+    if [[ $(head -c 3 "$f") == $'\xef\xbb\xbf' ]]; then
+        . <(tail -c +4 "$f") </dev/null
+    else
+        . "$f" </dev/null
+    fi
     printf . >&0
 done
 "#;

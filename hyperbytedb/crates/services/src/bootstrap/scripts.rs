@@ -50,7 +50,8 @@ fn read_directory(directory: &Path) -> Result<Vec<SetupStep>> {
             }
             Some("iql") => {
                 let text = fs::read_to_string(&path).map_err(unreadable)?;
-                steps.push(parse_iql(path, &text)?);
+                // Editors on Windows add a byte order mark.
+                steps.push(parse_iql(path, text.trim_start_matches('\u{feff}'))?);
             }
             _ => tracing::warn!(
                 "{}: only files that end with .sh or .iql are run",

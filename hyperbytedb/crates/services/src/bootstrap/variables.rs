@@ -4,7 +4,8 @@ use std::fs;
 use std::path::Path;
 
 use config::bootstrap::USERS;
-use influxql::{quote_ident, quote_string};
+use influxql::ast::Statement;
+use influxql::{parse_query, quote_ident, quote_string};
 
 use super::{FirstStartError, Result};
 
@@ -32,7 +33,7 @@ pub(super) fn read(
     with_users: bool,
     missing_password: &dyn Fn(&str) -> Result<String>,
 ) -> Result<(Vec<StatementSource>, Credentials)> {
-    let database = get_variable("DB").map(|name| quote_ident(&name));
+    let database = get_variable("DB").map(|text| quote_ident(&database_name(&text)));
     let mut sources = Vec::new();
     let mut credentials = Credentials::default();
     let mut push = |variable: &str, text: String| {
@@ -83,6 +84,21 @@ pub(super) fn read(
         }
     }
     Ok((sources, credentials))
+}
+
+/// The name in `INFLUXDB_DB`. Compose keeps the quotes of `- INFLUXDB_DB="home"`, and InfluxDB's image pastes the text
+/// into a statement, where they quote the name.
+fn database_name(text: &str) -> String {
+    if text.starts_with('"')
+        && let Ok(query) = parse_query(&format!("DROP DATABASE {text}"))
+        && let [Statement::DropDatabase { name }] = query.statements.as_slice()
+    {
+        return name.clone();
+    }
+    let unquoted = text
+        .strip_prefix('\'')
+        .and_then(|rest| rest.strip_suffix('\''));
+    unquoted.unwrap_or(text).to_string()
 }
 
 /// Warnings about user variables that do not take effect. [`read`] treats them as InfluxDB's image does.
@@ -185,6 +201,20 @@ mod tests {
         );
         for statement in statements {
             influxql::parse_query(&statement).unwrap();
+        }
+    }
+
+    #[test]
+    fn quotes_around_the_database_are_not_part_of_its_name() {
+        for (text, name) in [
+            (r#""home""#, "home"),
+            ("'my home'", "my home"),
+            (r#""a\"b""#, r#"a"b"#),
+            (r#""a"b""#, r#""a"b""#),
+            (r#""a"; DROP USER b"#, r#""a"; DROP USER b"#),
+        ] {
+            let expected = format!("CREATE DATABASE {} ", quote_ident(name));
+            assert_eq!(statements_for(&[("DB", text)], false), [expected]);
         }
     }
 
