@@ -2,6 +2,7 @@
 //! [`import`] and [`migrate`].
 
 mod aliases;
+mod defaults;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -17,7 +18,7 @@ use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
-    inspect, manual, query, restore,
+    inspect, manual, password, query, restore,
 };
 use config::LoadedConfig;
 use daemon::private_files::{make_private, set_private_umask};
@@ -57,6 +58,7 @@ enum Command {
     Backup(backup::BackupCommand),
     Restore(restore::RestoreCommand),
     Recover(restore::RecoverCommand),
+    ResetPassword(password::ResetPasswordCommand),
     Health(health::HealthCommand),
     Query(query::QueryCommand),
     Sql(commands::sql::SqlCommand),
@@ -114,20 +116,17 @@ enum ConfigCommand {
     },
 }
 
-/// Parses the arguments. If `--url` is not given, commands that talk to a node connect to the one that the `--config`
-/// file describes.
+/// Parses the arguments, and completes them with [`defaults`].
 fn parse() -> Arguments {
     let matches = Arguments::command().try_get_matches();
     let matches = matches.unwrap_or_else(|error| redact_secrets(error).exit());
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let config = arguments.config.as_deref();
-    let config = config.filter(|_| uses_default_url(&matches));
-    let Some(config) = config.and_then(|path| config::load(Some(path)).ok()) else {
-        // The command that needs the configuration reports the error.
+    let defaults = defaults::find(&matches, arguments.config.as_deref());
+    if defaults.is_empty() {
         return arguments;
-    };
-    let matches = command_with_default_url(health::local_endpoint(&config)).get_matches();
+    }
+    let matches = defaults::apply(Arguments::command(), &defaults).get_matches();
     Arguments::from_arg_matches(&matches).unwrap_or(arguments)
 }
 
@@ -162,31 +161,6 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
         }
     }
     error
-}
-
-/// Returns true if the command talks to a node and no URL was given.
-fn uses_default_url(matches: &ArgMatches) -> bool {
-    match matches.subcommand() {
-        Some((_, sub_matches)) => uses_default_url(sub_matches),
-        None => {
-            matches.try_contains_id("url").is_ok()
-                && matches.value_source("url") == Some(ValueSource::DefaultValue)
-        }
-    }
-}
-
-/// Builds the command line with the given URL and certificate as the defaults of `--url` and `--ca`.
-fn command_with_default_url((url, certificate): (String, Option<String>)) -> clap::Command {
-    // Leaked, because clap needs them for the life of the process.
-    let url: &'static str = url.leak();
-    let certificate: Option<&'static str> = certificate.map(|path| &*path.leak());
-    Arguments::command().mut_subcommands(|command| {
-        command.mut_args(|argument| match argument.get_id().as_str() {
-            "url" => argument.default_value(url),
-            "ca" => argument.default_value(certificate),
-            _ => argument,
-        })
-    })
 }
 
 /// Runs the command given on the command line.
@@ -281,6 +255,9 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, config),
         Some(Command::Restore(restore)) => restore::run(&restore, config),
         Some(Command::Recover(recover)) => restore::run_recover(&recover, config),
+        Some(Command::ResetPassword(command)) => {
+            password::run_reset(&command, config, auth::hash_password)
+        }
         _ => serve(loaded, RunMode::Serve),
     }
 }
@@ -439,35 +416,34 @@ mod tests {
     }
 
     #[test]
-    fn url_defaults_to_configured_node_unless_given() {
-        let parse_args = |command: clap::Command, args: &[&str]| {
-            let args = [&["hyperbytedb"], args].concat();
-            command.try_get_matches_from(args).unwrap()
-        };
-        let uses_default =
-            |args: &[&str]| uses_default_url(&parse_args(Arguments::command(), args));
-        assert!(uses_default(&["query", "SHOW DATABASES"]));
-        assert!(uses_default(&["cluster", "status"]));
-        for args in [
-            &["query", "--url", "https://other:1", "SHOW DATABASES"][..],
-            &["cluster", "status", "--url", "https://other:1"],
-            &["cluster", "--url", "https://other:1", "status"],
-            &["serve"],
-            &["version"],
-        ] {
-            assert!(!uses_default(args), "{args:?}");
+    fn config_file_supplies_the_url_unless_given_and_always_the_certificate() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "[server]\nport = 1\ntls_enabled = true\ntls_cert_path = 'own.pem'\ntls_key_path = 'own.key'";
+        std::fs::write(file.path(), text).unwrap();
+        let local = [("url", "https://127.0.0.1:1"), ("ca", "own.pem")];
+        let other = [("configured_certificate", "own.pem")];
+        let cases: [(&str, &[(&str, &str)]); 6] = [
+            ("query", &local),
+            ("cluster status", &local),
+            ("query --url https://other:1", &other),
+            ("cluster status --url https://other:1", &other),
+            ("cluster --url https://other:1 status", &other),
+            ("serve", &[]),
+        ];
+        for (line, expected) in cases {
+            let words = || std::iter::once("hyperbytedb").chain(line.split(' '));
+            let matches = Arguments::command().get_matches_from(words());
+            let found = defaults::find(&matches, Some(file.path()));
+            assert_eq!(found.len(), expected.len(), "{line}");
+            let matches = defaults::apply(Arguments::command(), &found).get_matches_from(words());
+            let (_, command) = matches.subcommand().unwrap();
+            for (id, value) in expected {
+                assert_eq!(
+                    command.get_raw(id).unwrap().next().unwrap(),
+                    *value,
+                    "{line}"
+                );
+            }
         }
-        let configured_node = (
-            "https://127.0.0.1:1".to_string(),
-            Some("own.pem".to_string()),
-        );
-        let matches = parse_args(
-            command_with_default_url(configured_node),
-            &["query", "SHOW DATABASES"],
-        );
-        let (_, query) = matches.subcommand().unwrap();
-        let value = |name: &str| query.get_raw(name).unwrap().next().unwrap();
-        assert_eq!(value("url"), "https://127.0.0.1:1");
-        assert_eq!(value("ca"), "own.pem");
     }
 }

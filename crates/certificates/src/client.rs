@@ -55,12 +55,23 @@ impl ClientTlsFiles {
         contents: &PemContents,
         identity: Option<ClientIdentity>,
     ) -> Result<ClientConfig, TlsError> {
+        self.config_also_trusting(contents, identity, Vec::new())
+    }
+
+    /// Like [`ClientTlsFiles::config`], with further certificates to trust.
+    ///
+    /// # Errors
+    /// When a file has invalid content. The error names the file.
+    pub fn config_also_trusting(
+        &self,
+        contents: &PemContents,
+        identity: Option<ClientIdentity>,
+        mut trusted: Vec<CertificateDer<'static>>,
+    ) -> Result<ClientConfig, TlsError> {
         let path = self.paths().into_iter().next().unwrap_or_default();
-        let mut trusted = if path.as_os_str().is_empty() {
-            Vec::new()
-        } else {
-            contents.certificates(&path)?
-        };
+        if !path.as_os_str().is_empty() {
+            trusted.extend(contents.certificates(&path)?);
+        }
         if let Some((chain, _)) = identity.as_ref().filter(|_| self.authorities.is_none()) {
             trusted.extend(chain.iter().cloned());
         }

@@ -12,6 +12,7 @@ mod import;
 mod influx;
 mod influxd;
 mod inspect;
+mod login;
 mod migrate;
 mod migrate_model;
 mod node_directories;

@@ -61,7 +61,7 @@ impl Terminal {
     }
 
     /// Waits until the echo is off, because turning it off discards what was typed before.
-    fn enter_password(&mut self, password: &str, expected: &[&str]) {
+    pub fn enter_password(&mut self, password: &str, expected: &[&str]) {
         self.expect(&["password: "]);
         let id = self.child.id();
         let program = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();

@@ -45,7 +45,7 @@ pub struct Connection {
 value_parser = parse_database_url
     )]
     url: Url,
-    /// User name, if the node requires authentication
+    /// User name, if the node requires authentication. On a terminal, a missing password is asked for
     #[arg(long, global = true)]
     user: Option<String>,
     /// Password of the user. Prefer the environment variable: other users can see command lines
@@ -66,6 +66,9 @@ value_parser = parse_database_url
     /// PEM file with the node's CA or its own certificate (default: the system's trusted CAs)
     #[arg(long, global = true)]
     ca: Option<PathBuf>,
+    /// The certificate in the file of --config, which is trusted along with the system's CAs
+    #[arg(long, global = true, hide = true)]
+    configured_certificate: Option<PathBuf>,
     /// Headers of every request
     #[arg(skip)]
     headers: Vec<(&'static str, &'static str)>,
@@ -83,6 +86,8 @@ enum ServerKind {
     InfluxDb,
     /// A node, reached by a command that has its own way to log in. Holds the advice on it.
     NodeWithAdvice(&'static str),
+    /// A server that is no database, and to which the connection options do not apply.
+    Other,
 }
 
 /// Returns true for the statuses with which a server rejects a request's credentials or privileges.
@@ -96,6 +101,9 @@ pub fn is_access_denied(status: u16) -> bool {
 pub enum ConnectionError {
     #[error("{url} does not respond: {message}")]
     Unreachable { url: String, message: String },
+    /// The server's certificate was refused.
+    #[error("{0}")]
+    Untrusted(String),
     /// The request was rejected; holds the node's message.
     #[error("{0}")]
     Rejected(String),
@@ -303,6 +311,7 @@ impl Connection {
             password_file: None,
             unix_socket: None,
             ca: certificate.map(PathBuf::from),
+            configured_certificate: None,
             headers: Vec::new(),
             server: ServerKind::Node,
             accepts_any_certificate: false,
@@ -318,6 +327,20 @@ impl Connection {
             server: ServerKind::InfluxDb,
             ..self
         }
+    }
+
+    /// Turns this into a connection to a server that is no database, so that errors do not advise `--ca`.
+    #[must_use]
+    pub fn for_other_server(mut self) -> Self {
+        self.server = ServerKind::Other;
+        self
+    }
+
+    /// Trusts the configured node's certificate along with the system's CAs, unless there is a CA file.
+    #[must_use]
+    pub fn with_configured_certificate(mut self, path: Option<String>) -> Self {
+        self.configured_certificate = path.map(PathBuf::from);
+        self
     }
 
     /// The same connection to another URL.
@@ -452,7 +475,7 @@ impl Connection {
             return ConnectionError::Rejected(format!("{status}: {message}"));
         }
         let (server, prefix, variable) = match self.server {
-            ServerKind::Node => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
+            ServerKind::Node | ServerKind::Other => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
             ServerKind::InfluxDb => ("InfluxDB", "--from-", "INFLUX_PASSWORD"),
             ServerKind::NodeWithAdvice(advice) => {
                 let url = self.redacted_url();
@@ -515,14 +538,12 @@ impl Connection {
 
     async fn open(&self) -> Result<SendRequest<Full<Bytes>>, ConnectionError> {
         let Some(path) = &self.unix_socket else {
-            let tls = self
-                .uses_tls()
-                .then(|| tls::client_config(self.ca.clone(), self.accepts_any_certificate));
+            let tls = self.uses_tls().then(|| self.tls_config());
             let tls = tls
                 .transpose()
                 .map_err(|error| self.unreachable_error(error))?;
             let sender = http_client::connect(&self.url, tls).await;
-            return sender.map_err(|error| self.unreachable_error(error));
+            return sender.map_err(|error| self.connect_error(&error));
         };
         let connect = async {
             let stream = UnixStream::connect(path).await;

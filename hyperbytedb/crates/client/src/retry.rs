@@ -68,6 +68,7 @@ pub fn write_with_retry(
                     rejected_lines,
                 });
             }
+            Err(error @ ConnectionError::Untrusted(_)) => return Err(error),
             Err(_) if attempts < MAX_ATTEMPTS => sleep(Duration::from_secs(1)),
             Err(error) => return Err(error),
         }

@@ -52,11 +52,13 @@ pub fn local_endpoint(config: &Config) -> (String, Option<String>) {
 }
 
 fn check_health(command: &HealthCommand, config: &Config) -> Result<String, ConnectionError> {
-    let (url, certificate) = match &command.url {
-        Some(url) => (url.to_string(), command.ca.clone()),
-        None => local_endpoint(config),
+    let (local_url, certificate) = local_endpoint(config);
+    let connection = match &command.url {
+        Some(url) => Connection::from_url(url.as_str(), command.ca.clone())?
+            .with_configured_certificate(certificate),
+        None => Connection::from_url(&local_url, certificate)?,
     };
-    let mut session = Connection::from_url(&url, certificate)?.session()?;
+    let mut session = connection.session()?;
     let path = if command.ready { "/ready" } else { "/health" };
     let response = session.send(Method::GET, path, "", Bytes::new(), REQUEST_TIMEOUT)?;
     let status = response.status;

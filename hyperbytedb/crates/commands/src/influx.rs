@@ -11,7 +11,7 @@ use client::output::{print, warn};
 use import::InfluxImport;
 
 use crate::go_flags::{FlagError, FlagKind, GoFlags, environment_variable};
-use crate::line_editor::read_password;
+use crate::password::read_password;
 use crate::shell::{Shell, ShellCommand, ShellError, ShellSettings, run_prompt, split_script};
 
 const FLAGS: [(&str, FlagKind); 22] = [

@@ -18,6 +18,7 @@ pub mod inspect;
 mod line_editor;
 pub mod manual;
 pub mod node_directories;
+pub mod password;
 pub mod query;
 mod rate_limit;
 pub mod restore;

@@ -2,11 +2,10 @@
 
 use std::env::var_os;
 use std::ffi::OsString;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
 use client::output::warn;
-use console::Term;
 use rustyline::error::ReadlineError;
 use rustyline::{Config, DefaultEditor};
 
@@ -82,17 +81,6 @@ impl LineEditor {
             self.history_path = None;
         }
     }
-}
-
-/// Asks for a password on the terminal, without echo.
-pub(crate) fn read_password() -> io::Result<String> {
-    let mut terminals = [Term::stderr(), Term::stdout()].into_iter();
-    let terminal = terminals.find(Term::is_term);
-    let terminal = terminal
-        .filter(|_| io::IsTerminal::is_terminal(&io::stdin()))
-        .ok_or_else(|| io::Error::other("unable to prompt for a password with no TTY"))?;
-    terminal.write_str("password: ")?;
-    terminal.read_secure_line()
 }
 
 /// Follows the XDG Base Directory Specification, which says to ignore relative paths.

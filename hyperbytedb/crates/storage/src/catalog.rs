@@ -33,6 +33,7 @@ pub mod file;
 pub mod membership;
 pub mod migration;
 pub mod names;
+pub mod offline;
 pub mod pin;
 pub mod record;
 pub mod snapshot;
@@ -236,8 +237,14 @@ impl Catalog {
     /// When there is no catalog, it cannot be read, or it has another format.
     pub fn open_read_only(path: &Path, scratch: &Path) -> Result<Self> {
         let catalog = Self::new(KvStore::open_secondary(path, scratch, KvPurpose::Metadata)?)?;
-        match catalog.format()? {
-            FORMAT_BASE..=FORMAT_LATEST => Ok(catalog),
+        catalog.check_format()?;
+        Ok(catalog)
+    }
+
+    /// Fails unless the catalog can be used without an upgrade.
+    fn check_format(&self) -> Result<()> {
+        match self.format()? {
+            FORMAT_BASE..=FORMAT_LATEST => Ok(()),
             format if format < FORMAT_BASE => Err(StorageError::OlderFormat { format }),
             format => Err(StorageError::NewerFormat {
                 format,

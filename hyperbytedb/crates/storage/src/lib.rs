@@ -60,6 +60,7 @@ pub use catalog::change::{
 pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
 pub use catalog::file::{FileEntry, tag_column};
 pub use catalog::names::{MeasurementNames, Rename};
+pub use catalog::offline::set_password_offline;
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,

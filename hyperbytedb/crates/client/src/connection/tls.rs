@@ -1,21 +1,67 @@
-//! The TLS configuration of a connection.
+//! The TLS configuration of a connection, and the messages for certificates that it refuses.
 
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 
 use certificates::{ClientTlsFiles, PemContents, TlsError, accept_any_certificate};
-use rustls::ClientConfig;
+use http_client::HttpClientError;
+use rustls::{CertificateError, ClientConfig};
 
-/// Trusts the certificates in the file `authorities`, or else the system's CAs.
-pub(super) fn client_config(
-    authorities: Option<PathBuf>,
-    accepts_any_certificate: bool,
-) -> Result<Arc<ClientConfig>, TlsError> {
-    let files = ClientTlsFiles { authorities };
-    let contents = PemContents::read(&files.paths())?;
-    let mut config = files.config(&contents, None)?;
-    if accepts_any_certificate {
-        accept_any_certificate(&mut config);
+use super::{Connection, ConnectionError, ServerKind};
+
+impl Connection {
+    /// Trusts the certificates of `--ca`, or else the system's CAs and the configured node's certificate.
+    pub(super) fn tls_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
+        let files = ClientTlsFiles {
+            authorities: self.ca.clone(),
+        };
+        let contents = PemContents::read(&files.paths())?;
+        // The configuration may be that of another machine, and name a file that this one neither has nor needs.
+        let read = |path: &Path| {
+            PemContents::read(&[path.into()])
+                .ok()?
+                .certificates(path)
+                .ok()
+        };
+        let configured = self.configured_certificate.as_deref();
+        let configured = configured.filter(|_| self.ca.is_none()).and_then(read);
+        let mut config =
+            files.config_also_trusting(&contents, None, configured.unwrap_or_default())?;
+        if self.accepts_any_certificate {
+            accept_any_certificate(&mut config);
+        }
+        Ok(Arc::new(config))
     }
-    Ok(Arc::new(config))
+
+    /// The error for a failure to connect, with advice if the cause is the server's certificate.
+    pub(super) fn connect_error(&self, error: &HttpClientError) -> ConnectionError {
+        let cause = match error {
+            HttpClientError::Io(error) => error
+                .get_ref()
+                .and_then(|cause| cause.downcast_ref::<rustls::Error>()),
+            _ => None,
+        };
+        let Some(rustls::Error::InvalidCertificate(cause)) = cause else {
+            return self.unreachable_error(error);
+        };
+        let problem = match cause {
+            // A self-signed certificate that may also sign others causes `Other`.
+            CertificateError::UnknownIssuer
+            | CertificateError::BadSignature
+            | CertificateError::Other(_) => "neither it nor its CA is known here".to_string(),
+            cause => cause.to_string(),
+        };
+        let advice = match self.server {
+            ServerKind::Node => "pass the certificate or its CA with --ca FILE",
+            ServerKind::InfluxDb => "pass the certificate or its CA with --from-ca FILE",
+            ServerKind::NodeWithAdvice(_) => {
+                "set SSL_CERT_FILE to a file with the certificate or its CA"
+            }
+            ServerKind::Other => "add the certificate or its CA to those of the system",
+        };
+        ConnectionError::Untrusted(format!(
+            "the certificate of {} is not trusted: {problem}; {advice}",
+            self.redacted_url()
+        ))
+    }
 }

@@ -93,7 +93,7 @@ impl GrafanaClient {
                 format!("Bearer {}", token.trim()),
             ));
         }
-        let connection = Connection::from_url(url.as_str(), None)?;
+        let connection = Connection::from_url(url.as_str(), None)?.for_other_server();
         Ok(Self {
             url: connection.redacted_url(),
             session: connection.session()?,

@@ -3,7 +3,8 @@
 use influxql::parse_query;
 
 use super::{Shell, ShellCommand, ShellError, write_stdout};
-use crate::line_editor::{LineEditor, PromptInput, read_password};
+use crate::line_editor::{LineEditor, PromptInput};
+use crate::password::read_password;
 
 /// Runs commands until the user leaves. A command that fails does not end the prompt.
 pub(crate) fn run_prompt(mut shell: Shell) -> Result<(), ShellError> {

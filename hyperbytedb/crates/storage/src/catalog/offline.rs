@@ -1,0 +1,36 @@
+//! Changes the catalog of a stopped node. No data file is opened and no WAL entry is replayed, so this needs neither the
+//! node's bucket nor its cluster.
+
+use std::sync::Arc;
+
+use super::applied::LastApplied;
+use super::{Catalog, CatalogTransaction};
+use crate::config::EngineConfig;
+use crate::error::{Result, StorageError};
+use crate::faults::NoFaults;
+use crate::lock::DirectoryLock;
+use crate::wal::Wal;
+
+/// Replaces the password hash of a user. Returns the catalog's position in the Raft log, which shows whether there are
+/// peers that still have the old hash.
+///
+/// # Errors
+/// When the node is running, the catalog is corrupt or has another format, or the user does not exist.
+pub fn set_password_offline(config: &EngineConfig, name: &str, hash: &str) -> Result<LastApplied> {
+    let _lock = DirectoryLock::acquire(config)?;
+    // A node that was restored and has not started yet may have no WAL.
+    let catalog = if config.wal_dir.join("CURRENT").exists() {
+        let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
+        Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?
+    } else {
+        Catalog::open(&config.meta_dir, Arc::new(NoFaults))?
+    };
+    catalog.check_format()?;
+    let user = catalog.users()?.into_iter().find(|user| user.name == name);
+    let mut user = user.ok_or(StorageError::UserNotFound)?;
+    user.hash = hash.to_string();
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_user(&user);
+    catalog.commit(transaction)?;
+    Ok(catalog.applied()?.0)
+}

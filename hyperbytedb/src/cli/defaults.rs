@@ -1,0 +1,79 @@
+//! Completes the connection options of a command from the file of `--config` and from the terminal. The values become
+//! the defaults of a second parse, so that no command has to know where they come from.
+
+use std::path::Path;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Command};
+use commands::health::local_endpoint;
+use commands::password::ask_for_password;
+
+/// The id of an option, and its default.
+type OptionDefault = (&'static str, String);
+
+/// The ids of the options for a user, a password and a password file, and the prompt.
+const LOGINS: [(&str, &str, &str, &str); 2] = [
+    ("user", "password", "password_file", "password: "),
+    (
+        "from_user",
+        "from_password",
+        "from_password_file",
+        "InfluxDB's password: ",
+    ),
+];
+
+/// The values that a command line leaves open.
+pub(super) fn find(matches: &ArgMatches, config: Option<&Path>) -> Vec<OptionDefault> {
+    let mut defaults = Vec::new();
+    // The command that needs the configuration reports its errors.
+    if let (Some(url_source), Some(path)) = (source(matches, "url"), config)
+        && let Ok(config) = config::load(Some(path))
+    {
+        let (url, certificate) = local_endpoint(&config);
+        let certificate_option = if url_source == ValueSource::DefaultValue {
+            defaults.push(("url", url));
+            "ca"
+        } else {
+            "configured_certificate"
+        };
+        defaults.extend(certificate.map(|path| (certificate_option, path)));
+    }
+    for (user, password, file, prompt) in LOGINS {
+        // Without a terminal, the server's refusal names the other ways to pass a password.
+        if source(matches, user) == Some(ValueSource::CommandLine)
+            && source(matches, password)
+                .or(source(matches, file))
+                .is_none()
+            && let Ok(text) = ask_for_password(prompt)
+        {
+            defaults.push((password, text));
+        }
+    }
+    defaults
+}
+
+/// Where the value of an option of the innermost subcommand comes from; `None` if it has no value.
+fn source(matches: &ArgMatches, id: &str) -> Option<ValueSource> {
+    match matches.subcommand() {
+        Some((_, sub_matches)) => source(sub_matches, id),
+        None => matches
+            .try_contains_id(id)
+            .ok()
+            .and_then(|_| matches.value_source(id)),
+    }
+}
+
+/// Gives the options of all subcommands these defaults.
+pub(super) fn apply(command: Command, defaults: &[OptionDefault]) -> Command {
+    let command = command.mut_args(|argument| {
+        match defaults
+            .iter()
+            .find(|(id, _)| argument.get_id().as_str() == *id)
+        {
+            // Leaked, because clap needs it for the life of the process.
+            Some((_, value)) => argument.default_value(&*value.clone().leak()),
+            None => argument,
+        }
+    });
+    command.mut_subcommands(|subcommand| apply(subcommand, defaults))
+}
