@@ -34,7 +34,8 @@ impl Checkout {
     pub fn fresh() -> Self {
         let directory = tempfile::tempdir().expect("a directory");
         let copy = "git ls-files -z --cached --others --exclude-standard |
-            tar --create --null --ignore-failed-read --files-from - | tar --extract --directory \"$0\"";
+            tar --create --null --ignore-failed-read --files-from - |
+            tar --extract --no-same-owner --directory \"$0\"";
         let mut shell = Command::new("bash");
         shell.args(["-o", "pipefail", "-c", copy]);
         shell.arg(directory.path());

@@ -23,10 +23,9 @@ fn open_directory() -> TempDir {
     directory
 }
 
-/// The test's own user, and for root also an ordinary one.
-fn users() -> Vec<Option<u32>> {
-    let ordinary = rustix::process::geteuid().is_root().then_some(Some(NOBODY));
-    [None].into_iter().chain(ordinary).collect()
+fn require_root() {
+    let is_root = rustix::process::geteuid().is_root();
+    assert!(is_root, "this test needs root: run make test-root as root");
 }
 
 /// Puts the program and the library where any user can read them.
@@ -136,25 +135,47 @@ fn attempts(node: &mut Node) -> Vec<(&'static str, bool)> {
     reached
 }
 
+/// Makes the attempts as this user, or else as the test's own.
+fn check_attempts(installed: &Path, user: Option<u32>) {
+    for sandbox in [false, true] {
+        let mut node = start(installed, user, sandbox);
+        for (attempt, reached) in attempts(&mut node) {
+            assert_eq!(
+                reached, !sandbox,
+                "{attempt} as {user:?} with sandbox = {sandbox}"
+            );
+        }
+        assert_eq!(node.query("SELECT 1").text(), "1");
+    }
+}
+
 #[test]
 fn attempts_succeed_without_the_sandbox_and_fail_inside_it() {
+    check_attempts(install().path(), None);
+}
+
+#[test]
+fn sandbox_stops_the_attempts_of_root_and_of_another_user_as_root() {
+    require_root();
     let installed = install();
-    for user in users() {
-        for sandbox in [false, true] {
-            let mut node = start(installed.path(), user, sandbox);
-            for (attempt, reached) in attempts(&mut node) {
-                assert_eq!(
-                    reached, !sandbox,
-                    "{attempt} as {user:?} with sandbox = {sandbox}"
-                );
-            }
-            assert_eq!(node.query("SELECT 1").text(), "1");
-        }
+    for user in [None, Some(NOBODY)] {
+        check_attempts(installed.path(), user);
     }
 }
 
 #[test]
 fn every_thread_is_filtered_and_has_no_capabilities() {
+    check_threads();
+}
+
+/// Only root has capabilities that the engine could keep.
+#[test]
+fn every_thread_gives_up_its_capabilities_as_root() {
+    require_root();
+    check_threads();
+}
+
+fn check_threads() {
     let node = Node::start(start_message());
     let process = Path::new("/proc").join(node.child.id().to_string());
     let threads = fs::read_dir(process.join("task")).unwrap().flatten();

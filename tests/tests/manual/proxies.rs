@@ -35,10 +35,13 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command:
 fn nginx_config_allows_large_writes_in_namespace() {
     let adapt_config = |server: &str| {
         let server = server.replace("/etc/nginx/", "");
-        format!("events {{}}\npid nginx.pid;\nhttp {{\naccess_log off;\n{server}}}\n")
+        // Only root may write to the default directories.
+        let paths = ["client_body", "proxy", "fastcgi", "scgi", "uwsgi"]
+            .map(|kind| format!("{kind}_temp_path {kind};\n"))
+            .concat();
+        format!("events {{}}\npid nginx.pid;\nhttp {{\naccess_log off;\n{paths}{server}}}\n")
     };
-    let start_command =
-        "nginx -p \"$PWD\" -c \"$PWD/proxy.conf\" -g 'error_log error.log; user root;'";
+    let start_command = "nginx -p \"$PWD\" -c \"$PWD/proxy.conf\" -e error.log -g 'user root;'";
     check_proxy("nginx", adapt_config, start_command);
 }
 

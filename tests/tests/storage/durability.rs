@@ -4,55 +4,46 @@
 //! The crash tests cannot detect a missing sync: it does no harm after kill -9, but it would after a power loss.
 
 use std::fs;
-use std::path::Path;
-use std::process::{Command, Stdio};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use process_tests::tools::{ChildGuard, cannot_run, find_program, start};
+use process_tests::tools::find_program;
 use process_tests::{Node, Sandbox, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+const CALLS: &str =
+    "trace=fsync,fdatasync,read,recvfrom,write,writev,sendto,sendmsg,rename,renameat,renameat2";
 
-/// Traces the system calls of a node; `None` if this is not permitted.
-fn trace(test: &str, sandbox: &Sandbox, node: &Node) -> Option<ChildGuard> {
-    let strace = match find_program("strace", "strace") {
-        Ok(strace) => strace,
-        Err(reason) => {
-            cannot_run(test, &reason);
-            return None;
-        }
-    };
-    let calls =
-        "trace=fsync,fdatasync,read,recvfrom,write,writev,sendto,sendmsg,rename,renameat,renameat2";
-    let mut command = Command::new(strace);
-    command
-        .args(["-f", "-y", "-s", "64", "-e", calls, "-o"])
-        .arg(trace_path(sandbox))
-        .args(["-p", &node.pid().to_string()])
-        .stdin(Stdio::null());
-    let log = sandbox.path().join("strace.log");
-    let running = start(&mut command, &log);
-    let attached = wait::within(TIMEOUT, || {
-        let text = fs::read_to_string(&log).unwrap_or_default();
-        text.contains("attached").then_some(())
-    });
-    if attached.is_none() {
-        let text = fs::read_to_string(&log).unwrap_or_default();
-        cannot_run(test, &format!("strace cannot attach: {text}"));
-        return None;
+/// The system calls of a node since it has created its database.
+struct Trace {
+    path: PathBuf,
+    startup_lines: usize,
+}
+
+impl Trace {
+    fn lines(&self) -> Vec<String> {
+        let text = fs::read(&self.path).expect("the trace");
+        let text = String::from_utf8_lossy(&text);
+        let lines = text.lines().skip(self.startup_lines);
+        lines.map(str::to_string).collect()
     }
-    Some(running)
 }
 
-fn trace_path(sandbox: &Sandbox) -> std::path::PathBuf {
-    sandbox.path().join("trace")
-}
-
-/// The current lines of the trace.
-fn trace_lines(sandbox: &Sandbox) -> Vec<String> {
-    let text = fs::read(trace_path(sandbox)).unwrap_or_default();
-    let text = String::from_utf8_lossy(&text);
-    text.lines().map(str::to_string).collect()
+/// Starts a node under strace and creates the database `d`. Many systems let only root attach to a running process.
+fn start_traced(sandbox: &mut Sandbox) -> (Node, Trace) {
+    let strace = find_program("strace", "strace").expect("strace");
+    sandbox.launcher = vec![strace.display().to_string()];
+    // With -D the node, not strace, is the process that the harness started.
+    let options = ["-D", "-f", "-y", "-s", "64", "-e", CALLS, "-o", "trace"];
+    sandbox.launcher.extend(options.map(str::to_string));
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let mut trace = Trace {
+        path: sandbox.path().join("trace"),
+        startup_lines: 0,
+    };
+    trace.startup_lines = trace.lines().len();
+    (node, trace)
 }
 
 /// The first line at or after `from` that matches the predicate.
@@ -75,22 +66,14 @@ fn is_sync(line: &str, directory: &Path, suffix: &str) -> bool {
 
 #[test]
 fn wal_is_synced_before_write_is_acknowledged() {
-    let sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
-    let node = sandbox.start();
-    node.client().run("CREATE DATABASE d");
+    let mut sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
+    let (node, trace) = start_traced(&mut sandbox);
     let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
-    let Some(_strace) = trace(
-        "wal_is_synced_before_write_is_acknowledged",
-        &sandbox,
-        &node,
-    ) else {
-        return;
-    };
     for round in 0..3 {
-        let before = trace_lines(&sandbox).len();
+        let before = trace.lines().len();
         node.client().write("d", &format!("m v={round}i {round}"));
         let traced = wait::until("the response in the trace", TIMEOUT, || {
-            let lines = trace_lines(&sandbox);
+            let lines = trace.lines();
             find_line(&lines, before, |line| line.contains("HTTP/1.1 204"))
                 .map(|index| (lines, index))
         });
@@ -109,19 +92,15 @@ fn wal_is_synced_before_write_is_acknowledged() {
 
 #[test]
 fn interval_mode_syncs_wal_under_continuous_writes() {
-    let sandbox = Sandbox::new()
+    let mut sandbox = Sandbox::new()
         .with("flush", "interval_secs", "3600")
         .with("wal", "sync", "\"interval\"")
         .with("wal", "sync_interval_ms", "1000");
-    let node = sandbox.start();
-    node.client().run("CREATE DATABASE d");
+    let (node, trace) = start_traced(&mut sandbox);
     let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
-    let Some(_strace) = trace("interval_mode_syncs_wal", &sandbox, &node) else {
-        return;
-    };
     wait::until("three syncs of the WAL", TIMEOUT, || {
         node.client().write("d", "m v=1");
-        let lines = trace_lines(&sandbox);
+        let lines = trace.lines();
         let syncs = lines.iter().filter(|line| is_sync(line, &wal, ".log"));
         (syncs.count() >= 3).then_some(())
     });
@@ -129,18 +108,13 @@ fn interval_mode_syncs_wal_under_continuous_writes() {
 
 #[test]
 fn files_and_directories_are_synced_before_catalog_commit() {
-    let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
-    let node = sandbox.start();
-    node.client().run("CREATE DATABASE d");
+    let mut sandbox = Sandbox::new().with("flush", "interval_secs", "1");
+    let (node, trace) = start_traced(&mut sandbox);
     let canonical = |name: &str| sandbox.path().join(name).canonicalize().expect(name);
     let (data, meta) = (canonical("data"), canonical("meta"));
-    let test = "files_and_directories_are_synced_before_catalog_commit";
-    let Some(_strace) = trace(test, &sandbox, &node) else {
-        return;
-    };
     node.client().write("d", "m v=1i 1\nn v=1i 86400000000000");
     let lines = wait::until("two files and the catalog", TIMEOUT, || {
-        let lines = trace_lines(&sandbox);
+        let lines = trace.lines();
         let rename_count = lines.iter().filter(|line| is_rename(line)).count();
         let last_rename = lines.iter().rposition(|line| is_rename(line))?;
         let committed = find_line(&lines, last_rename, |line| is_sync(line, &meta, ".log"));
