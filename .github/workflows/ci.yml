@@ -18,17 +18,26 @@ jobs:
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
+    env:
+      CI_HOME: /tmp/ci-home
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
         with:
           path: |
-            ~/.cargo/registry
-            ~/.cache/hyperbytedb
+            ${{ env.CI_HOME }}/.cargo/registry
+            ${{ env.CI_HOME }}/.cache/hyperbytedb
           key: ci-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb', 'scripts/lib/*', 'rust-toolchain.toml') }}
           restore-keys: ci-${{ runner.os }}-
-      # Tests of packages, containers and network faults need root. The cache is saved as the runner's user.
-      - run: sudo env "HOME=$HOME" "PATH=$PATH" .ci/run
+      # Tests of packages, containers and network faults need root. The others run as root without its powers, and can
+      # then use only what root owns.
+      - name: Give the clone and a home directory to root
+        run: |
+          mkdir -p "$CI_HOME"
+          chmod a+x "$HOME"
+          sudo chown -R root:root . "$CI_HOME"
+      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 .ci/run
+      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 make audit
+      # The cache is saved as the runner's user.
       - if: always()
-        run: sudo chown -R "$USER" . ~/.cache ~/.cargo ~/.rustup
-      - run: make audit
+        run: sudo chown -R "$USER" . "$CI_HOME"

@@ -1,18 +1,22 @@
 //! The privileges that a test needs, which the end of its name declares.
 //!
-//! `scripts/test` selects tests by these endings. The name is checked even where the privilege is present, so that a
-//! run as root notices a test that would fail for other users.
+//! `scripts/test` selects tests by these endings, and `scripts/lib/test-wrapper` takes root's powers from the others.
+//! The name is checked even where the privilege is present, so that plain `cargo test` as root notices a wrong one.
 
-use std::process::Command;
+use std::fs;
 
 const ROOT_ENDING: &str = "_as_root";
 const NAMESPACE_ENDING: &str = "_in_namespace";
+/// The bit of `CAP_SYS_ADMIN`, which mounts and namespaces need.
+const ADMINISTRATION: u64 = 1 << 21;
 
-/// Returns true if this process runs as root.
+/// Returns true if this process has root's powers. Its user ID does not tell, because a test may have lost them.
 #[must_use]
 pub fn is_root() -> bool {
-    let user = Command::new("id").arg("-u").output();
-    user.is_ok_and(|user| user.stdout == b"0\n")
+    let status = fs::read_to_string("/proc/self/status").expect("the state of this process");
+    let mask = status.lines().find_map(|line| line.strip_prefix("CapEff:"));
+    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    mask.expect("the capabilities of this process") & ADMINISTRATION != 0
 }
 
 /// Called by whatever needs root, on the thread of the test.
@@ -48,9 +52,21 @@ fn require_name_ending(endings: &[&str]) {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
+    use crate::{tests_path, tools};
+
     #[test]
     #[should_panic(expected = "must end in _as_root")]
     fn test_that_needs_root_fails_unless_its_name_says_so() {
         super::require_root();
+    }
+
+    #[test]
+    fn wrapper_takes_roots_powers_from_a_test_as_root() {
+        super::require_root();
+        let mut wrapper = Command::new(tests_path("../scripts/lib/test-wrapper"));
+        let status = tools::run(wrapper.args(["cat", "/proc/self/status"]));
+        assert!(status.contains("CapEff:\t0000000000000000"), "{status}");
     }
 }
