@@ -68,19 +68,6 @@ export async function go(page, name, parameters = {}) {
   await page.evaluate((hash) => void (location.hash = hash), hash)
 }
 
-/** The longest time that the page was busy while something was done, in milliseconds of a processor. */
-export async function longestTask(page, action) {
-  const browser = page.context().browser()
-  await page.waitForLoadState('networkidle')
-  await browser.startTracing(page, { categories: ['toplevel'] })
-  await action()
-  const { traceEvents } = JSON.parse(await browser.stopTracing())
-  const names = traceEvents.filter(({ name, args }) => name === 'thread_name' && args.name === 'CrRendererMain')
-  const isOfPage = ({ pid, tid }) => names.some((thread) => thread.pid === pid && thread.tid === tid)
-  const tasks = traceEvents.filter((event) => event.name === 'ThreadControllerImpl::RunTask' && isOfPage(event))
-  return Math.round(Math.max(...tasks.map(({ tdur = 0 }) => tdur)) / 1000)
-}
-
 /** Waits for the end of a query. */
 export const isAnswered = (page) =>
   page

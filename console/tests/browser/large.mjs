@@ -1,18 +1,30 @@
-// Tables as large as ROWS, on a page that must answer to its user meanwhile.
-import { go, isAnswered, longestTask, withPage } from './browser.mjs'
+// Tables as large as ROWS, of which the page must render only a part.
+import { go, isAnswered, withPage } from './browser.mjs'
 import { DATABASE } from './node.mjs'
 
-/** Longer than that, and somebody notices that the page does not answer. */
-const TASK_MAX_MS = 200
+/** Enough for what a screen shows, and far less than one for each row. */
+const ELEMENTS_MAX = 5000
+
+/** Runs in the page, and counts the elements that it renders from now on, including those that it removes again. */
+function countElements() {
+  window.rendered = new Set()
+  const observer = new MutationObserver((changes) => {
+    for (const added of changes.flatMap((change) => [...change.addedNodes])) {
+      if (!(added instanceof Element)) continue
+      for (const element of [added, ...added.querySelectorAll('*')]) window.rendered.add(element)
+    }
+  })
+  observer.observe(document.body, { childList: true, subtree: true })
+}
 
 async function measured(browser, node, name, parameters, isShown) {
   return withPage(browser, node.url, async (page) => {
-    const longest = await longestTask(page, async () => {
-      await go(page, name, { db: DATABASE, ...parameters })
-      await isShown(page)
-    })
-    if (longest > TASK_MAX_MS) throw new Error(`the page was busy for ${longest} ms`)
-    return `longest task ${longest} ms`
+    await page.evaluate(countElements)
+    await go(page, name, { db: DATABASE, ...parameters })
+    await isShown(page)
+    const count = await page.evaluate(() => window.rendered.size)
+    if (count === 0 || count > ELEMENTS_MAX) throw new Error(`the page rendered ${count} elements`)
+    return `${count} elements`
   })
 }
 
