@@ -19,7 +19,10 @@ fn points_are_stored_by_the_write_and_demo_commands() {
     run(&["write", "--db", "d", &lines.to_string_lossy()]);
     let output = run(&["query", "SELECT sum(v) FROM m", "--db", "d"]);
     assert!(output.contains("1970-01-01T00:00:00Z,3"), "{output}");
-    run(&["demo", "--seconds", "1"]);
+    let output = run(&["demo", "--seconds", "1"]);
+    for part in ["host and weather", "demo", "ends after 1 s"] {
+        assert!(output.contains(part), "{output}");
+    }
     let output = run(&[
         "query",
         "SELECT count(cpu_percent) FROM host",

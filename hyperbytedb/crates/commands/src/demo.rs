@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use client::connection::{Connection, ConnectionError, encode_parameter};
-use client::output::report_outcome;
+use client::output::{report_outcome, warn};
 use hyper::Method;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -50,6 +50,7 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
         influxql::quote_ident(&command.database)
     );
     session.query(format!("q={}", encode_parameter(&create)), REQUEST_TIMEOUT)?;
+    warn(&announcement(command));
     let database = encode_parameter(&command.database);
     let policy = encode_parameter(command.policy.as_deref().unwrap_or_default());
     let path = format!("/write?db={database}&rp={policy}&precision=s");
@@ -74,6 +75,19 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
         std::thread::sleep((WRITE_INTERVAL * tick).saturating_sub(started_at.elapsed()));
     }
     Ok(())
+}
+
+/// Says what the command writes and when it ends, because it prints nothing else.
+fn announcement(command: &DemoCommand) -> String {
+    let end = match command.seconds {
+        Some(seconds) => format!("This ends after {seconds} s."),
+        None => "Stop it with Ctrl-C.".to_string(),
+    };
+    format!(
+        "Writing the measurements host and weather to the database {}: an hour of history, then new points every \
+         second. {end}",
+        influxql::quote_ident(&command.database)
+    )
 }
 
 /// A pseudo-random value between -1 and 1 that depends only on the arguments.
