@@ -250,7 +250,7 @@ def cluster(part: ReportPart) -> Rows:
     yield "other", ("Replication lag at half that rate, median, ms", figure("until a write is read"))
     yield "other", ("Write with `consistency=quorum`, median, ms", figure("a write with `consistency=quorum`"))
     yield "other", ("CPU of the database that accepts the writes, %", figure("database that takes the writes"))
-    yield "other", ("CPU of its replicator, per peer, %", figure("its replicator"))
+    yield "other", ("CPU of the accepting node's replicator, per peer, %", figure("its replicator"))
     yield "other", ("CPU of each peer's database, %", figure("database that they are brought to"))
     yield "other", ("Memory of an idle replicator, MB", figure("memory of a replicator at rest"))
     hinted = part.find(r"replicator with (\d+ million) values hinted")

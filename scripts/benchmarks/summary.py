@@ -50,15 +50,18 @@ def times(ratio):
 def headlines(t):
     """Three figures for the README."""
     ingest = t.number("ingest", "Batched writes", 3)
+    single = t.number("small_writes", "Single-line writes", 3)
     mean = t.number("compare", "Geometric mean", 3)
-    ours, theirs = t.cells("compare", "Bytes per integer")[1:3]
+    ours, theirs = (t.number("realistic", "Bytes per realistic value", column) for column in (1, 2))
     version = re.search(r", InfluxDB v(\d+\.\d+\.\d+)", t.text).group(1)
     return [
-        f"Compared with InfluxDB {version} on the same machine with {t.cores()} cores ([benchmarks](docs/benchmarks.md)):",
+        f"Compared with InfluxDB {version} on the same machine with {t.cores()} cores, in a build with `PGO=1` as for releases",
+        "([benchmarks](docs/benchmarks.md)):",
         "",
-        f"- **Writes**: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
+        f"- **Writes** in batches of 5,000 lines: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
+        f"  Writes of single lines are {times(single)} as fast.",
         f"- **Dashboard queries**: {times(mean)} as fast on average.",
-        f"- **Disk**: {ours} bytes per integer value instead of {theirs}.",
+        f"- **Disk**: {ours:.1f} bytes per value of realistic data instead of {theirs:.1f}.",
         "",
         *current_influxdb(t.text),
     ]
@@ -137,9 +140,8 @@ def sizing(t):
         *table(
             "CPU time per row, in % of a single node's",
             [
-                ("the database that accepts the write", cluster("CPU of the database that accepts")),
                 ("the database of each other node", cluster("CPU of each peer's database")),
-                ("the replicator, for each other node", cluster("CPU of its replicator")),
+                ("the replicator, for each other node", cluster("CPU of the accepting node's replicator")),
             ],
         ),
     ][:-1]

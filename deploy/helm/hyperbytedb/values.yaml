@@ -19,7 +19,8 @@ cluster:
   enabled: false
   # A Secret whose key `secret` authenticates the nodes to each other. Empty = the chart generates one.
   existingSecret: ""
-  # How long a restarted node has to catch up before it gets requests and a rolling update stops the next one.
+  # About how long a restarted node has to catch up before it gets requests and a rolling update stops the next one.
+  # It sets a number of probes, and the kubelet may make them sooner.
   minReadySeconds: 15
 
 replicator:
