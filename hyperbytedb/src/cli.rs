@@ -270,7 +270,8 @@ fn serve_from_environment(mode: RunMode) -> ExitCode {
 }
 
 fn serve(loaded: LoadedConfig, mode: RunMode) -> ExitCode {
-    let summary = loaded.summary();
+    let directories = commands::node_directories::describe_directories(&loaded.config);
+    let summary = loaded.summary(&directories);
     let LoadedConfig {
         config,
         warnings,
@@ -284,8 +285,6 @@ fn serve(loaded: LoadedConfig, mode: RunMode) -> ExitCode {
     }
     tracing::info!("{summary}");
     tracing::info!("{limits}");
-    let directories = commands::node_directories::describe_directories(&config);
-    tracing::info!("{directories}");
     if let Some(Err(error)) = restart {
         tracing::warn!(%error, "cannot apply the allocator settings for small machines");
     }

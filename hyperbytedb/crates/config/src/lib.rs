@@ -60,9 +60,10 @@ pub struct LoadedConfig {
 }
 
 impl LoadedConfig {
-    /// One line that says which files, directories, authentication and TLS are in use.
+    /// One line that says which files, directories, authentication and TLS are in use. `directories` describes
+    /// the directories.
     #[must_use]
-    pub fn summary(&self) -> String {
+    pub fn summary(&self, directories: &str) -> String {
         let absolute = |path: &Path| {
             let absolute = std::path::absolute(path).unwrap_or_else(|_| path.into());
             absolute.display().to_string()
@@ -74,15 +75,9 @@ impl LoadedConfig {
             files.join(" and ")
         };
         let config = &self.config;
-        let storage = &config.storage;
-        let [data, wal, catalog] = [&storage.data_dir, &storage.wal_dir, &storage.meta_dir]
-            .map(|directory| absolute(Path::new(directory)));
         let [auth, tls] = [config.auth.enabled, config.server.tls_enabled]
             .map(|is_on| if is_on { "on" } else { "off" });
-        format!(
-            "configuration: {files}; data files in {data}, WAL in {wal}, catalog in {catalog}; authentication {auth}, \
-             TLS {tls}"
-        )
+        format!("configuration: {files}; {directories}; authentication {auth}, TLS {tls}")
     }
 }
 
