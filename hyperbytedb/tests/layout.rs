@@ -46,17 +46,12 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "crates/services/src",
         &[
-            &[
-                "cardinality",
-                "huge_pages",
-                "migration",
-                "statement_summary",
-            ],
+            &["cardinality", "huge_pages", "statement_summary"],
             &["monitor"],
             &["subscriber"],
             &["write"],
             &["statements"],
-            &["bootstrap", "memory", "prometheus"],
+            &["bootstrap", "memory", "migration", "prometheus"],
         ],
     ),
 ];

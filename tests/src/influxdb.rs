@@ -83,6 +83,12 @@ impl InfluxDb {
         &self.client
     }
 
+    /// The directory with the server's files.
+    #[must_use]
+    pub fn directory(&self) -> &Path {
+        self.directory.path()
+    }
+
     /// Writes a backup to a directory. If `database` is given, backs up that database in the legacy format. Otherwise
     /// backs up everything in the portable format.
     pub fn back_up(&self, directory: &Path, database: Option<&str>) {

@@ -153,12 +153,5 @@ fn storage_variables(root: &Path) -> String {
 }
 
 fn shell_quote(path: &Path) -> String {
-    let text = path.to_string_lossy();
-    if text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
-    {
-        return text.into_owned();
-    }
-    format!("'{}'", text.replace('\'', r"'\''"))
+    client::output::shell_quote(&path.to_string_lossy())
 }

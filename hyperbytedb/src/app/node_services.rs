@@ -194,6 +194,7 @@ impl NodeServices {
             backups: ActiveBackups::default(),
             migration: MigrationService::new(
                 components.engine.clone(),
+                components.cluster.clone(),
                 components.schema_changer(),
             ),
             panicked_workers: workers.panicked(),

@@ -1,5 +1,8 @@
 //! Migrates everything from a real InfluxDB: from its files, from backups, and while it runs.
 
+mod finish;
+mod roll_ups;
+
 use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
@@ -123,6 +126,14 @@ impl From<Output> for CommandOutput {
     }
 }
 
+impl CommandOutput {
+    #[track_caller]
+    fn assert(&self, status: i32, text: &str) {
+        assert_eq!(self.status, Some(status), "{}", self.text);
+        assert!(self.text.contains(text), "{}", self.text);
+    }
+}
+
 /// The node that a migration writes to.
 struct TargetNode {
     sandbox: Sandbox,
@@ -131,16 +142,21 @@ struct TargetNode {
 
 impl TargetNode {
     fn start() -> Self {
-        let sandbox = Sandbox::new();
+        Self::start_in(Sandbox::new())
+    }
+
+    fn start_in(sandbox: Sandbox) -> Self {
+        let sandbox = sandbox.with("continuous_queries", "run_interval", "\"200ms\"");
         let node = sandbox.start();
         Self { sandbox, node }
     }
 
+    /// An empty `from` leaves out `--from`.
     fn command(&self, subcommand: &str, from: &str) -> Command {
         let state = self.sandbox.path().join("state");
         let state = state.to_str().expect("a path");
         let mut arguments = vec!["migrate", subcommand, "--to", self.node.url()];
-        if subcommand != "finish" {
+        if !from.is_empty() {
             arguments.extend(["--from", from]);
         }
         if subcommand != "plan" {
@@ -150,10 +166,23 @@ impl TargetNode {
     }
 
     fn migrate(&self, subcommand: &str, from: &str) -> CommandOutput {
-        self.command(subcommand, from)
-            .output()
-            .expect("it runs")
-            .into()
+        self.migrate_with(subcommand, from, &[])
+    }
+
+    fn migrate_with(&self, subcommand: &str, from: &str, options: &[&str]) -> CommandOutput {
+        let output = self.command(subcommand, from).args(options).output();
+        output.expect("it runs").into()
+    }
+
+    /// Writes to the database `d` as InfluxDB's subscription does, and returns the status.
+    fn forward(&self, lines: &str) -> u16 {
+        // Basic authentication as `hyperbytedb_migration:x`.
+        let login = [("authorization", "Basic aHlwZXJieXRlZGJfbWlncmF0aW9uOng=")];
+        let reply = self
+            .node
+            .client()
+            .send("POST", "/write?db=d", &login, lines);
+        reply.unwrap().status
     }
 }
 
@@ -301,12 +330,7 @@ fn interrupted_migration_can_be_resumed() {
         &query_all(target.node.client(), &POINT_QUERIES),
     );
     let output = target.migrate("run", path_str(files.path()));
-    assert_eq!(output.status, Some(0), "{}", output.text);
-    assert!(
-        output.text.contains("9 shards unchanged"),
-        "{}",
-        output.text
-    );
+    output.assert(0, "9 shards unchanged: compared, but not copied again");
 }
 
 #[test]
@@ -319,79 +343,76 @@ fn run_that_would_undo_newer_data_is_rejected() {
     let (files, other) = (influxdb.stop(), other.stop());
     let target = TargetNode::start();
     let client = target.node.client();
-    let assert_output = |output: CommandOutput, status, text: &str| {
-        assert_eq!(output.status, Some(status), "{}", output.text);
-        assert!(output.text.contains(text), "{}", output.text);
-    };
     // A delete from before the migration does not hide migrated points.
     client.run("CREATE DATABASE d");
     client.write("d", "m v=0 1");
     let _dropped = client.query("d", "DROP MEASUREMENT m");
-    assert_output(target.migrate("run", path_str(files.path())), 0, "equal");
-    assert_output(
-        target.migrate("run", path_str(other.path())),
-        1,
-        "another InfluxDB",
-    );
+    target
+        .migrate("run", path_str(files.path()))
+        .assert(0, "equal");
+    target
+        .migrate("run", path_str(other.path()))
+        .assert(1, "another InfluxDB");
     let rename = client
         .get("/query?db=d&q=ALTER+MEASUREMENT+m+RENAME+TO+n")
         .text();
     assert!(rename.contains("being migrated"), "{rename}");
 
-    let write_shadow_copy = || {
-        // Basic authentication as `hyperbytedb_migration:x`.
-        let login = [("authorization", "Basic aHlwZXJieXRlZGJfbWlncmF0aW9uOng=")];
-        client
-            .send("POST", "/write?db=d", &login, "m v=3 3")
-            .unwrap()
-            .status
-    };
-    assert_eq!(write_shadow_copy(), 204);
-    assert_output(
-        target.migrate("finish", ""),
-        1,
-        "after the source of the last run",
-    );
-    assert_output(target.migrate("run", path_str(files.path())), 0, "equal");
-    assert_output(target.migrate("finish", ""), 0, "migration finished");
-    assert_eq!(write_shadow_copy(), 409);
+    // The source has the first of these points, and may be a copy that was made before the second was written.
+    assert_eq!(target.forward("m v=2 2\nm v=3 3"), 204);
+    target
+        .migrate("run", path_str(files.path()))
+        .assert(0, "forwarded by InfluxDB");
+    target
+        .migrate("finish", "")
+        .assert(1, "forwarded 1 value that the source lacks");
+    assert_eq!(client.rows("d", "SELECT v FROM m").len(), 3);
+    target
+        .migrate_with("run", path_str(files.path()), &["--force"])
+        .assert(0, "equal");
+    target.migrate("finish", "").assert(0, "migration finished");
+    assert_eq!(target.forward("m v=3 3"), 409);
 
     let _deleted = client.query("d", "DELETE FROM m WHERE time = 1");
-    assert_output(
-        target.migrate("run", path_str(files.path())),
-        1,
-        "is finished",
-    );
+    target
+        .migrate("run", path_str(files.path()))
+        .assert(1, "is finished");
     assert_eq!(client.rows("d", "SELECT v FROM m").len(), 1);
 }
 
 #[test]
-fn final_run_must_be_complete_and_removes_fields_dropped_in_influxdb() {
+fn finish_completes_a_partial_run_and_removes_fields_dropped_in_influxdb() {
     let influxdb = InfluxDb::start().unwrap();
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", "k v=1i,w=1 1\nz v=1 1");
+    // In this database, nothing changes but the type of a value.
+    influxdb.client().run("CREATE DATABASE e");
+    influxdb.client().write("e", "k v=1i 1\nz v=1 1");
     let mut target = TargetNode::start();
     assert_eq!(
         target.migrate("run", influxdb.client().url()).status,
         Some(0)
     );
-    let _dropped = influxdb.client().query("d", "DROP MEASUREMENT k");
-    influxdb.client().write("d", "k v=\"s\" 1");
-    let statements = ["SHOW FIELD KEYS ON d", "SELECT * FROM d..k"];
+    for database in ["d", "e"] {
+        let _dropped = influxdb.client().query(database, "DROP MEASUREMENT k");
+        influxdb.client().write(database, "k v=\"s\" 1");
+    }
+    let statements = [
+        "SHOW FIELD KEYS ON d",
+        "SELECT * FROM d..k",
+        "SHOW FIELD KEYS ON e",
+        "SELECT * FROM e..k",
+    ];
     let expected = query_all(influxdb.client(), &statements);
     let files = influxdb.stop();
 
     let mut partial = target.command("run", path_str(files.path()));
     let partial = partial.args(["--start", "1970-01-02T00:00:00Z"]).output();
     assert!(partial.unwrap().status.success());
-    assert_eq!(target.migrate("finish", "").status, Some(1));
-    for step in ["run", "finish"] {
-        let output = target.migrate(step, path_str(files.path()));
-        assert_eq!(output.status, Some(0), "{}", output.text);
-        assert_eq!(query_all(target.node.client(), &statements), expected);
-        target.node.stop();
-        target.node = target.sandbox.start();
-        assert_eq!(query_all(target.node.client(), &statements), expected);
-    }
+    target.migrate("finish", "").assert(0, "migration finished");
+    assert_eq!(query_all(target.node.client(), &statements), expected);
+    target.node.stop();
+    target.node = target.sandbox.start();
+    assert_eq!(query_all(target.node.client(), &statements), expected);
     target.node.client().write("d", "k v=\"t\" 2");
 }

@@ -17,9 +17,13 @@ mod state;
 mod subscriber;
 mod target;
 
-use std::panic;
+use std::sync::Mutex;
+use std::{panic, thread};
 
 use process_tests::random::seeds;
+
+/// A scenario spends most of its time waiting, so several run at once.
+const CONCURRENT_SEEDS: usize = 4;
 
 /// Runs all seeds even if some fail, because a long run should report every fault that it can find.
 fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
@@ -27,13 +31,25 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
         eprintln!("TEST_SEED={seed}");
         panic::catch_unwind(|| run(*seed)).is_err()
     };
-    let failed: Vec<u64> = seeds(count_variable, default_count).filter(fails).collect();
+    let pending = Mutex::new(seeds(count_variable, default_count));
+    let work = || -> Vec<u64> {
+        std::iter::from_fn(|| pending.lock().unwrap().next())
+            .filter(fails)
+            .collect()
+    };
+    let failed: Vec<u64> = thread::scope(|scope| {
+        let workers = [(); CONCURRENT_SEEDS].map(|()| scope.spawn(work));
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().unwrap())
+            .collect()
+    });
     assert!(failed.is_empty(), "failed with TEST_SEED in {failed:?}");
 }
 
 #[test]
 fn migrated_data_agrees_with_the_model_after_random_changes() {
-    for_each_seed("MIGRATION_SEEDS", 3, scenario::run);
+    for_each_seed("MIGRATION_SEEDS", 10, scenario::run);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! `docs/from-influxdb.md`: the complete migration from a running InfluxDB to a node, exactly as written.
+//! `docs/from-influxdb.md`: the migrations from a stopped and from a running InfluxDB to a node, exactly as written.
 
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
@@ -32,17 +32,11 @@ const CHECK_SCRIPT: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
-#[test]
-fn migration_guide_works_in_namespace() {
-    if let Err(reason) = tools::find_program("influxd", "influxdb") {
-        return tools::cannot_run("the migration guide", &reason);
-    }
-    let shell = IsolatedShell::create();
+/// The page's blocks with these tags, adapted to the test's addresses and directories.
+fn steps(tags: &str) -> Vec<String> {
     let blocks = page_blocks("docs/from-influxdb.md");
-    let steps = blocks
-        .iter()
-        .filter(|block| block.is_tagged("sh migration"));
-    let steps: Vec<String> = steps
+    let steps = blocks.iter().filter(|block| block.is_tagged(tags));
+    steps
         .map(|block| {
             let text = block
                 .text
@@ -52,21 +46,32 @@ fn migration_guide_works_in_namespace() {
             let text = text.replace("systemctl stop influxdb", "kill $OLD; wait $OLD || true");
             text.replace("/backup", "backup")
         })
-        .collect();
+        .collect()
+}
+
+#[test]
+fn migration_guide_works_in_namespace() {
+    if let Err(reason) = tools::find_program("influxd", "influxdb") {
+        return tools::cannot_run("the migration guide", &reason);
+    }
+    let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
+    run_and_check(&[late_write, &steps("sh stopped-migration").concat()]);
+
+    let steps = steps("sh migration");
     assert!(steps.len() >= 3, "{steps:#?}");
     // A point written after the first step must reach the node, either as a shadow copy (a write that InfluxDB
     // forwards) or through the last migration step.
     let (first, rest) = steps.split_at(1);
-    let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
-    let script = [
-        SETUP_SCRIPT,
-        &first.concat(),
-        late_write,
-        &rest.concat(),
-        CHECK_SCRIPT,
-    ]
-    .join("\n");
-    let output = shell.run_with_node(&script);
+    let output = run_and_check(&[&first.concat(), late_write, &rest.concat()]);
+    for next in ["run --from=/backup", "finish --from=/var/lib/influxdb"] {
+        let command = format!("    hyperbytedb migrate {next} --to=http://127.0.0.1:8086/\n");
+        assert!(output.contains(&command), "{output}");
+    }
+}
+
+fn run_and_check(commands: &[&str]) -> String {
+    let script = [SETUP_SCRIPT, &commands.join("\n"), CHECK_SCRIPT].join("\n");
+    let output = IsolatedShell::create().run_with_node(&script);
     assert!(output.contains("equal"), "{output}");
     assert!(output.contains(",101\n"), "{output}");
     assert!(output.contains("anna,false"), "{output}");
@@ -74,4 +79,5 @@ fn migration_guide_works_in_namespace() {
         output.contains("CREATE CONTINUOUS QUERY c ON telegraf"),
         "{output}"
     );
+    output
 }

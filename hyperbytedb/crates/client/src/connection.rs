@@ -396,6 +396,21 @@ impl Connection {
         self.credentials().map(|(user, _)| user)
     }
 
+    /// The options, other than the URL and the password, with which another command connects in the same way.
+    #[must_use]
+    pub fn login_arguments(&self) -> Vec<String> {
+        let paths = [
+            ("password-file", &self.password_file),
+            ("unix-socket", &self.unix_socket),
+            ("ca", &self.ca),
+        ];
+        let paths = paths
+            .into_iter()
+            .filter_map(|(name, path)| Some(format!("--{name}={}", path.as_ref()?.display())));
+        let user = self.user().map(|user| format!("--user={user}"));
+        user.into_iter().chain(paths).collect()
+    }
+
     /// The URL without credentials.
     #[must_use]
     pub fn redacted_url(&self) -> String {

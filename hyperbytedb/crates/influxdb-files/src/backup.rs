@@ -80,6 +80,7 @@ pub(crate) fn open(
         shards,
         unread: contents.unread,
         taken_at: Some(taken_at),
+        running_server: None,
         warnings: contents.warnings,
         incomplete_policies,
     })

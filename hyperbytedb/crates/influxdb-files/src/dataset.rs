@@ -22,6 +22,8 @@ pub struct Dataset {
     /// the newest archive of each shard and use the earliest of their times. For a backup made without `-portable`,
     /// this is a file modification time, so copying the files may have changed it.
     pub taken_at: Option<i64>,
+    /// The process ID of an InfluxDB that was found to be using the directories.
+    pub running_server: Option<u32>,
     /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,
     /// The retention policies whose shards may be incomplete, as database and policy name.

@@ -40,19 +40,21 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
     }
     let mut unread = Vec::from_iter(meta_db.report_unknown_fields(&meta_path));
     unread.extend(find_unread(data, &meta_db)?);
+    let running_server = running::find_server(&[data, wal]);
     Ok(Dataset {
         schema: meta_db.schema,
         shards,
         unread,
         taken_at: None,
-        warnings: warnings(meta, data, wal),
+        running_server,
+        warnings: warnings(meta, data, running_server),
         incomplete_policies: HashSet::new(),
     })
 }
 
-fn warnings(meta: &Path, data: &Path, wal: &Path) -> Vec<String> {
+fn warnings(meta: &Path, data: &Path, running_server: Option<u32>) -> Vec<String> {
     let mut warnings = Vec::new();
-    if let Some(process) = running::find_server(&[data, wal]) {
+    if let Some(process) = running_server {
         warnings.push(format!(
             "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: stop it before the final run",
             data.display()
@@ -156,12 +158,8 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     let mut files = Vec::new();
     for entry in listings.0.iter().filter(|entry| entry.has_extension("tsm")) {
         let file = File::open(&entry.path).map_err(listed_file_error(&entry.path))?;
-        let modified = modified_at(&file.metadata().map_err(Error::read(&entry.path))?);
-        // Round to seconds, so that the time matches the one that a backup would record.
-        let modified =
-            u64::try_from(modified).map_or(0, |time| (time + 500_000_000) / 1_000_000_000);
         let tombstones = read_tombstones(&listings.0, &entry.path, &mut corruptions)?;
-        match TsmFile::new(entry.path.clone(), file, modified, tombstones) {
+        match TsmFile::new(entry.path.clone(), file, tombstones) {
             Ok(file) => files.push(file),
             Err(corruption) => corruptions.push(corruption),
         }

@@ -1,11 +1,9 @@
 //! The open files of one shard, merged in key order.
 
 use std::collections::VecDeque;
-use std::io;
 use std::path::PathBuf;
 
 use crate::block::FieldPoints;
-use crate::fingerprint::Fingerprint;
 use crate::tsm::TsmFile;
 use crate::tsm::index::{BlockCursor, IndexEntry};
 use crate::utf8::lossy_utf8;
@@ -21,8 +19,6 @@ pub(crate) struct ShardFiles {
     wal_dir: PathBuf,
     /// Corruption that has not been reported yet.
     pub corruptions: VecDeque<Corruption>,
-    /// The fingerprint of the WAL and of the corruption that was found on opening.
-    base_fingerprint: Fingerprint,
     /// Reused for blocks that are decompressed.
     buffer: Vec<u8>,
 }
@@ -45,12 +41,7 @@ impl ShardFiles {
         wal_dir: PathBuf,
         corruptions: Vec<Corruption>,
     ) -> Self {
-        let mut base_fingerprint = wal.fingerprint;
-        for corruption in &corruptions {
-            base_fingerprint.add_corruption(corruption);
-        }
         let mut files = Self {
-            base_fingerprint,
             tsm,
             wal,
             wal_dir,
@@ -61,14 +52,6 @@ impl ShardFiles {
             files.next_key(file_index);
         }
         files
-    }
-
-    pub fn fingerprint(&self) -> io::Result<Fingerprint> {
-        let mut fingerprint = self.base_fingerprint;
-        for file in &self.tsm {
-            file.add_to_fingerprint(&mut fingerprint)?;
-        }
-        Ok(fingerprint)
     }
 
     /// The smallest key that has not been consumed.

@@ -137,7 +137,7 @@ fn fuzzed_tsm_file_does_not_panic() {
         temp_file.write_all_at(&bytes, 0).expect("its content");
         let file = temp_file.try_clone().expect("the file");
         let (tombstones, _) = Tombstones::read(&mutated_bytes(rng, &deleted)[..]);
-        if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, 0, tombstones) {
+        if let Ok(file) = TsmFile::new("1-1.tsm".into(), file, tombstones) {
             read_all(ShardFiles::new(
                 vec![file],
                 ShardWal::default(),

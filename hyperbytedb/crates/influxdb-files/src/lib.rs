@@ -37,7 +37,6 @@ mod encode;
 mod error;
 mod field;
 mod files;
-mod fingerprint;
 #[cfg(test)]
 mod fixtures;
 #[cfg(test)]

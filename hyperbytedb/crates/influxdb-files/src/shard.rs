@@ -1,6 +1,5 @@
 //! A shard: the points of one retention policy in a time range.
 
-use std::hash::{BuildHasher, RandomState};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
@@ -106,16 +105,6 @@ pub struct ShardBatches {
 }
 
 impl ShardBatches {
-    /// Identifies the contents of the shard without decoding it. It is the same for a data directory and its backup,
-    /// until the shard is written to or compacted. If a file cannot be read, the fingerprint is random.
-    #[must_use]
-    pub fn fingerprint(&self) -> String {
-        match self.files.fingerprint() {
-            Ok(fingerprint) => fingerprint.to_hex(),
-            Err(_) => format!("unreadable-{:016x}", RandomState::new().hash_one(())),
-        }
-    }
-
     /// Reports points outside the shard's time range. The range could be corrupt, since `meta.db` has no checksum, and
     /// replacing a shard at the destination relies on it.
     fn check_times(&mut self, rows: &SeriesRows) {

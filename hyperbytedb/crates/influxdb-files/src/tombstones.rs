@@ -6,7 +6,6 @@ use std::io::{BufRead, ErrorKind, Read};
 use flate2::bufread::MultiGzDecoder;
 
 use crate::CorruptionKind;
-use crate::fingerprint::Fingerprint;
 
 const VERSION_2: [u8; 4] = 0x1502_u32.to_be_bytes();
 const VERSION_3: [u8; 4] = 0x1503_u32.to_be_bytes();
@@ -52,17 +51,6 @@ impl Tombstones {
             .take_while(|tombstone| tombstone.key(&self.keys) == key)
             .map(|tombstone| (tombstone.min_time, tombstone.max_time))
             .collect()
-    }
-
-    pub fn add_to_fingerprint(&self, fingerprint: &mut Fingerprint) {
-        for tombstone in &self.entries {
-            fingerprint.add(tombstone.key(&self.keys));
-            fingerprint.add(
-                [tombstone.min_time, tombstone.max_time]
-                    .map(i64::to_le_bytes)
-                    .as_flattened(),
-            );
-        }
     }
 
     fn read_file(&mut self, file: &mut impl BufRead) -> Result<(), CorruptionKind> {

@@ -3,11 +3,9 @@
 pub(crate) mod index;
 
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use crate::fingerprint::Fingerprint;
 use crate::read_ahead::ReadAhead;
 use crate::tombstones::Tombstones;
 use crate::{Corruption, CorruptionKind};
@@ -18,17 +16,11 @@ const MAGIC: [u8; 5] = [0x16, 0xd1, 0x16, 0xd1, 1];
 /// For a block above this size, the checksum is verified before memory is allocated for the whole block.
 const LARGE_BLOCK_BYTES: u32 = 16 << 20;
 
-/// A fingerprint covers at most this many bytes of blocks. Larger files are sampled at `SAMPLE_COUNT` offsets.
-const SAMPLED_BYTES: u64 = 1 << 20;
-const SAMPLE_COUNT: u64 = 16;
-
 #[derive(Debug)]
 pub(crate) struct TsmFile {
     /// The path to show in messages.
     pub path: PathBuf,
     file: File,
-    /// In seconds since 1970.
-    modified: u64,
     block_buffer: ReadAhead,
     /// Where the blocks end and the index begins.
     blocks_end: u64,
@@ -37,12 +29,7 @@ pub(crate) struct TsmFile {
 }
 
 impl TsmFile {
-    pub fn new(
-        path: PathBuf,
-        file: File,
-        modified: u64,
-        tombstones: Tombstones,
-    ) -> Result<Self, Corruption> {
+    pub fn new(path: PathBuf, file: File, tombstones: Tombstones) -> Result<Self, Corruption> {
         let (start, end) = match index_range(&file) {
             Ok(range) => range,
             Err(reason) => return Err(Corruption::for_file(path, reason)),
@@ -50,37 +37,11 @@ impl TsmFile {
         Ok(Self {
             path,
             file,
-            modified,
             block_buffer: ReadAhead::default(),
             blocks_end: start,
             index: IndexCursor::new(start, end),
             tombstones,
         })
-    }
-
-    /// Adds the file's name, index and tombstones to a fingerprint, and for a small file all its blocks. For a large
-    /// file, even reading the block checksums would touch every page. Since TSM files never change, samples of the
-    /// blocks and the modification time are used instead.
-    pub fn add_to_fingerprint(&self, fingerprint: &mut Fingerprint) -> io::Result<()> {
-        fingerprint.add(self.path.file_name().unwrap_or_default().as_encoded_bytes());
-        self.tombstones.add_to_fingerprint(fingerprint);
-        let mut ranges = vec![(self.blocks_end, self.file.metadata()?.len())];
-        if self.blocks_end <= SAMPLED_BYTES {
-            ranges.push((0, self.blocks_end));
-        } else {
-            fingerprint.add(&self.modified.to_le_bytes());
-            let starts = (0..SAMPLE_COUNT).map(|sample| self.blocks_end / SAMPLE_COUNT * sample);
-            ranges.extend(starts.map(|start| (start, start + SAMPLED_BYTES / SAMPLE_COUNT)));
-        }
-        let mut buffer = vec![0; 1 << 16];
-        for (start, end) in ranges {
-            for offset in (start..end).step_by(buffer.len()) {
-                let length = (end - offset).min(buffer.len() as u64) as usize;
-                self.file.read_exact_at(&mut buffer[..length], offset)?;
-                fingerprint.add(&buffer[..length]);
-            }
-        }
-        Ok(())
     }
 
     /// Moves to the next key of the index. Corruption ends the iteration.

@@ -7,7 +7,6 @@ use std::path::Path;
 
 use crate::block::FieldPoints;
 use crate::codec::string;
-use crate::fingerprint::Fingerprint;
 use crate::{Corruption, FieldType, Values};
 
 /// The limits of one batch of a key's values: the number of values, and the bytes of strings.
@@ -26,8 +25,6 @@ pub(crate) struct ShardWal {
     /// The index of the current key, and of its first value.
     next_key: usize,
     next_value: usize,
-    /// The fingerprint of the non-empty segments.
-    pub fingerprint: Fingerprint,
 }
 
 type WalKey = (Box<[u8]>, FieldType);
@@ -132,7 +129,6 @@ pub(crate) struct WalReader {
     /// Reusable buffers for decompressed entries and for key lookups.
     buffer: Vec<u8>,
     key_buffer: Vec<u8>,
-    fingerprint: Fingerprint,
 }
 
 /// A time range deleted from a key.
@@ -155,9 +151,6 @@ impl WalReader {
         is_last: bool,
         corruptions: &mut Vec<Corruption>,
     ) {
-        if !bytes.is_empty() {
-            self.fingerprint.add(bytes);
-        }
         let mut start = 0;
         while start < bytes.len() {
             let reason = match self.read_entry(&bytes[start..]) {
@@ -198,7 +191,6 @@ impl WalReader {
             keys,
             mut values,
             strings,
-            fingerprint,
             ..
         } = self;
         let mut keys: Vec<(WalKey, u32)> = keys
@@ -221,7 +213,6 @@ impl WalReader {
             strings,
             next_key: 0,
             next_value: 0,
-            fingerprint,
         }
     }
 

@@ -1,15 +1,80 @@
 //! Continuous queries. They are created only after InfluxDB has stopped, because until then neither server has all
 //! points.
 
+use client::connection::ConnectionError;
+use client::output::{CommandError, print, warn};
+use client::rows::query_rows;
 use influxdb_files::ContinuousQuery;
-use influxql::ast::{Measurement, SelectStatement, Source, Statement};
+use influxql::ast::{CreateContinuousQuery, Measurement, SelectStatement, Source, Statement};
 use influxql::parse_statement;
+use migration_protocol::{MigrationStatus, QueryStatus};
 
+use super::backfills;
+use super::node_api::NodeApi;
 use super::selection::MigrationSelection;
+
+/// The statements that create the queries of the open migration.
+pub fn pending_statements(status: &MigrationStatus) -> impl Iterator<Item = &String> {
+    let databases = status.linked_databases().map(|(_, _, database)| database);
+    databases
+        .filter(|database| !database.is_dropped_by_client && database.run.is_some())
+        .flat_map(|database| &database.queries)
+}
+
+pub fn parse(statement: &str) -> Option<CreateContinuousQuery> {
+    match parse_statement(statement) {
+        Ok(Statement::CreateContinuousQuery(query)) => Some(query),
+        _ => None,
+    }
+}
+
+/// The node's query with the same database and name.
+pub fn existing<'a>(
+    status: &'a MigrationStatus,
+    query: &CreateContinuousQuery,
+) -> Option<&'a QueryStatus> {
+    status
+        .databases
+        .get(&query.database)?
+        .existing_queries
+        .get(&query.name)
+}
+
+/// Creates the pending queries, and backfills what InfluxDB could not compute. `source_ns` is the time of its last
+/// change. Returns the errors of the queries that failed.
+pub fn start(
+    api: &mut NodeApi,
+    status: &MigrationStatus,
+    source_ns: Option<i64>,
+) -> Result<Vec<String>, CommandError> {
+    let (mut failures, mut created) = (Vec::new(), Vec::new());
+    for statement in pending_statements(status) {
+        let query = parse(statement);
+        let is_taken = || {
+            let other = query.as_ref().and_then(|query| existing(status, query));
+            other.is_some_and(|other| parse(&other.text) != query)
+        };
+        match query_rows(&mut api.session, statement) {
+            Ok(_) => created.extend(query),
+            Err(ConnectionError::Rejected(_)) if is_taken() => warn(&format!(
+                "a client already created a different query with this name, which is kept: {statement}"
+            )),
+            Err(error) => failures.push(error.to_string()),
+        }
+    }
+    let created_count = created.len();
+    created.retain(CreateContinuousQuery::aggregates_by_time);
+    failures.extend(backfills::run(api, status, &created, source_ns)?);
+    print(&format!(
+        "continuous queries: {created_count} created, {} backfilled\n",
+        created.len()
+    ));
+    Ok(failures)
+}
 
 /// Returns the `CREATE CONTINUOUS QUERY` statement, with database renames applied.
 pub fn create_query_statement(query: &ContinuousQuery, selection: &MigrationSelection) -> String {
-    let Ok(Statement::CreateContinuousQuery(mut create)) = parse_statement(&query.query) else {
+    let Some(mut create) = parse(&query.query) else {
         // The node reports the syntax error.
         return query.query.clone();
     };

@@ -1,58 +1,56 @@
-//! `migrate status`, `migrate finish` and `migrate cancel`.
-
-use std::time::{Duration, Instant};
+//! `migrate finish` and `migrate cancel`.
 
 use clap::Args;
-use client::connection::{ConnectionError, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, format_time, print, warn};
-use client::rows::query_rows;
-use influxql::ast::{CreateContinuousQuery, MeasurementName, Source, Statement};
-use influxql::{parse_statement, quote_ident};
-use migration_protocol::CloseRequest;
+use migration_protocol::{CloseRequest, MigrationStatus};
+use storage::migration::ValueOutcome;
 
 use super::node_api::NodeApi;
-use super::run::now_ns;
+use super::run::{MigrationRun, now_ns};
+use super::selection::MigrationSelection;
+use super::source::{ReadOptions, SourceOptions};
 use super::state::{MigrationReport, ReportEntry, StateWriter};
-use super::{StateFileArgs, TargetOptions, report};
+use super::worker::JobMode;
+use super::{
+    MigrationArgs, SchemaPart, StateFileArgs, TargetOptions, backfills, continuous_queries, report,
+};
 
-/// How much earlier backfills start. The snapshot time of a data directory is set a few minutes after InfluxDB's last
-/// write, and the margin covers that difference.
-const BACKFILL_MARGIN_NS: i64 = 600_000_000_000;
-/// How long to wait for backfills that make no progress.
-const BACKFILL_STALL_TIMEOUT: Duration = Duration::from_secs(300);
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-#[derive(Debug, Clone, Args)]
-pub struct StatusCommand {
-    #[command(flatten)]
-    file: StateFileArgs,
-    /// Print JSON
-    #[arg(long)]
-    json: bool,
-}
+const STILL_RUNNING: &str =
+    "InfluxDB must not accept further writes: stop it, and give its data directory with --from";
 
 #[derive(Debug, Clone, Args)]
 pub struct FinishCommand {
+    /// Source: the stopped InfluxDB's data directory, or its last backup (default: the source and the options of the
+    /// run in the state file)
+    #[arg(long)]
+    from: Option<String>,
     #[command(flatten)]
-    file: StateFileArgs,
+    reading: ReadOptions,
     #[command(flatten)]
     target: TargetOptions,
-    /// Finish even if the last run was incomplete, InfluxDB has forwarded writes since, or a continuous query fails
+    #[command(flatten)]
+    selection: MigrationSelection,
+    /// Parts of the schema to skip
+    #[arg(long, value_delimiter = ',')]
+    skip: Vec<SchemaPart>,
+    #[command(flatten)]
+    file: StateFileArgs,
+    /// Number of shards to read in parallel (default: the number of CPUs)
+    #[arg(long)]
+    workers: Option<usize>,
+    /// Finish even if InfluxDB is running, it has forwarded points that the source lacks, or results of continuous
+    /// queries may be missing. Also finish if the comparison or a continuous query fails; the exit status shows that
     #[arg(long)]
     force: bool,
+    /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
+    #[arg(long, hide = true)]
+    no_clients: bool,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct CancelCommand {
     #[command(flatten)]
     target: TargetOptions,
-}
-
-impl StatusCommand {
-    pub fn show(&self) -> Result<(), CommandError> {
-        report::print_report(&MigrationReport::read(&self.file.state)?, self.json);
-        Ok(())
-    }
 }
 
 impl CancelCommand {
@@ -67,265 +65,239 @@ impl CancelCommand {
     }
 }
 
+/// The run that `finish` has made.
+struct FinalRun {
+    state: StateWriter,
+    /// The time of the source, in nanoseconds since 1970; `None` for a running server.
+    source_ns: Option<i64>,
+}
+
 impl FinishCommand {
     /// Every step is idempotent. A failed attempt leaves the migration open, so that it can be retried.
     pub fn run(&self) -> Result<(), CommandError> {
-        let mut state = self
-            .file
-            .state
-            .exists()
-            .then(|| StateWriter::resume(&self.file.state))
-            .transpose()?;
-        let mut connection = self.target.connection();
-        if let Some(endpoints) = state
-            .as_ref()
-            .and_then(|state| state.report.endpoints.as_ref())
-            && self.target.to.is_none()
-        {
-            connection = connection.with_url(endpoints.to.parse()?);
+        let last_run = MigrationReport::read_if_exists(&self.file.state)?;
+        let last_run = last_run.filter(|_| self.from.is_none()).unwrap_or_default();
+        let mut target = self.target.clone();
+        if let (None, Some(endpoints)) = (&target.to, &last_run.endpoints) {
+            target.to = Some(endpoints.to.parse()?);
         }
-        let mut api = NodeApi::new(&connection)?;
+        let mut api = NodeApi::new(&target.connection())?;
         let status = api.status(None)?;
-        let mut failures = Vec::new();
-        match &state {
-            _ if status.is_open() => failures = self.finish_on_node(&mut api, &status)?,
-            // The runs were made by an older release, so the node has no record of them.
-            Some(state) if status.opened_ns.is_none() => {
-                let results = state
-                    .report
-                    .postponed
-                    .iter()
-                    .map(|statement| query_rows(&mut api.session, statement));
-                failures.extend(results.filter_map(|result| Some(redact(&result.err()?))));
+        if self.from.is_none() && !status.is_open() {
+            let url = target.connection().redacted_url();
+            let is_repetition = self.selection == MigrationSelection::default()
+                && (last_run.endpoints.as_ref()).is_some_and(|endpoints| endpoints.to == url);
+            match (status.closed_ns, last_run.finished) {
+                (Some(_), Some(finished_ns)) if is_repetition => {
+                    print(&format!(
+                        "migration finished at {}; nothing was compared now\n",
+                        format_time(finished_ns)
+                    ));
+                    return Ok(());
+                }
+                // The runs were made by an older release, so the node has no record of them.
+                (None, None) if last_run.endpoints.is_some() => {}
+                _ => {
+                    return Err(format!(
+                        "no migration is open on {url}: give InfluxDB's data directory with --from"
+                    )
+                    .into());
+                }
             }
-            Some(state) if state.report.finished.is_some() => {}
-            _ => {
-                return Err(
-                    format!("no migration is open on {}", connection.redacted_url()).into(),
-                );
+        }
+        let args = self.final_args(&last_run, target, &status);
+        // The last run's source may be gone for good.
+        let may_close_unchecked = self.force
+            && self.from.is_none()
+            && status.is_open()
+            && !args.as_ref().is_ok_and(|args| args.source.open().is_ok());
+        match args.and_then(|args| self.run_final(&mut api, &args, &status)) {
+            Ok(run) => self.check_and_close(&mut api, run),
+            Err(error) if may_close_unchecked => {
+                warn(&error.to_string());
+                self.close(&mut api, None)?;
+                Err(
+                    PartialFailure("finished without comparing the node with InfluxDB".to_string())
+                        .into(),
+                )
             }
+            Err(error) => Err(error),
         }
-        failures.iter().for_each(|failure| warn(failure));
-        if !failures.is_empty() {
-            let advice = if self.force {
-                "finished without them"
-            } else {
-                "fix the errors and retry, or add --force"
-            };
-            return Err(PartialFailure(format!(
-                "{} failed; {advice}",
-                format_count(failures.len() as u64, "step")
-            ))
-            .into());
-        }
-        if let Some(state) = &mut state {
-            state.add(ReportEntry::Finished(now_ns()))?;
-        }
-        print("migration finished\n");
-        Ok(())
     }
 
-    /// Starts the continuous queries and closes the migration. Returns the errors of the queries that failed.
-    fn finish_on_node(
+    /// Without `--from`, the last run provides the source, and the options that are not given.
+    fn final_args(
+        &self,
+        last_run: &MigrationReport,
+        target: TargetOptions,
+        status: &MigrationStatus,
+    ) -> Result<MigrationArgs, CommandError> {
+        if let Some(from) = self.from.clone() {
+            let reading = self.reading.clone();
+            return Ok(MigrationArgs {
+                source: SourceOptions { from, reading },
+                target,
+                selection: self.selection.clone(),
+                skip: self.skip.clone(),
+            });
+        }
+        // A finished report belongs to an earlier migration.
+        let Some(endpoints) = last_run
+            .endpoints
+            .as_ref()
+            .filter(|_| last_run.finished.is_none())
+        else {
+            let path = self.file.state.display();
+            return Err(format!(
+                "{path} has no run of this migration: give the stopped InfluxDB's data directory with --from"
+            )
+            .into());
+        };
+        let mut args = MigrationArgs::of_last_run(last_run, endpoints, status)?;
+        args.source.reading = self.reading.with_defaults(args.source.reading);
+        args.target = target;
+        args.skip.extend(&self.skip);
+        if self.selection != MigrationSelection::default() {
+            args.selection = self.selection.clone();
+        }
+        Ok(args)
+    }
+
+    fn run_final(
         &self,
         api: &mut NodeApi,
-        status: &migration_protocol::MigrationStatus,
-    ) -> Result<Vec<String>, CommandError> {
-        let blockers: Vec<String> = api.call("obstacles", &())?;
-        blockers.iter().for_each(|blocker| warn(blocker));
-        if !blockers.is_empty() && !self.force {
-            return Err(
-                "stop InfluxDB and run `hyperbytedb migrate run` one last time, or add --force"
-                    .into(),
-            );
+        args: &MigrationArgs,
+        status: &MigrationStatus,
+    ) -> Result<FinalRun, CommandError> {
+        let name = args.source.name();
+        // Refuse a URL before asking it: a server that has been stopped would only be reported as unreachable.
+        if args.source.connection().is_some() {
+            self.refuse_unless_forced(&format!("{name} is not a directory, and {STILL_RUNNING}"))?;
         }
-        for (name, database) in &status.databases {
-            let Some(run) = database.run.filter(|_| !database.is_dropped_by_client) else {
-                continue;
-            };
-            if !run.is_from_directory {
-                let as_of = format_time(run.as_of_ns);
-                warn(&format!(
-                    "note: {name:?} matches InfluxDB as of {as_of}; later changes in InfluxDB are not migrated"
-                ));
-            }
-            if run.is_partial {
-                warn(&format!(
-                    "note: only the selected policies and time range of {name:?} are migrated"
-                ));
-            }
+        let source = args.source.open()?;
+        args.check_source_is_not_target(status)?;
+        if source.is_in_use() {
+            self.refuse_unless_forced(&format!(
+                "{name} belongs to a running server, and {STILL_RUNNING}"
+            ))?;
         }
-        let failures = start_continuous_queries(&mut api.session, status)?;
+        let is_backup = args.source.connection().is_none() && !source.is_directory();
+        if is_backup && status.is_subscribed && self.from.is_none() {
+            self.refuse_unless_forced(&format!(
+                "the last run read the backup {name} while InfluxDB was in use, and {STILL_RUNNING}"
+            ))?;
+        }
+        let selection = args.selection.resolve(source.schema(), status)?;
+        let mut selection = selection.widen(source.schema(), status);
+        if !selection.left_out.is_empty() {
+            self.refuse_unless_forced(&format!(
+                "earlier runs copied parts of {:?}, which are not selected now: select them with --db, and with the \
+                 --rp, --start and --end of those runs",
+                selection.left_out
+            ))?;
+        }
+        selection.notes.extend(self.skip_notes(status));
+        let source_ns = source.as_of_ns();
+        if let Some(source_ns) = source_ns.filter(|_| !source.is_directory()) {
+            selection.notes.push(format!(
+                "the backup is from {}; later changes in InfluxDB are not migrated",
+                format_time(source_ns)
+            ));
+        }
+        let run = MigrationRun {
+            args,
+            source: &source,
+            workers: self.workers,
+            mode: JobMode::Final,
+            is_forced: self.no_clients,
+        };
+        let state = run.copy(api, &selection.parts, &self.file, selection.notes)?;
+        Ok(FinalRun { state, source_ns })
+    }
+
+    /// Names what earlier runs have covered and `--skip` leaves out.
+    fn skip_notes(&self, status: &MigrationStatus) -> Vec<String> {
+        let mut databases = status.linked_databases();
+        let has_queries = databases.any(|(_, _, database)| !database.queries.is_empty());
+        let parts = [
+            (
+                SchemaPart::Users,
+                status.includes_users,
+                "--skip users: users and privileges stay as an earlier run copied them",
+            ),
+            (
+                SchemaPart::Cqs,
+                has_queries,
+                "--skip cqs: the continuous queries that earlier runs found are never created",
+            ),
+        ];
+        let skipped = parts
+            .into_iter()
+            .filter(|(part, was_covered, _)| *was_covered && self.skip.contains(part));
+        skipped.map(|(.., note)| note.to_string()).collect()
+    }
+
+    fn check_and_close(&self, api: &mut NodeApi, mut run: FinalRun) -> Result<(), CommandError> {
+        let outcome = report::check_outcome(&run.state.report, true);
+        if outcome.is_err() && !self.force {
+            warn("the migration stays open: fix the cause and repeat the command, or add --force");
+            return outcome;
+        }
+        let forwarded = report::total(&run.state.report, ValueOutcome::LaterCopy);
+        if forwarded > 0 {
+            self.refuse_unless_forced(&format!(
+                "InfluxDB has forwarded {} that the source lacks: give its current data directory with --from. If this \
+                 is that directory, InfluxDB has deleted them, and `hyperbytedb migrate run --force` does the same here",
+                format_count(forwarded, "value")
+            ))?;
+        }
+        self.close(api, run.source_ns)?;
+        run.state.add(ReportEntry::Finished(now_ns()))?;
+        print(if outcome.is_ok() {
+            "migration finished\n"
+        } else {
+            "migration ended in spite of the errors\n"
+        });
+        outcome
+    }
+
+    /// Starts the continuous queries and closes the migration.
+    fn close(&self, api: &mut NodeApi, source_ns: Option<i64>) -> Result<(), CommandError> {
+        let mut failures = Vec::new();
+        if !self.skip.contains(&SchemaPart::Cqs) {
+            let status = api.status(None)?;
+            let holes = backfills::find_holes(&status);
+            if !holes.is_empty() && !self.no_clients {
+                holes.iter().for_each(|hole| warn(hole));
+                self.refuse_unless_forced(
+                    "the migration has outlasted a retention policy, so those results lack what clients wrote to the \
+                     node in that time. If no client had moved yet, nothing is lost. Otherwise, lengthen the policy, \
+                     write those points again, and backfill the queries once the migration is finished",
+                )?;
+            }
+            failures = continuous_queries::start(api, &status, source_ns)?;
+        }
+        failures.iter().for_each(|failure| warn(failure));
         if failures.is_empty() || self.force {
             api.call::<()>("close", &CloseRequest { is_finished: true })?;
         }
-        Ok(failures)
-    }
-}
-
-fn redact(error: &ConnectionError) -> String {
-    observability::secrets::redact_urls_in(&error.to_string())
-}
-
-/// Creates the continuous queries, and backfills the period in which InfluxDB received only some writes, or none.
-fn start_continuous_queries(
-    session: &mut HttpSession,
-    status: &migration_protocol::MigrationStatus,
-) -> Result<Vec<String>, CommandError> {
-    let databases = status
-        .databases
-        .values()
-        .filter(|database| !database.is_dropped_by_client);
-    let databases: Vec<_> = databases
-        .filter(|database| database.run.is_some())
-        .collect();
-    // Start from the earliest time of all databases: a query may read any of them, and clients may have been writing to
-    // each one since it was created.
-    let times = databases
-        .iter()
-        .flat_map(|database| [database.created_ns, database.run.map(|run| run.as_of_ns)]);
-    let since_ns = times
-        .flatten()
-        .chain(status.opened_ns)
-        .min()
-        .unwrap_or_else(now_ns)
-        - BACKFILL_MARGIN_NS;
-    let (mut failures, mut created) = (Vec::new(), Vec::new());
-    for statement in databases.iter().flat_map(|database| &database.queries) {
-        match (query_rows(session, statement), parse_statement(statement)) {
-            (Ok(_), Ok(Statement::CreateContinuousQuery(query))) => created.push(query),
-            (Ok(_), _) => {}
-            (Err(error), _)
-                if error
-                    .to_string()
-                    .ends_with("continuous query already exists") =>
-            {
-                warn(&format!(
-                    "a client already created a different query with this name, which is kept: {statement}"
-                ));
-            }
-            (Err(error), _) => failures.push(redact(&error)),
+        if failures.is_empty() {
+            return Ok(());
         }
-    }
-    let created_count = created.len();
-    created.retain(CreateContinuousQuery::aggregates_by_time);
-    // A backfill waits only for backfills that already exist, so start a query before those that read its output.
-    let mut pending: Vec<&CreateContinuousQuery> = created.iter().collect();
-    while !pending.is_empty() {
-        let is_blocked = |query: &CreateContinuousQuery| {
-            pending
-                .iter()
-                .any(|other| *other != query && writes_input_for(other, query))
+        let advice = if self.force {
+            "finished without them"
+        } else {
+            "fix the errors and retry, or add --force"
         };
-        let (mut blocked, mut ready): (Vec<_>, Vec<_>) =
-            pending.iter().partition(|query| is_blocked(query));
-        if ready.is_empty() {
-            ready = std::mem::take(&mut blocked);
-        }
-        for query in ready {
-            let error = query_rows(session, &backfill_statement(query, since_ns))
-                .err()
-                .map(|error| redact(&error));
-            // Ignore a backfill that an interrupted `finish` has already started.
-            failures.extend(error.filter(|error| !error.contains("is being backfilled already")));
-        }
-        pending = blocked;
+        let steps = format_count(failures.len() as u64, "step");
+        Err(PartialFailure(format!("{steps} failed; {advice}")).into())
     }
-    failures.extend(wait_for_backfills(session, &created)?);
-    print(&format!(
-        "continuous queries: {created_count} created, {} backfilled\n",
-        created.len()
-    ));
-    Ok(failures)
-}
 
-/// Returns true if `reader` may read what `writer` writes. Stored queries always name the database and the policy.
-fn writes_input_for(writer: &CreateContinuousQuery, reader: &CreateContinuousQuery) -> bool {
-    let Some(target) = &writer.select.target else {
-        return false;
-    };
-    reader.select.sources.iter().any(|source| match source {
-        Source::Measurement(source) => {
-            (&source.database, &source.retention_policy)
-                == (&target.database, &target.retention_policy)
-                && (source.name == target.name
-                    || !matches!(
-                        (&source.name, &target.name),
-                        (MeasurementName::Name(_), MeasurementName::Name(_))
-                    ))
+    fn refuse_unless_forced(&self, reason: &str) -> Result<(), CommandError> {
+        if !self.force {
+            return Err(format!("{reason}. To finish anyway, add --force").into());
         }
-        Source::Subquery(_) => true,
-    })
-}
-
-fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
-    let resample = query
-        .resample_for
-        .map(|period| format!(" - {period}"))
-        .unwrap_or_default();
-    format!(
-        "BACKFILL CONTINUOUS QUERY {} ON {} WHERE time >= {since_ns}{resample}",
-        quote_ident(&query.name),
-        quote_ident(&query.database)
-    )
-}
-
-const STALLED_MESSAGE: &str = "is stalled: are continuous queries enabled on the node?";
-/// Part of the error of a backfill whose results would all have expired. The migration has lost nothing in that case.
-const TOO_OLD_ERROR: &str = "too old for the target's retention policy";
-
-/// Waits until none of the queries' backfills is running. Returns an error message for each unfinished one.
-fn wait_for_backfills(
-    session: &mut HttpSession,
-    queries: &[CreateContinuousQuery],
-) -> Result<Vec<String>, CommandError> {
-    let (mut progress, mut progressed_at) = (Vec::new(), Instant::now());
-    loop {
-        let mut backfills = query_rows(session, "SHOW BACKFILLS")?;
-        backfills.retain(|row| {
-            queries
-                .iter()
-                .any(|query| query.database == row.series && query.name == row.text("name"))
-        });
-        let current: Vec<String> = backfills
-            .iter()
-            .map(|row| row.text("computed_until").to_string())
-            .collect();
-        if current != progress {
-            (progress, progressed_at) = (current, Instant::now());
-        }
-        let is_running = |state: &str| matches!(state, "waiting" | "running");
-        if backfills.iter().any(|row| is_running(row.text("state")))
-            && progressed_at.elapsed() < BACKFILL_STALL_TIMEOUT
-        {
-            std::thread::sleep(POLL_INTERVAL);
-            continue;
-        }
-        let failures = backfills
-            .iter()
-            .filter(|row| row.text("state") != "finished")
-            .filter(|row| !row.text("error").contains(TOO_OLD_ERROR))
-            .map(|row| {
-                let (name, state) = (row.text("name"), row.text("state"));
-                let reason = if is_running(state) {
-                    STALLED_MESSAGE.to_string()
-                } else {
-                    format!("is {state}")
-                };
-                format!(
-                    "{}the backfill of {name:?} on {:?} {reason}",
-                    error_prefix(row.text("error")),
-                    row.series
-                )
-            });
-        return Ok(failures.collect());
-    }
-}
-
-fn error_prefix(error: &str) -> String {
-    if error.is_empty() {
-        String::new()
-    } else {
-        format!("{error}: ")
+        warn(&format!("overridden by --force: {reason}"));
+        Ok(())
     }
 }

@@ -5,9 +5,12 @@
 //! run can be repeated, or killed at any point.
 //!
 //! A run sends the source's schema to the node (`schema`) and divides each retention policy into time ranges
-//! (`ranges`). It then replaces and verifies the ranges that have changed (`worker`, `verification`). The state file is
-//! used only by `migrate status`.
+//! (`ranges`). It compares every range with the node, and copies those that differ (`worker`, `verification`). No result
+//! of an earlier comparison is trusted, so `finish` is a run of its own, followed by the close. The state file holds
+//! only the last run's report and options.
 
+mod arguments;
+mod backfills;
 mod chunks;
 mod continuous_queries;
 mod finish;
@@ -33,10 +36,12 @@ use std::process::ExitCode;
 
 use clap::{Args, Subcommand, ValueEnum};
 use client::connection::Connection;
-use client::output::report_outcome;
+use client::output::{CommandError, report_outcome};
 use client::server_url::parse_database_url;
+use migration_protocol::MigrationStatus;
 use url::Url;
 
+use node_api::NodeApi;
 use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;
@@ -67,8 +72,11 @@ enum MigrateSubcommand {
     /// The exit status is 5 if a value is missing or differs, and 3 if the source cannot be read completely.
     Verify(run::VerifyCommand),
     /// Show the result of the last run
-    Status(finish::StatusCommand),
-    /// End the migration after the final run: create the continuous queries and backfill their results
+    Status(state::StatusCommand),
+    /// Copy and verify everything from a stopped InfluxDB, start its continuous queries, and end the migration.
+    ///
+    /// Needs no earlier step. If there were any, the databases that they selected in full are included whatever --db,
+    /// --rp, --start and --end select. The exit status is that of `run`.
     Finish(finish::FinishCommand),
     /// Cancel the migration. Copied data is kept, and continuous queries are not created
     Cancel(finish::CancelCommand),
@@ -118,7 +126,7 @@ enum SchemaPart {
 /// The file with the report of a migration.
 #[derive(Debug, Clone, Args)]
 pub struct StateFileArgs {
-    /// Report file for `migrate status`; migration progress itself is stored on the node
+    /// File with the last run's report for `migrate status`, and its source and options for `migrate finish`
     #[arg(long, default_value = "migration.jsonl")]
     state: PathBuf,
 }
@@ -126,6 +134,29 @@ pub struct StateFileArgs {
 impl MigrationArgs {
     fn includes(&self, part: SchemaPart) -> bool {
         !self.skip.contains(&part)
+    }
+
+    /// Refuses a source that is the node with this status, or a member of its cluster. That happens once the node has
+    /// taken over InfluxDB's address. A node has many addresses, so it is recognized by its databases' creation times.
+    fn check_source_is_not_target(&self, target: &MigrationStatus) -> Result<(), CommandError> {
+        let Some(connection) = self.source.connection() else {
+            return Ok(());
+        };
+        let identity = |status: &MigrationStatus| {
+            let databases = status.databases.iter();
+            let databases = databases.map(|(name, database)| (name.clone(), database.created_ns));
+            (status.opened_ns, databases.collect::<Vec<_>>())
+        };
+        // An InfluxDB does not have this route.
+        let source = NodeApi::new(&connection?)?.status(None);
+        if source.is_ok_and(|source| identity(&source) == identity(target)) {
+            return Err(format!(
+                "{} is the node itself, not InfluxDB: give --from InfluxDB's data directory, a backup or its URL",
+                self.source.name()
+            )
+            .into());
+        }
+        Ok(())
     }
 }
 

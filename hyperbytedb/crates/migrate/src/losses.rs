@@ -38,8 +38,6 @@ pub struct LossTotal {
 impl LossSummary {
     /// Returns true if any loss affects data that can still be queried in InfluxDB.
     pub fn is_serious(&self) -> bool {
-        // Do not reword these constants. Nodes store the texts with each verified range, and a stored text that no
-        // longer matches would make its range count as incomplete.
         let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8];
         self.0.keys().any(|reason| !harmless.contains(&&**reason))
     }

@@ -10,9 +10,9 @@ use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
-use super::MigrationArgs;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
+use super::{MigrationArgs, arguments};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
 const SAMPLE_BYTES: u64 = 256 << 20;
@@ -66,7 +66,9 @@ impl PlanCommand {
             text.push('\n');
         }
         print(&text);
-        self.estimate(&source, &shards)
+        self.estimate(&source, &shards)?;
+        arguments::print_run_command(&self.migration, &source);
+        Ok(())
     }
 
     /// Reads one sample shard to estimate the total number of values and the read time.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use client::connection::ConnectionError;
 use client::output::{
-    CommandError, PartialFailure, escape_line, format_bytes, format_count, format_table,
-    format_time, print, print_json,
+    CommandError, PartialFailure, escape_line, format_bytes, format_count, format_table, print,
+    print_json,
 };
 use observability::secrets::redact_urls_in;
 use storage::migration::ValueOutcome;
@@ -103,6 +103,14 @@ fn describe_outcome(outcome: ValueOutcome) -> &'static str {
         ValueOutcome::AddedByClient => "added on the node",
         ValueOutcome::LaterCopy => "forwarded by InfluxDB after the source snapshot",
     }
+}
+
+/// The number of values with this outcome in all policies.
+pub fn total(report: &MigrationReport, outcome: ValueOutcome) -> u64 {
+    let policies = report.policies.iter();
+    policies
+        .filter_map(|policy| policy.totals.get(&outcome))
+        .sum()
 }
 
 /// Decides success or failure from the totals, which include the differences that are not printed.
@@ -253,19 +261,8 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
     if unchanged > 0 {
         let unchanged = format_count(unchanged as u64, "shard");
         lines.push(format!(
-            "{unchanged} unchanged in InfluxDB since the last verification, and skipped"
+            "{unchanged} unchanged: compared, but not copied again"
         ));
-    }
-    match (&report.endpoints, report.finished) {
-        (_, Some(finished_ns)) => lines.push(format!("finished at {}", format_time(finished_ns))),
-        (Some(_), None) if report.policies.is_empty() => {
-            lines.push("the last run did not verify any data".to_string());
-        }
-        (Some(_), None) => lines.push(
-            "after stopping InfluxDB and completing a final run, use: hyperbytedb migrate finish"
-                .to_string(),
-        ),
-        (None, None) => {}
     }
     lines
 }

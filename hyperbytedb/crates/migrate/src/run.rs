@@ -7,18 +7,20 @@ use chrono::Utc;
 use clap::Args;
 use client::output::CommandError;
 use client::progress::ProgressDisplay;
-use migration_protocol::{CompleteRequest, DatabaseStatus, MigrationStatus, SyncResponse};
+use migration_protocol::{
+    CompleteRequest, DatabaseStatus, MigrationStatus, SyncResponse, is_older,
+};
 use parking_lot::Mutex;
+use storage::TimeSpan;
 use storage::migration::{ValueOutcome, VerifyScope};
-use storage::{TimeSpan, Version};
 
 use super::node_api::NodeApi;
 use super::plan::PlanCommand;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
 use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
-use super::worker::{JobResult, JobTarget, MigrationJob, MigrationWorker};
-use super::{MigrationArgs, StateFileArgs, ranges, report, schema};
+use super::worker::{JobMode, JobResult, JobTarget, MigrationJob, MigrationWorker};
+use super::{MigrationArgs, StateFileArgs, arguments, ranges, report, schema};
 
 /// The options that `run` and `verify` share.
 #[derive(Debug, Clone, Args)]
@@ -68,65 +70,211 @@ impl RunCommand {
             }
             .show();
         }
-        let (source, node) = (args.source.open()?, args.target.connection());
-        let mut api = NodeApi::new(&node)?;
-        let initial_status = api.status(None)?;
-        let selection = args.selection.resolve(source.schema(), &initial_status)?;
-        check_time_range(&source, &selection)?;
-        let (start, end) = Some(selection.time_range())
-            .filter(|_| selection.has_time_range())
-            .map(|time| (time.first, time.last))
-            .unzip();
-        let endpoints = Endpoints {
-            from: args.source.name(),
-            to: node.redacted_url(),
-            start,
-            end,
+        let source = args.source.open()?;
+        let mut api = NodeApi::new(&args.target.connection())?;
+        let status = api.status(None)?;
+        args.check_source_is_not_target(&status)?;
+        let selection = args.selection.resolve(source.schema(), &status)?;
+        let run = MigrationRun {
+            args,
+            source: &source,
+            workers: self.options.workers,
+            mode: JobMode::Copy,
+            is_forced: self.force,
         };
-        let mut state = StateWriter::begin(&self.options.file.state, endpoints)?;
+        let state = run.copy(&mut api, &[selection], &self.options.file, Vec::new())?;
+        report::check_outcome(&state.report, true)?;
+        if !self.no_finish_hint {
+            arguments::print_finish_command(args, &source, &api.status(None)?);
+        }
+        Ok(())
+    }
+}
 
-        let mut request = schema::sync_request(args, &selection, &source, &initial_status);
-        request.is_forced = self.force;
-        let response: SyncResponse = api.call("sync", &request)?;
-        let run = response
-            .run
-            .ok_or("the node did not start the migration run")?;
-        let queries = request
-            .databases
-            .iter()
-            .flat_map(|database| database.queries.iter().flatten());
-        state.add(ReportEntry::Postponed(queries.cloned().collect()))?;
+/// One pass over a source.
+#[derive(Clone, Copy)]
+pub struct MigrationRun<'a> {
+    pub args: &'a MigrationArgs,
+    pub source: &'a MigrationSource,
+    pub workers: Option<usize>,
+    pub mode: JobMode,
+    /// Treats the source as InfluxDB's current state.
+    pub is_forced: bool,
+}
 
-        let (mut notes, mut problems) = source.notes_and_problems();
-        notes.extend(response.notes);
-        let mut jobs = plan_jobs(&source, &selection, &api.status(None)?, &mut problems);
-        jobs.iter_mut().for_each(|job| job.scope.source = Some(run));
+impl MigrationRun<'_> {
+    /// Syncs the schema and the points of the selections. Prints the report, with `notes`, and stores it in `file`.
+    ///
+    /// # Errors
+    /// When the node refuses the source, or a request fails. Differences are only reported.
+    pub fn copy(
+        &self,
+        api: &mut NodeApi,
+        selections: &[MigrationSelection],
+        file: &StateFileArgs,
+        mut notes: Vec<String>,
+    ) -> Result<StateWriter, CommandError> {
+        // Fail before anything changes. The file is replaced only when the node has accepted the source.
+        MigrationReport::read_if_exists(&file.state)?;
+        let (source_notes, mut read_problems) = self.source.notes_and_problems();
+        notes.extend(source_notes);
+        let (mut jobs, mut runs, mut problems, mut queries) =
+            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for selection in selections {
+            check_time_range(self.source, selection)?;
+            let status = api.status(None)?;
+            let mut request = schema::sync_request(self.args, selection, self.source, &status);
+            (request.is_forced, request.is_final) = (self.is_forced, self.mode == JobMode::Final);
+            request.as_of_ns = self
+                .confirmed_time(selection, &status)?
+                .or(request.as_of_ns);
+            let response: SyncResponse = api.call("sync", &request)?;
+            let run = response
+                .run
+                .ok_or("the node did not start the migration run")?;
+            notes.extend(response.notes);
+            problems.extend(response.problems);
+            let mut new_jobs = plan_jobs(
+                self.source,
+                selection,
+                &api.status(None)?,
+                &mut read_problems,
+            );
+            new_jobs
+                .iter_mut()
+                .for_each(|job| job.scope.source = Some(run));
+            jobs.extend(new_jobs);
+            let mut databases = request.removed_databases;
+            for database in request.databases {
+                databases.push(database.name);
+                queries.extend(database.queries.into_iter().flatten());
+            }
+            runs.push(CompleteRequest { run, databases });
+        }
+        let mut state = StateWriter::begin(&file.state, self.endpoints())?;
+        state.add(ReportEntry::Postponed(queries))?;
         notes.extend(skip_dropped_policies(&mut jobs));
-        let results = self.options.process(&source, &jobs, Some(run))?;
-        let is_complete = problems.is_empty();
-        problems.extend(response.problems);
-        let entries = report::build_entries(&jobs, &results, notes, problems.clone());
-        entries.into_iter().try_for_each(|entry| state.add(entry))?;
+        let results = self.process(&jobs)?;
 
         let failed = jobs.iter().zip(&results);
         let failed =
             failed.filter(|(_, result)| result.losses.is_serious() || result.findings.has_faults());
-        let failed_databases: Vec<&String> = failed.map(|(job, _)| &job.scope.database).collect();
-        let names = request
-            .databases
-            .into_iter()
-            .map(|database| database.name)
-            .chain(request.removed_databases);
-        let databases = names
-            .filter(|name| is_complete && !failed_databases.contains(&name))
-            .collect();
-        api.call::<()>("complete", &CompleteRequest { run, databases })?;
-        if self.no_finish_hint {
-            // Only a report with endpoints advises the next step. The state file keeps them.
-            state.report.endpoints = None;
+        let failed_databases: BTreeSet<&String> =
+            failed.map(|(job, _)| &job.scope.database).collect();
+        for mut request in runs {
+            let databases = &mut request.databases;
+            databases.retain(|name| read_problems.is_empty() && !failed_databases.contains(name));
+            api.call::<()>("complete", &request)?;
         }
+        read_problems.extend(problems);
+        let entries = report::build_entries(&jobs, &results, notes, read_problems);
+        entries.into_iter().try_for_each(|entry| state.add(entry))?;
         report::print_report(&state.report, false);
-        report::check_outcome(&state.report, true)
+        Ok(state)
+    }
+
+    fn endpoints(&self) -> Endpoints {
+        let selection = &self.args.selection;
+        let (start, end) = Some(selection.time_range())
+            .filter(|_| selection.has_time_range())
+            .map(|time| (time.first, time.last))
+            .unzip();
+        Endpoints {
+            from: self.args.source.name(),
+            to: self.args.target.connection().redacted_url(),
+            start,
+            end,
+            arguments: self.args.arguments(),
+        }
+    }
+
+    /// A directory that was last changed before an earlier run's source is either an outdated copy, or InfluxDB has been
+    /// idle since. Only the points can tell. If they agree with that run, returns the time of its source.
+    fn confirmed_time(
+        &self,
+        selection: &MigrationSelection,
+        status: &MigrationStatus,
+    ) -> Result<Option<i64>, CommandError> {
+        let changed_ns = self.source.as_of_ns();
+        let Some(changed_ns) = changed_ns.filter(|_| self.source.is_directory() && !self.is_forced)
+        else {
+            return Ok(None);
+        };
+        let newer_runs: BTreeMap<_, _> = status
+            .linked_databases()
+            .filter(|(source_name, name, _)| selection.target_name(source_name) == Some(*name))
+            .filter_map(|(_, name, database)| Some((name, database.run?)))
+            .filter(|(_, run)| is_older(changed_ns, run.as_of_ns))
+            .collect();
+        if newer_runs.is_empty() {
+            return Ok(None);
+        }
+        let runs = || {
+            status
+                .linked_databases()
+                .filter_map(|(_, _, database)| database.run)
+        };
+        let latest_version = runs().map(|run| run.version).max();
+        let mut jobs = plan_jobs(self.source, selection, status, &mut Vec::new());
+        jobs.retain(|job| newer_runs.contains_key(job.scope.database.as_str()));
+        jobs.iter_mut()
+            .for_each(|job| job.scope.source = latest_version);
+        let results = Self {
+            mode: JobMode::Verify,
+            ..*self
+        }
+        .process(&jobs)?;
+        let has_changed = jobs.iter().zip(&results).any(|(job, result)| {
+            let run = newer_runs.get(job.scope.database.as_str());
+            // A missing value shows a later delete only if that run had copied everything.
+            let has_copied_all = run.is_some_and(|run| run.is_verified && !run.is_partial);
+            result.findings.totals.keys().any(|outcome| match outcome {
+                ValueOutcome::Missing => has_copied_all,
+                _ => matches!(outcome, ValueOutcome::Different | ValueOutcome::Surplus),
+            })
+        });
+        Ok(runs()
+            .map(|run| run.as_of_ns)
+            .max()
+            .filter(|_| !has_changed))
+    }
+
+    /// Processes jobs in parallel, and returns their results in the same order.
+    fn process(&self, jobs: &[MigrationJob]) -> Result<Vec<JobResult>, CommandError> {
+        let workers = self.workers.unwrap_or_else(|| match self.source {
+            MigrationSource::Server(_) => 1,
+            MigrationSource::Files(_) => thread::available_parallelism().map_or(1, usize::from),
+        });
+        let bytes: u64 = jobs.iter().map(MigrationJob::bytes).sum();
+        let progress = Mutex::new(ProgressDisplay::new(Some(bytes).filter(|bytes| *bytes > 0)));
+        let (queue, failure) = (Mutex::new(jobs.iter().enumerate()), Mutex::new(None));
+        let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
+        let run_worker = || {
+            let mut worker = MigrationWorker::new(
+                self.source,
+                &self.args.target.connection(),
+                &progress,
+                self.mode,
+            )?;
+            while failure.lock().is_none() {
+                let Some((index, job)) = queue.lock().next() else {
+                    break;
+                };
+                let result = worker.process(job)?;
+                results.lock()[index] = result;
+            }
+            Ok::<_, CommandError>(())
+        };
+        thread::scope(|scope| {
+            for _ in 0..workers.max(1) {
+                scope.spawn(|| {
+                    if let Err(error) = run_worker() {
+                        failure.lock().get_or_insert(error);
+                    }
+                });
+            }
+        });
+        failure.into_inner().map_or(Ok(results.into_inner()), Err)
     }
 }
 
@@ -143,6 +291,7 @@ impl VerifyCommand {
         }
         let source = args.source.open()?;
         let status = NodeApi::new(&args.target.connection())?.status(source.as_of_ns())?;
+        args.check_source_is_not_target(&status)?;
         let selection = args.selection.resolve(source.schema(), &status)?;
         check_time_range(&source, &selection)?;
         let (mut notes, mut problems) = source.notes_and_problems();
@@ -150,7 +299,14 @@ impl VerifyCommand {
         if jobs.is_empty() && problems.is_empty() {
             return Err("the source has no database to compare".into());
         }
-        let results = self.options.process(&source, &jobs, None)?;
+        let run = MigrationRun {
+            args,
+            source: &source,
+            workers: self.options.workers,
+            mode: JobMode::Verify,
+            is_forced: false,
+        };
+        let results = run.process(&jobs)?;
         let is_missing =
             |result: &JobResult| result.findings.totals.contains_key(&ValueOutcome::Missing);
         if status.closed_ns.is_some() && results.iter().any(is_missing) {
@@ -288,45 +444,4 @@ fn plan_jobs(
     }
     jobs.sort_by_key(|job| std::cmp::Reverse(job.range.time.last));
     jobs
-}
-
-impl RunOptions {
-    /// Processes jobs in parallel, and returns their results in the same order.
-    fn process(
-        &self,
-        source: &MigrationSource,
-        jobs: &[MigrationJob],
-        run: Option<Version>,
-    ) -> Result<Vec<JobResult>, CommandError> {
-        let workers = self.workers.unwrap_or_else(|| match source {
-            MigrationSource::Server(_) => 1,
-            MigrationSource::Files(_) => thread::available_parallelism().map_or(1, usize::from),
-        });
-        let bytes: u64 = jobs.iter().map(MigrationJob::bytes).sum();
-        let progress = Mutex::new(ProgressDisplay::new(Some(bytes).filter(|bytes| *bytes > 0)));
-        let (queue, failure) = (Mutex::new(jobs.iter().enumerate()), Mutex::new(None));
-        let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
-        let run_worker = || {
-            let mut worker =
-                MigrationWorker::new(source, &self.migration.target.connection(), &progress, run)?;
-            while failure.lock().is_none() {
-                let Some((index, job)) = queue.lock().next() else {
-                    break;
-                };
-                let result = worker.process(job)?;
-                results.lock()[index] = result;
-            }
-            Ok::<_, CommandError>(())
-        };
-        thread::scope(|scope| {
-            for _ in 0..workers.max(1) {
-                scope.spawn(|| {
-                    if let Err(error) = run_worker() {
-                        failure.lock().get_or_insert(error);
-                    }
-                });
-            }
-        });
-        failure.into_inner().map_or(Ok(results.into_inner()), Err)
-    }
 }

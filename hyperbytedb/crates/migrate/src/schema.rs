@@ -18,13 +18,16 @@ pub fn sync_request(
     status: &MigrationStatus,
 ) -> SyncRequest {
     let schema = source.schema();
+    let has_pending_queries: BTreeSet<&str> = status
+        .linked_databases()
+        .filter_map(|(_, name, database)| (!database.queries.is_empty()).then_some(name))
+        .collect();
     let databases = schema.databases.iter().filter_map(|database| {
-        let mut description =
-            describe_database(database, selection.target_name(&database.name)?, selection);
-        let queries = database
-            .continuous_queries
-            .iter()
-            .filter(|_| args.includes(SchemaPart::Cqs));
+        let name = selection.target_name(&database.name)?;
+        let mut description = describe_database(database, name, selection);
+        // Skipping the queries must not discard those that an earlier step has included.
+        let is_included = args.includes(SchemaPart::Cqs) || has_pending_queries.contains(name);
+        let queries = database.continuous_queries.iter().filter(|_| is_included);
         description.queries = Some(
             queries
                 .map(|query| continuous_queries::create_query_statement(query, selection))
@@ -37,23 +40,20 @@ pub fn sync_request(
         .iter()
         .map(|database| database.name.as_str())
         .collect();
-    let removed = status.databases.iter().filter(|(name, database)| {
-        let source_name = database.source_name.as_deref().filter(|_| status.is_open());
-        source_name.is_some_and(|source_name| {
-            source_name == PROBE_DATABASE
-                || !names.contains(source_name)
-                    && selection.target_name(source_name) == Some(name.as_str())
-        })
+    let removed = status.linked_databases().filter(|(source_name, name, _)| {
+        *source_name == PROBE_DATABASE
+            || !names.contains(source_name) && selection.target_name(source_name) == Some(*name)
     });
     SyncRequest {
         source_marks: source.identity_markers(),
         as_of_ns: source.as_of_ns(),
         is_run: true,
-        is_partial: selection.policy.is_some() || selection.has_time_range(),
+        is_final: false,
+        is_partial: selection.is_partial(),
         is_from_directory: source.is_directory(),
         is_forced: false,
         databases: databases.collect(),
-        removed_databases: removed.map(|(name, _)| name.clone()).collect(),
+        removed_databases: removed.map(|(_, name, _)| name.to_string()).collect(),
         policy: selection.policy.clone(),
         includes_subscriptions: args.includes(SchemaPart::Subscriptions),
         users: args

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use chrono::{DateTime, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
 use clap::Args;
 use client::output::CommandError;
 use influxdb_files::Schema;
@@ -11,11 +11,12 @@ use migration_protocol::MigrationStatus;
 use storage::TimeSpan;
 
 use super::PROBE_DATABASE;
+use super::arguments::option;
 
 /// The database in which InfluxDB keeps its own metrics.
 const INTERNAL_DATABASE: &str = "_internal";
 
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct MigrationSelection {
     /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`)
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
@@ -37,11 +38,27 @@ pub struct MigrationSelection {
     /// The target names that earlier runs used, by source name.
     #[arg(skip)]
     earlier_names: BTreeMap<String, String>,
+    /// If set, exactly these databases are selected. Maps source names to target names.
+    #[arg(skip)]
+    exact_names: Option<BTreeMap<String, String>>,
+}
+
+/// What the final run covers.
+#[derive(Debug)]
+pub struct FinalSelection {
+    /// The selections that together make up the run. There is at least one.
+    pub parts: Vec<MigrationSelection>,
+    pub notes: Vec<String>,
+    /// Unselected databases of which earlier runs copied a part. It is not known which part.
+    pub left_out: Vec<String>,
 }
 
 impl MigrationSelection {
     /// The name of a database on the target node; `None` if it is not selected.
     pub fn target_name<'a>(&'a self, database: &'a str) -> Option<&'a str> {
+        if let Some(names) = &self.exact_names {
+            return names.get(database).map(String::as_str);
+        }
         if self.databases.is_empty() {
             let earlier = self.earlier_names.get(database).map(String::as_str);
             let name = earlier.or((database != INTERNAL_DATABASE).then_some(database));
@@ -121,6 +138,96 @@ impl MigrationSelection {
         Ok(selection)
     }
 
+    /// Widens a resolved selection by the databases that earlier steps of the open migration have selected in full.
+    pub fn widen(&self, schema: &Schema, status: &MigrationStatus) -> FinalSelection {
+        let (mut notes, mut left_out) = (Vec::new(), Vec::new());
+        // Whether only a part of each database is selected, by source and target name.
+        let mut databases = BTreeMap::new();
+        let linked = status.linked_databases();
+        for (source, target, database) in linked.filter(|(source, ..)| *source != PROBE_DATABASE) {
+            let is_selected = self.target_name(source) == Some(target);
+            if database.was_fully_selected {
+                if !is_selected || self.is_partial() {
+                    notes.push(format!(
+                        "all of {source:?} is included, as in an earlier step"
+                    ));
+                }
+                databases.insert((source, target), false);
+            } else if is_selected {
+                databases.insert((source, target), self.is_partial());
+            } else if !database.is_dropped_by_client {
+                left_out.push(source.to_string());
+            }
+        }
+        for source in schema
+            .databases
+            .iter()
+            .map(|database| database.name.as_str())
+        {
+            if let Some(target) = self.target_name(source) {
+                databases
+                    .entry((source, target))
+                    .or_insert(self.is_partial());
+            } else if !self.earlier_names.contains_key(source)
+                && Self::default().target_name(source).is_some()
+            {
+                notes.push(format!("{source:?} is not selected, and not migrated"));
+            }
+        }
+        let mut groups: Vec<(bool, BTreeMap<String, String>)> = vec![(false, BTreeMap::new())];
+        for ((source, target), is_partial) in databases {
+            if is_partial {
+                notes.push(format!(
+                    "only the selected policies and time range of {source:?} are migrated"
+                ));
+            }
+            // A database that is copied under two names needs two selections.
+            let group = groups
+                .iter_mut()
+                .find(|(other, names)| *other == is_partial && !names.contains_key(source));
+            let names = (source.to_string(), target.to_string());
+            match group {
+                Some((_, group)) => group.extend([names]),
+                None => groups.push((is_partial, BTreeMap::from([names]))),
+            }
+        }
+        if groups.len() > 1 {
+            groups.retain(|(_, names)| !names.is_empty());
+        }
+        let parts = groups.into_iter().map(|(is_partial, names)| Self {
+            exact_names: Some(names),
+            ..if is_partial {
+                self.clone()
+            } else {
+                Self::default()
+            }
+        });
+        FinalSelection {
+            parts: parts.collect(),
+            notes,
+            left_out,
+        }
+    }
+
+    /// The options that make this selection.
+    pub fn arguments(&self) -> Vec<String> {
+        let databases = self.databases.iter().map(|name| option("db", name));
+        let policy = self.policy.iter().map(|name| option("rp", name));
+        let times = [("start", self.start), ("end", self.end)];
+        let times = times.into_iter().filter_map(|(name, time)| {
+            Some(option(
+                name,
+                &time?.to_rfc3339_opts(SecondsFormat::AutoSi, true),
+            ))
+        });
+        databases.chain(policy).chain(times).collect()
+    }
+
+    /// Returns true if only some policies or times are selected.
+    pub fn is_partial(&self) -> bool {
+        self.policy.is_some() || self.has_time_range()
+    }
+
     /// Returns true if `--start` or `--end` is set.
     pub fn has_time_range(&self) -> bool {
         self.start.is_some() || self.end.is_some()
@@ -167,10 +274,7 @@ impl MigrationSelection {
     pub fn from_databases(databases: &[&str]) -> Self {
         Self {
             databases: databases.iter().map(ToString::to_string).collect(),
-            policy: None,
-            start: None,
-            end: None,
-            earlier_names: BTreeMap::new(),
+            ..Self::default()
         }
     }
 }

@@ -61,16 +61,6 @@ pub fn encode_and_send<T>(
     })
 }
 
-/// Runs `produce` without sending its tables anywhere.
-///
-/// # Errors
-/// When `produce` fails.
-pub fn discard<T>(
-    produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
-) -> Result<T, CommandError> {
-    produce(&mut |_| Ok(()))
-}
-
 /// Writes a body as part of a run, and records the points that the node rejects. It uses quorum consistency, so that
 /// verified data survives the loss of one node.
 ///

@@ -50,6 +50,10 @@ impl InfluxServer {
         self.connection.redacted_url()
     }
 
+    pub fn user(&self) -> Option<String> {
+        self.connection.user()
+    }
+
     /// Reads the points of a shard, measurement by measurement.
     ///
     /// # Errors

@@ -20,7 +20,7 @@ use url::Url;
 use super::node_api::NodeApi;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
-use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, schema};
+use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, arguments, schema};
 
 /// How long to wait for the test point to arrive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -90,6 +90,7 @@ impl SubscribeCommand {
         let node = self.migration.target.connection();
         let mut api = NodeApi::new(&node)?;
         let status = api.status(None)?;
+        self.migration.check_source_is_not_target(&status)?;
         let selection = self.migration.selection.resolve(source.schema(), &status)?;
         let mut request = schema::sync_request(&self.migration, &selection, &source, &status);
         if let Some(renamed) = request
@@ -141,9 +142,10 @@ impl SubscribeCommand {
             created += 1;
         }
         print(&format!(
-            "a test point has arrived; {} created. `hyperbytedb migrate run` copies the earlier data\n",
+            "a test point has arrived; {} created\n",
             format_count(created, "subscription")
         ));
+        arguments::print_backup_and_run_commands(&self.migration);
         Ok(())
     }
 }

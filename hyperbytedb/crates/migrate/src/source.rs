@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
@@ -16,13 +16,12 @@ use influxdb_files::{
 use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
+use super::arguments::{option, path_option};
 use super::losses::{DataLoss, NOT_UTF8};
 use super::server::InfluxServer;
 
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
-/// The maximum delay between a write and InfluxDB forwarding it to the node.
-const MAX_FORWARD_DELAY: Duration = Duration::from_secs(300);
 /// The number of recent shards used to identify a server.
 const IDENTITY_SHARDS: usize = 32;
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
@@ -32,7 +31,14 @@ const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know tha
 pub struct SourceOptions {
     /// Source: a stopped InfluxDB's data directory, a backup directory, or a running InfluxDB's URL or HOST:PORT
     #[arg(long, alias = "against")]
-    from: String,
+    pub from: String,
+    #[command(flatten)]
+    pub reading: ReadOptions,
+}
+
+/// How the source is read.
+#[derive(Debug, Clone, Args)]
+pub struct ReadOptions {
     #[command(flatten)]
     login: InfluxLogin,
     /// InfluxDB's WAL directory, if it is not next to the data directory (default: from influxdb.conf)
@@ -90,7 +96,47 @@ pub enum OpenShard<'a> {
     Unreadable(DataLoss),
 }
 
+impl ReadOptions {
+    /// Returns these options, with each omitted one taken from `earlier`. The login is never remembered.
+    pub fn with_defaults(&self, earlier: Self) -> Self {
+        let given = self.clone();
+        Self {
+            wal_dir: given.wal_dir.or(earlier.wal_dir),
+            from_config: given.from_config.or(earlier.from_config),
+            scratch: given.scratch.or(earlier.scratch),
+            missing_shards_are_empty: given.missing_shards_are_empty
+                || earlier.missing_shards_are_empty,
+            ..given
+        }
+    }
+}
+
 impl SourceOptions {
+    /// The options that select the same source in any working directory. They contain no credentials.
+    pub fn arguments(&self) -> Vec<String> {
+        let from = match self.connection() {
+            Some(_) => option("from", &self.name()),
+            None => path_option("from", self.path()),
+        };
+        let reading = &self.reading;
+        let paths = [
+            ("wal-dir", &reading.wal_dir),
+            ("from-config", &reading.from_config),
+            ("scratch", &reading.scratch),
+        ];
+        let paths = paths
+            .into_iter()
+            .filter_map(|(name, path)| Some(path_option(name, path.as_ref()?)));
+        let flag = reading
+            .missing_shards_are_empty
+            .then(|| "--missing-shards-are-empty".to_string());
+        [from].into_iter().chain(paths).chain(flag).collect()
+    }
+
+    fn path(&self) -> &Path {
+        Path::new(self.from.strip_prefix(BACKUP_PREFIX).unwrap_or(&self.from))
+    }
+
     /// The location of the source, without a password.
     pub fn name(&self) -> String {
         match self.connection() {
@@ -106,7 +152,7 @@ impl SourceOptions {
         // A name without a port is more likely a misspelt directory than a host.
         let is_address = has_port(&self.from) && !self.from.starts_with(BACKUP_PREFIX);
         let is_server = is_url || (is_address && !Path::new(&self.from).exists());
-        is_server.then(|| self.login.connection(&self.from))
+        is_server.then(|| self.reading.login.connection(&self.from))
     }
 
     /// Reads the schema and finds the shards.
@@ -115,7 +161,7 @@ impl SourceOptions {
     /// When the location has no InfluxDB data.
     pub fn open(&self) -> Result<MigrationSource, CommandError> {
         if let Some(connection) = self.connection() {
-            if self.wal_dir.is_some() || self.from_config.is_some() {
+            if self.reading.wal_dir.is_some() || self.reading.from_config.is_some() {
                 return Err(
                     "--wal-dir and --from-config apply to a data directory, but --from is a URL"
                         .into(),
@@ -125,7 +171,7 @@ impl SourceOptions {
                 &connection?,
             )?)));
         }
-        let path = Path::new(self.from.strip_prefix(BACKUP_PREFIX).unwrap_or(&self.from));
+        let path = self.path();
         if self.from.contains('@') && !path.exists() {
             // It may be a URL with a password, which a file error would reveal.
             let from = redact_url(&self.from);
@@ -135,12 +181,12 @@ impl SourceOptions {
             .into());
         }
         let options = influxdb_files::FindOptions {
-            wal_dir: self.wal_dir.clone(),
-            config: self.from_config.clone(),
-            scratch_dir: self.scratch.clone(),
+            wal_dir: self.reading.wal_dir.clone(),
+            config: self.reading.from_config.clone(),
+            scratch_dir: self.reading.scratch.clone(),
         };
         let location = influxdb_files::InfluxSource::find(path, &options)?;
-        let dataset = if self.for_restore {
+        let dataset = if self.reading.for_restore {
             influxdb_files::open_for_restore(&location)?
         } else {
             influxdb_files::open(&location)?
@@ -148,31 +194,22 @@ impl SourceOptions {
         let as_of_ns = match &location {
             influxdb_files::InfluxSource::Directories {
                 meta, data, wal, ..
-            } => snapshot_time(&[meta, data, wal]),
+            } => last_change_ns(&[meta, data, wal]),
             influxdb_files::InfluxSource::Backup { .. } => dataset.taken_at,
         };
         Ok(MigrationSource::Files(Box::new(FileSource {
             dataset,
             as_of_ns,
-            missing_shards_are_empty: self.missing_shards_are_empty,
+            missing_shards_are_empty: self.reading.missing_shards_are_empty,
         })))
     }
 }
 
-/// Estimates when the directories were last written. They may come from an old disk snapshot, whose data must not
-/// overwrite points that InfluxDB forwarded after it was taken.
-fn snapshot_time(directories: &[&PathBuf]) -> Option<i64> {
-    let newest = directories
-        .iter()
-        .filter_map(|path| last_modified(path))
-        .max()?;
-    i64::try_from(
-        (newest + MAX_FORWARD_DELAY)
-            .duration_since(UNIX_EPOCH)
-            .ok()?
-            .as_nanos(),
-    )
-    .ok()
+/// When the directories were last written. They may be a copy, whose data must not replace points that InfluxDB
+/// forwarded after it was made.
+fn last_change_ns(directories: &[&PathBuf]) -> Option<i64> {
+    let times = directories.iter().filter_map(|path| last_modified(path));
+    i64::try_from(times.max()?.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()
 }
 
 fn last_modified(directory: &Path) -> Option<SystemTime> {
@@ -205,6 +242,11 @@ impl MigrationSource {
     /// Returns true for a server's own directories, as opposed to a backup or a URL.
     pub fn is_directory(&self) -> bool {
         matches!(self, Self::Files(files) if files.dataset.taken_at.is_none())
+    }
+
+    /// Returns true if a running InfluxDB was found to be using the source's directories.
+    pub fn is_in_use(&self) -> bool {
+        matches!(self, Self::Files(files) if files.dataset.running_server.is_some())
     }
 
     /// Identifiers by which the node recognises the server in a later run.
@@ -301,15 +343,6 @@ impl MigrationSource {
 }
 
 impl OpenShard<'_> {
-    /// Returns a fingerprint of the shard's contents without reading them, or `None` if that is not possible.
-    pub fn fingerprint(&self) -> Option<String> {
-        match self {
-            Self::Files { reader, .. } => Some(reader.fingerprint()),
-            Self::Empty => Some(String::new()),
-            Self::Server(..) | Self::Unreadable(_) => None,
-        }
-    }
-
     /// Reads the points. Each table has rows of one series, sorted by time.
     ///
     /// # Errors

@@ -1,16 +1,44 @@
-//! The state file: the report of the last run in JSON Lines format. It is informational, for `migrate status`.
+//! The state file: the options and the report of the last run in JSON Lines format. `migrate status` shows the report.
+//! `migrate finish` takes its defaults from the options, and never relies on the results.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use client::output::CommandError;
+use clap::Args;
+use client::output::{CommandError, format_time, print};
 use migration_protocol::Digest;
 use serde::{Deserialize, Serialize};
 use storage::migration::ValueOutcome;
 
 use super::losses::LossSummary;
+use super::{StateFileArgs, report};
+
+#[derive(Debug, Clone, Args)]
+pub struct StatusCommand {
+    #[command(flatten)]
+    file: StateFileArgs,
+    /// Print JSON
+    #[arg(long)]
+    json: bool,
+}
+
+impl StatusCommand {
+    pub fn show(&self) -> Result<(), CommandError> {
+        let last_run = MigrationReport::read(&self.file.state)?;
+        report::print_report(&last_run, self.json);
+        match last_run.finished {
+            _ if self.json => {}
+            Some(finished_ns) => print(&format!("finished at {}\n", format_time(finished_ns))),
+            None if last_run.policies.is_empty() => print("the last run did not verify any data\n"),
+            None => print(
+                "after stopping InfluxDB, give its data directory to: hyperbytedb migrate finish --from\n",
+            ),
+        }
+        Ok(())
+    }
+}
 
 /// A line of the file.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -39,6 +67,9 @@ pub struct Endpoints {
     /// The selected time range, in nanoseconds since 1970.
     pub start: Option<i64>,
     pub end: Option<i64>,
+    /// The options for the source and the selection. Empty in files written by earlier versions.
+    #[serde(default)]
+    pub arguments: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -69,7 +100,7 @@ pub struct PolicyReport {
     pub database: String,
     pub policy: String,
     pub shards: usize,
-    /// The number of shards that were skipped because an earlier run verified them.
+    /// The number of shards that the node already had, and that were not copied again.
     pub unchanged_shards: usize,
     pub values: u64,
     pub bytes: u64,
@@ -133,6 +164,11 @@ impl MigrationReport {
         Ok(report)
     }
 
+    /// Like [`MigrationReport::read`], but the file need not exist.
+    pub fn read_if_exists(path: &Path) -> Result<Option<Self>, CommandError> {
+        path.exists().then(|| Self::read(path)).transpose()
+    }
+
     pub fn add(&mut self, entry: ReportEntry) {
         match entry {
             ReportEntry::Started(endpoints) => self.endpoints = Some(endpoints),
@@ -162,9 +198,7 @@ impl StateWriter {
     /// # Errors
     /// When the file cannot be written, or is not a state file.
     pub fn begin(path: &Path, endpoints: Endpoints) -> Result<Self, CommandError> {
-        if path.exists() {
-            MigrationReport::read(path)?;
-        }
+        MigrationReport::read_if_exists(path)?;
         let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
         let mut state = Self {
             file,
@@ -172,18 +206,6 @@ impl StateWriter {
         };
         state.add(ReportEntry::Started(endpoints))?;
         Ok(state)
-    }
-
-    /// Opens an existing file to add to it.
-    ///
-    /// # Errors
-    /// See [`StateWriter::begin`].
-    pub fn resume(path: &Path) -> Result<Self, CommandError> {
-        let report = MigrationReport::read(path)?;
-        let mut file = OpenOptions::new().append(true).open(path)?;
-        // Terminate a torn last line, if any.
-        file.write_all(b"\n")?;
-        Ok(Self { file, report })
     }
 
     pub fn add(&mut self, entry: ReportEntry) -> io::Result<()> {
@@ -208,12 +230,8 @@ mod tests {
             "{\"begun\":{\"from\":\"a\",\"to\":\"b\"}}\n{\"noted\":\"one\"}\n{\"noted\":\"tw",
         )
         .unwrap();
-        StateWriter::resume(&path)
-            .unwrap()
-            .add(ReportEntry::Note("three".to_string()))
-            .unwrap();
         let report = MigrationReport::read(&path).unwrap();
-        assert_eq!(report.notes, ["one", "three"]);
+        assert_eq!(report.notes, ["one"]);
 
         fs::write(&path, "precious").unwrap();
         assert!(StateWriter::begin(&path, report.endpoints.unwrap()).is_err());

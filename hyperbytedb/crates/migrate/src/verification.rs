@@ -3,14 +3,13 @@
 //! Per-measurement digests prove equality without sending points. Measurements whose digests differ are read again and
 //! compared value by value on the node, which knows from each value's version whether a client caused the difference.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use client::connection::encode_parameter;
 use client::output::CommandError;
 use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
-use serde::{Deserialize, Serialize};
 use storage::TimeSpan;
 use storage::migration::{BatchComparison, FieldFinding, ValueOutcome, VerifyScope};
 
@@ -26,28 +25,39 @@ const MAX_MATCHED_FIELDS: usize = 200_000;
 
 /// The digests of the source's values, by measurement.
 #[derive(Debug, Default)]
-pub struct SourceDigests(BTreeMap<String, Digest>);
+pub struct SourceDigests {
+    by_measurement: BTreeMap<String, Digest>,
+    /// Whether there are points before the compared time range.
+    pub has_uncompared_points: bool,
+}
+
+/// The digests of the node's values, by measurement.
+pub type StoredDigests = BTreeMap<String, MeasurementDigests>;
 
 impl SourceDigests {
     pub fn add(&mut self, table: &Table, time: TimeSpan) {
+        self.has_uncompared_points |= table.times.first().is_some_and(|first| *first < time.first);
         let Some(table) = rows_between(table, time.first, time.last) else {
             return;
         };
-        let total = self.0.entry(table.measurement.clone()).or_default();
+        let total = self
+            .by_measurement
+            .entry(table.measurement.clone())
+            .or_default();
         visit_digests(&table, &mut |_, _, digest| {
             *total = total.plus(digest.into());
         });
     }
 
     pub fn total(&self) -> Digest {
-        self.0
+        self.by_measurement
             .values()
             .fold(Digest::default(), |total, digest| total.plus(*digest))
     }
 }
 
 /// The differences between the source and the node.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default)]
 pub struct Findings {
     /// The number of values for each outcome.
     pub totals: BTreeMap<ValueOutcome, u64>,
@@ -83,6 +93,12 @@ impl Findings {
         }
     }
 
+    /// Forgets the differences with this outcome.
+    pub fn remove(&mut self, outcome: ValueOutcome) {
+        self.totals.remove(&outcome);
+        self.examples.retain(|finding| finding.outcome != outcome);
+    }
+
     /// Returns true if there is a difference that the migration itself caused.
     pub fn has_faults(&self) -> bool {
         self.totals.keys().copied().any(is_fault)
@@ -106,6 +122,45 @@ struct MatchCounts {
     by_field: HashMap<u64, u64>,
 }
 
+/// # Errors
+/// When the node cannot read its values.
+pub fn stored_digests(
+    api: &mut NodeApi,
+    scope: &VerifyScope,
+) -> Result<StoredDigests, CommandError> {
+    if scope.time.is_empty() {
+        return Ok(StoredDigests::new());
+    }
+    api.call("digests", scope)
+}
+
+/// Returns what the digests alone show, and the measurements for which they do not prove that the node has the source's
+/// values.
+pub fn compare_digests<'a>(
+    stored: &'a StoredDigests,
+    source: &'a SourceDigests,
+) -> (Findings, Vec<&'a str>) {
+    let (mut findings, mut differing) = (Findings::default(), Vec::new());
+    let names: BTreeSet<&String> = stored.keys().chain(source.by_measurement.keys()).collect();
+    for name in names {
+        let expected = source.by_measurement.get(name).copied().unwrap_or_default();
+        let digests = stored.get(name).copied().unwrap_or_default();
+        let copied = digests.migrated.plus(digests.later_copies);
+        if expected == copied.plus(digests.client) {
+            continue;
+        }
+        if expected != copied {
+            findings.add(name, ValueOutcome::LaterCopy, digests.later_copies.values);
+        }
+        if expected == copied || expected == digests.migrated {
+            findings.add(name, ValueOutcome::AddedByClient, digests.client.values);
+        } else {
+            differing.push(name.as_str());
+        }
+    }
+    (findings, differing)
+}
+
 /// Compares the node's data in `scope` with the source. If the digests differ, `reread_source` is called to read the
 /// source's points again.
 ///
@@ -117,31 +172,15 @@ pub fn verify(
     source: &SourceDigests,
     reread_source: impl FnOnce(TableSink<'_>) -> Result<(), CommandError>,
 ) -> Result<Findings, CommandError> {
-    let mut stored: BTreeMap<String, MeasurementDigests> = api.call("digests", scope)?;
-    for name in source.0.keys() {
-        stored.entry(name.clone()).or_default();
-    }
-    let (mut findings, mut differing) = (Findings::default(), BTreeMap::new());
-    for (name, digests) in &stored {
-        let expected = source.0.get(name).copied().unwrap_or_default();
-        if expected
-            == digests
-                .migrated
-                .plus(digests.later_copies)
-                .plus(digests.client)
-        {
-            continue;
-        }
-        findings.add(name, ValueOutcome::LaterCopy, digests.later_copies.values);
-        if expected == digests.migrated {
-            findings.add(name, ValueOutcome::AddedByClient, digests.client.values);
-        } else {
-            differing.insert(name.as_str(), MatchCounts::default());
-        }
-    }
+    let stored = stored_digests(api, scope)?;
+    let (mut findings, differing) = compare_digests(&stored, source);
     if differing.is_empty() {
         return Ok(findings);
     }
+    let mut differing: BTreeMap<&str, MatchCounts> = differing
+        .into_iter()
+        .map(|name| (name, MatchCounts::default()))
+        .collect();
     compare_values(api, scope, reread_source, &mut differing, &mut findings)?;
     let has_field_details = differing
         .values()

@@ -1,14 +1,13 @@
-//! Copies and verifies one range of a retention policy.
+//! Compares one range of a retention policy with the node, and copies it if they differ.
 
 use std::time::Instant;
 
-use client::connection::Connection;
+use client::connection::{Connection, ConnectionError};
 use client::output::CommandError;
 use client::progress::ProgressDisplay;
-use migration_protocol::{Digest, PolicyStatus, RecordRequest};
+use migration_protocol::{Digest, PolicyStatus};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
-use storage::migration::{ValueOutcome, VerifiedRange, VerifyScope};
+use storage::migration::{ValueOutcome, VerifyScope};
 use storage::{TimeSpan, Version};
 
 use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_ON_NODE, LossSummary};
@@ -16,9 +15,11 @@ use super::node_api::NodeApi;
 use super::ranges::ShardRange;
 use super::reading::{CopyWindow, read_shards};
 use super::run::now_ns;
-use super::sending::{TableSink, discard, encode_and_send, write_body};
-use super::source::{MigrationSource, OpenShard};
-use super::verification::{Findings, SourceDigests, verify};
+use super::sending::{TableSink, encode_and_send, write_body};
+use super::source::MigrationSource;
+use super::verification::{
+    Findings, SourceDigests, StoredDigests, compare_digests, stored_digests, verify,
+};
 
 /// The header that marks a write as an import of historical data.
 const IMPORT_HEADER: (&str, &str) = ("x-hyperbytedb-import", "true");
@@ -28,7 +29,7 @@ const EXPIRY_MARGIN_NS: i64 = 3_600_000_000_000;
 /// One time range of a retention policy to copy and verify.
 pub struct MigrationJob {
     pub source_database: String,
-    /// The database, policy and time range on the node.
+    /// The database, policy and time range on the node. In a run, its source version is that of the run.
     pub scope: VerifyScope,
     pub range: ShardRange,
     /// Whether the source has all shards of the policy.
@@ -43,15 +44,13 @@ pub enum JobTarget {
     Absent(ValueOutcome),
 }
 
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default)]
 pub struct JobResult {
     pub digest: Digest,
     pub findings: Findings,
     pub losses: LossSummary,
-    /// True if an earlier run verified the same contents.
-    #[serde(skip)]
+    /// True if the node already had the source's values, so that nothing was copied.
     pub is_unchanged: bool,
-    #[serde(skip)]
     pub seconds: f64,
 }
 
@@ -68,7 +67,7 @@ impl MigrationJob {
             JobTarget::Policy(policy) => policy,
             JobTarget::Absent(_) => PolicyStatus {
                 duration_ns: self.source_duration_ns,
-                has_client_duration: false,
+                ..PolicyStatus::default()
             },
         };
         let retained_since = retention_cutoff(policy.duration_ns);
@@ -94,31 +93,75 @@ impl MigrationJob {
         }
     }
 
-    /// Returns a fingerprint of the data that this job would copy, so that an unchanged range can be skipped.
-    fn fingerprint(&self, shards: &[OpenShard<'_>]) -> Option<String> {
-        let JobTarget::Policy(policy) = self.target else {
-            return None;
-        };
-        let shards: Option<Vec<String>> = shards.iter().map(OpenShard::fingerprint).collect();
-        Some(format!(
-            "{} {} {}",
-            policy.duration_ns,
-            self.source_duration_ns,
-            shards?.join(" ")
-        ))
-    }
-
     pub fn bytes(&self) -> u64 {
         self.range.shards.iter().map(|shard| shard.bytes).sum()
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobMode {
+    /// Writes nothing.
+    Verify,
+    Copy,
+    /// Copies, and reports a forwarded value only if the source lacks it.
+    Final,
 }
 
 pub struct MigrationWorker<'a> {
     source: &'a MigrationSource,
     api: NodeApi,
     progress: &'a Mutex<ProgressDisplay>,
-    /// The version of the run; `None` if nothing is written.
-    run: Option<Version>,
+    mode: JobMode,
+}
+
+/// The source's side of a job. Its time bounds are fixed, so that every reading yields the same points.
+struct RangeReader<'a> {
+    source: &'a MigrationSource,
+    progress: &'a Mutex<ProgressDisplay>,
+    job: &'a MigrationJob,
+    window: CopyWindow,
+    /// The job's scope, without the points that are about to expire.
+    compared: VerifyScope,
+}
+
+impl RangeReader<'_> {
+    fn read(&self, sink: TableSink<'_>) -> Result<LossSummary, CommandError> {
+        let shards = self.job.range.shards.iter();
+        let shards = shards.map(|shard| self.source.open_shard(shard));
+        read_shards(shards.collect(), self.window, sink)
+    }
+
+    fn digest(&self, sink: TableSink<'_>) -> Result<(SourceDigests, LossSummary), CommandError> {
+        let mut digests = SourceDigests::default();
+        let losses = self.read(&mut |table| {
+            digests.add(table, self.compared.time);
+            let values = table.rows() * table.fields.len();
+            self.progress.lock().add_values(values as u64);
+            sink(table)
+        })?;
+        Ok((digests, losses))
+    }
+
+    /// Data that is unreadable now may have been copied by an earlier run, and must not count as surplus.
+    fn is_complete(&self, losses: &LossSummary) -> bool {
+        self.job.is_complete && !losses.is_serious()
+    }
+
+    /// The compared scope, in which the migration's values up to `version` count as part of the source.
+    fn compared_up_to(&self, version: Version) -> VerifyScope {
+        VerifyScope {
+            source: Some(version),
+            ..self.compared.clone()
+        }
+    }
+}
+
+/// What a job has read from the source.
+struct RangeSummary {
+    digests: SourceDigests,
+    losses: LossSummary,
+    /// The result of the comparison, if it has shown that there is nothing to copy.
+    findings: Option<Findings>,
 }
 
 impl<'a> MigrationWorker<'a> {
@@ -126,147 +169,168 @@ impl<'a> MigrationWorker<'a> {
         source: &'a MigrationSource,
         node: &Connection,
         progress: &'a Mutex<ProgressDisplay>,
-        run: Option<Version>,
+        mode: JobMode,
     ) -> Result<Self, CommandError> {
         let api = NodeApi::new(&node.clone().with_header(IMPORT_HEADER.0, IMPORT_HEADER.1))?;
         Ok(Self {
             source,
             api,
             progress,
-            run,
+            mode,
         })
     }
 
     pub fn process(&mut self, job: &MigrationJob) -> Result<JobResult, CommandError> {
-        let (started, shards) = (Instant::now(), self.open_shards(job));
-        let fingerprint = job
-            .fingerprint(&shards)
-            .zip(self.run)
-            .filter(|_| job.is_complete);
-        let mut result =
-            match self.recorded_result(job, fingerprint.as_ref().map(|(text, _)| text))? {
-                Some(result) => result,
-                None => self.copy_and_verify(job, shards)?,
-            };
-        let is_verified = !result.losses.is_serious() && !result.findings.has_faults();
-        if let Some((fingerprint, run)) =
-            fingerprint.filter(|_| is_verified && !result.is_unchanged)
-        {
-            let summary = serde_json::to_string(&result)?;
-            let request = RecordRequest {
-                database: job.scope.database.clone(),
-                policy: job.scope.policy.clone(),
-                range: VerifiedRange {
-                    time: job.scope.time,
-                    run,
-                    fingerprint,
-                    summary,
-                },
-            };
-            self.api.call::<()>("record", &request)?;
+        let (started, window) = (Instant::now(), job.window());
+        let reader = RangeReader {
+            source: self.source,
+            progress: self.progress,
+            job,
+            window,
+            compared: VerifyScope {
+                time: TimeSpan::new(window.compared_since, window.last),
+                ..job.scope.clone()
+            },
+        };
+        let RangeSummary {
+            digests,
+            losses,
+            findings,
+        } = match (&job.target, job.scope.source) {
+            (JobTarget::Policy(_), Some(run)) if self.mode != JobMode::Verify => {
+                self.copy_if_different(&reader, run)?
+            }
+            _ => {
+                let (digests, losses) = reader.digest(&mut |_| Ok(()))?;
+                RangeSummary {
+                    digests,
+                    losses,
+                    findings: None,
+                }
+            }
+        };
+        let is_unchanged = findings.is_some();
+        let mut findings = match (&job.target, findings) {
+            (_, Some(findings)) => findings,
+            (JobTarget::Policy(_), None) => self.verify(&reader, &reader.compared, &digests)?,
+            (JobTarget::Absent(outcome), None) => {
+                let mut findings = Findings::default();
+                let name = format!("all of {}.{}", job.scope.database, job.scope.policy);
+                findings.add(&name, *outcome, digests.total().values);
+                findings
+            }
+        };
+        if !reader.is_complete(&losses) {
+            findings.remove(ValueOutcome::Surplus);
+        }
+        if self.mode == JobMode::Final && findings.totals.contains_key(&ValueOutcome::LaterCopy) {
+            self.recount_forwarded(&reader, &digests, &mut findings)?;
         }
         self.progress.lock().add(job.bytes());
-        result.seconds = started.elapsed().as_secs_f64();
-        Ok(result)
-    }
-
-    fn open_shards(&self, job: &MigrationJob) -> Vec<OpenShard<'a>> {
-        job.range
-            .shards
-            .iter()
-            .map(|shard| self.source.open_shard(shard))
-            .collect()
-    }
-
-    fn recorded_result(
-        &mut self,
-        job: &MigrationJob,
-        fingerprint: Option<&String>,
-    ) -> Result<Option<JobResult>, CommandError> {
-        let Some(fingerprint) = fingerprint else {
-            return Ok(None);
-        };
-        let recorded: Option<VerifiedRange> = self.api.call("recorded", &job.scope)?;
-        let recorded = recorded.filter(|range| range.fingerprint == *fingerprint);
-        let result =
-            recorded.and_then(|range| serde_json::from_str::<JobResult>(&range.summary).ok());
-        Ok(result.map(|result| JobResult {
-            is_unchanged: true,
-            ..result
-        }))
-    }
-
-    fn copy_and_verify(
-        &mut self,
-        job: &MigrationJob,
-        shards: Vec<OpenShard<'_>>,
-    ) -> Result<JobResult, CommandError> {
-        let (window, progress) = (job.window(), self.progress);
-        let compared_scope = VerifyScope {
-            time: TimeSpan::new(window.compared_since, window.last),
-            ..job.scope.clone()
-        };
-        let mut digests = SourceDigests::default();
-        let read_source = |sink: TableSink<'_>| {
-            read_shards(shards, window, &mut |table| {
-                digests.add(table, compared_scope.time);
-                progress
-                    .lock()
-                    .add_values((table.rows() * table.fields.len()) as u64);
-                sink(table)
-            })
-        };
-        let run = self
-            .run
-            .filter(|_| matches!(job.target, JobTarget::Policy(_)));
-        let mut rejected = LossSummary::default();
-        let mut losses = match run {
-            Some(run) => encode_and_send(read_source, |body| {
-                write_body(
-                    &mut self.api.session,
-                    (&job.scope, run),
-                    &body,
-                    &mut rejected,
-                )
-            })?,
-            None => discard(read_source)?,
-        };
-        losses.extend(&rejected);
-        // Data that is unreadable now may have been copied by an earlier run, and must not be removed.
-        let is_complete = job.is_complete && !losses.is_serious();
-        if run.is_some() && is_complete {
-            self.api.call::<()>("replace", &job.scope)?;
-        }
-        let mut findings = Findings::default();
-        match job.target {
-            JobTarget::Absent(outcome) => {
-                let name = format!("all of {}.{}", job.scope.database, job.scope.policy);
-                findings.add(&name, outcome, digests.total().values);
-            }
-            JobTarget::Policy(_) if compared_scope.time.is_empty() => {}
-            JobTarget::Policy(_) => {
-                let source = self.source;
-                findings = verify(&mut self.api, &compared_scope, &digests, |sink| {
-                    let shards = job
-                        .range
-                        .shards
-                        .iter()
-                        .map(|shard| source.open_shard(shard));
-                    read_shards(shards.collect(), window, sink).map(drop)
-                })?;
-            }
-        }
-        if !is_complete {
-            findings.totals.remove(&ValueOutcome::Surplus);
-            findings
-                .examples
-                .retain(|finding| finding.outcome != ValueOutcome::Surplus);
-        }
         Ok(JobResult {
             digest: digests.total(),
             findings,
             losses,
-            ..JobResult::default()
+            is_unchanged,
+            seconds: started.elapsed().as_secs_f64(),
         })
     }
+
+    fn verify(
+        &mut self,
+        reader: &RangeReader<'_>,
+        scope: &VerifyScope,
+        digests: &SourceDigests,
+    ) -> Result<Findings, CommandError> {
+        verify(&mut self.api, scope, digests, |sink| {
+            reader.read(sink).map(drop)
+        })
+    }
+
+    fn copy_if_different(
+        &mut self,
+        reader: &RangeReader<'_>,
+        run: Version,
+    ) -> Result<RangeSummary, CommandError> {
+        let stored = match stored_digests(&mut self.api, &reader.compared) {
+            Ok(stored) => Some(stored),
+            // The node cannot read the range, for example because a file is corrupt. Replacing the range may repair it.
+            // If it does not, the verification reports the same error.
+            Err(error) if matches!(error.downcast_ref(), Some(ConnectionError::Rejected(_))) => {
+                None
+            }
+            Err(error) => return Err(error),
+        };
+        let earlier_copy = stored.as_ref().filter(|stored| has_copied_values(stored));
+        if let Some(stored) = earlier_copy {
+            let (digests, losses) = reader.digest(&mut |_| Ok(()))?;
+            let (findings, differing) = compare_digests(stored, &digests);
+            if differing.is_empty() && !digests.has_uncompared_points {
+                let findings = Some(findings);
+                return Ok(RangeSummary {
+                    digests,
+                    losses,
+                    findings,
+                });
+            }
+        }
+        let (scope, mut rejected) = (&reader.job.scope, LossSummary::default());
+        let (digests, mut losses) = encode_and_send(
+            |sink| reader.digest(sink),
+            |body| write_body(&mut self.api.session, (scope, run), &body, &mut rejected),
+        )?;
+        losses.extend(&rejected);
+        // Replace only if necessary. A node that is behind learns of the replacement before it gets the new points, and
+        // shows the range as empty in between.
+        if reader.is_complete(&losses)
+            && (stored.is_none() || earlier_copy.is_some() && self.has_leftovers(reader, run)?)
+        {
+            self.api.call::<()>("replace", scope)?;
+        }
+        Ok(RangeSummary {
+            digests,
+            losses,
+            findings: None,
+        })
+    }
+
+    /// Returns true if the node has values from before the run. The run has written all of the source's values again, so
+    /// these are exactly the ones that the source no longer has.
+    fn has_leftovers(
+        &mut self,
+        reader: &RangeReader<'_>,
+        run: Version,
+    ) -> Result<bool, CommandError> {
+        let before_run = reader.compared_up_to(Version(run.0.saturating_sub(1)));
+        let stored = stored_digests(&mut self.api, &before_run)?;
+        Ok(stored.values().any(|digests| digests.migrated.values > 0))
+    }
+
+    /// InfluxDB forwards a write after storing it, so the last writes of a source always arrive after its last change.
+    /// Compares the forwarded values with the source, and keeps only those in `findings` that it lacks.
+    fn recount_forwarded(
+        &mut self,
+        reader: &RangeReader<'_>,
+        digests: &SourceDigests,
+        findings: &mut Findings,
+    ) -> Result<(), CommandError> {
+        let all = self.verify(reader, &reader.compared_up_to(Version(u64::MAX)), digests)?;
+        let lacking = |findings: &Findings| -> u64 {
+            let outcomes = [ValueOutcome::Surplus, ValueOutcome::Different];
+            outcomes
+                .iter()
+                .filter_map(|outcome| findings.totals.get(outcome))
+                .sum()
+        };
+        let values = lacking(&all).saturating_sub(lacking(findings));
+        let name = format!("{}.{}", reader.compared.database, reader.compared.policy);
+        findings.remove(ValueOutcome::LaterCopy);
+        findings.add(&name, ValueOutcome::LaterCopy, values);
+        Ok(())
+    }
+}
+
+fn has_copied_values(stored: &StoredDigests) -> bool {
+    let mut digests = stored.values();
+    digests.any(|digests| digests.migrated.values + digests.later_copies.values > 0)
 }

@@ -5,12 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use influxql::format_duration;
 use points::digest::ValueDigest;
 use serde::{Deserialize, Serialize};
-use storage::migration::{OriginDigests, RunRecord, VerifiedRange, VerifyScope};
+use storage::migration::{OriginDigests, RunRecord, VerifyScope};
 use storage::{PolicyChange, Privilege, Subscription, Version};
 
 /// The user that InfluxDB logs in as to forward writes. InfluxDB exposes the password in `/debug/vars`, so the user
 /// has no privileges, not even `WRITE`, which would allow deletes. The next run replaces the points that it writes.
 pub const COPY_USER: &str = "hyperbytedb_migration";
+
+/// Returns true if a source from `as_of_ns` is older than one from `applied_ns`.
+#[must_use]
+pub fn is_older(as_of_ns: i64, applied_ns: i64) -> bool {
+    // The time of a backup is only known to the second.
+    const PRECISION_NS: i64 = 1_000_000_000;
+    as_of_ns.saturating_add(PRECISION_NS) < applied_ns
+}
 
 /// Formats a retention duration for display; 0 is `INF`.
 #[must_use]
@@ -30,6 +38,9 @@ pub struct SyncRequest {
     pub as_of_ns: Option<i64>,
     /// Whether points will be copied.
     pub is_run: bool,
+    /// Whether this is the run of `migrate finish`.
+    #[serde(default)]
+    pub is_final: bool,
     /// Whether only some policies or times are selected.
     pub is_partial: bool,
     /// Whether the source is a data directory.
@@ -90,6 +101,11 @@ pub struct MigrationStatus {
     /// When the current or most recent migration was opened, in nanoseconds since 1970.
     pub opened_ns: Option<i64>,
     pub closed_ns: Option<i64>,
+    /// Whether a run of the migration has included the users.
+    pub includes_users: bool,
+    /// Whether `shadow subscribe` has made InfluxDB forward its writes.
+    #[serde(default)]
+    pub is_subscribed: bool,
     /// All databases on the node, plus migrated databases that clients have dropped.
     pub databases: BTreeMap<String, DatabaseStatus>,
 }
@@ -98,6 +114,14 @@ impl MigrationStatus {
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.opened_ns.is_some() && self.closed_ns.is_none()
+    }
+
+    /// The databases that the open migration copies: the name in InfluxDB, the name on the node, and the status.
+    pub fn linked_databases(&self) -> impl Iterator<Item = (&str, &str, &DatabaseStatus)> {
+        let databases = self.databases.iter().filter(|_| self.is_open());
+        databases.filter_map(|(name, database)| {
+            Some((database.source_name.as_deref()?, name.as_str(), database))
+        })
     }
 }
 
@@ -110,7 +134,12 @@ pub struct DatabaseStatus {
     /// The version that corresponds to the source snapshot named in the request.
     pub source_version: Option<Version>,
     pub run: Option<RunRecord>,
+    /// Whether a step of the migration has selected all policies and all times.
+    pub was_fully_selected: bool,
+    /// The statements that will create InfluxDB's continuous queries.
     pub queries: Vec<String>,
+    /// The continuous queries that exist on the node, by name.
+    pub existing_queries: BTreeMap<String, QueryStatus>,
     pub is_dropped_by_client: bool,
     pub policies_dropped_by_clients: BTreeSet<String>,
     pub policies: BTreeMap<String, PolicyStatus>,
@@ -122,6 +151,36 @@ pub struct PolicyStatus {
     pub duration_ns: i64,
     /// True if a client set the duration during the migration.
     pub has_client_duration: bool,
+    /// By the node's clock, points before this time may have expired. In nanoseconds since 1970.
+    pub intact_since_ns: i64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct QueryStatus {
+    /// The statement that creates the query.
+    pub text: String,
+    pub backfill: Option<BackfillStatus>,
+}
+
+/// The latest backfill of a continuous query.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackfillStatus {
+    pub outcome: BackfillOutcome,
+    /// The time up to which it has computed, in nanoseconds since 1970.
+    pub done_ns: i64,
+    pub error: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum BackfillOutcome {
+    Running,
+    Finished,
+    /// All results would have expired at once.
+    TooOld,
+    Cancelled,
+    /// Some results were not written.
+    Failed,
 }
 
 /// A [`ValueDigest`] whose sum is serialised as hexadecimal, because JSON has no 128-bit numbers.
@@ -172,13 +231,6 @@ pub struct SurplusRequest {
     pub measurement: String,
     /// Pairs of a field id and the number of its migrated values that match the source.
     pub matched: Vec<(u64, u64)>,
-}
-
-#[derive(Debug, Clone, Serialize, Deserialize)]
-pub struct RecordRequest {
-    pub database: String,
-    pub policy: String,
-    pub range: VerifiedRange,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -11,14 +11,16 @@ mod status;
 mod users;
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use migration_protocol::{COPY_USER, MigrationStatus, SyncRequest, SyncResponse};
-use replication::{ReplicationError, SchemaChanger};
-use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
-use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, TimeSpan, Version};
+use migration_protocol::{COPY_USER, MigrationStatus, SyncRequest, SyncResponse, is_older};
+use replication::{Cluster, ReplicationError, SchemaChanger};
+use storage::migration::{MigrationStep, RunRecord, SourceLink};
+use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
 
 /// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
 const MAX_PLAN_ROUNDS: usize = 200;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Changes that move the schema towards the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
@@ -34,14 +36,20 @@ struct SchemaPlan {
 #[derive(Clone)]
 pub struct MigrationService {
     engine: Arc<Engine>,
+    cluster: Option<Arc<Cluster>>,
     schema_changer: SchemaChanger,
 }
 
 impl MigrationService {
     #[must_use]
-    pub fn new(engine: Arc<Engine>, schema_changer: SchemaChanger) -> Self {
+    pub fn new(
+        engine: Arc<Engine>,
+        cluster: Option<Arc<Cluster>>,
+        schema_changer: SchemaChanger,
+    ) -> Self {
         Self {
             engine,
+            cluster,
             schema_changer,
         }
     }
@@ -55,7 +63,7 @@ impl MigrationService {
         let as_of_ns = self.source_time(as_of_ns);
         Ok(self
             .engine
-            .with_schema(|schema| status::describe(schema, as_of_ns)))
+            .with_schema(|schema| status::describe(&self.engine, schema, as_of_ns)))
     }
 
     /// Opens a migration unless one is open, and syncs the schema with the source's.
@@ -68,6 +76,10 @@ impl MigrationService {
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
             .map_err(|error| ReplicationError::Rejected(error.to_string()))?;
+        let was_open = self
+            .engine
+            .with_schema(|schema| schema.open_migration().is_ok());
+        let undelivered = (request.is_final && was_open).then(|| self.wait_for_earlier_writes());
         self.apply_step(MigrationStep::Open {
             source_fingerprints: request.source_marks.clone(),
             reset_users: request.is_forced,
@@ -88,13 +100,19 @@ impl MigrationService {
         if request.users.is_some() {
             self.apply_step(MigrationStep::SyncUsers { as_of_ns })?;
         }
-        let plan = self.converge(|schema, has_client_points| {
+        let mut plan = self.converge(|schema, has_client_points| {
             let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
             if let Some(source) = request.users.as_ref().filter(|_| plan.changes.is_empty()) {
                 users::plan(schema, source, as_of_ns, &mut plan)?;
             }
             Ok(plan)
         })?;
+        plan.notes.extend(undelivered.flatten().map(|nodes| {
+            format!(
+                "points that were written to {nodes} may not have arrived here yet: run `hyperbytedb migrate verify` \
+                 when `hyperbytedb cluster status --wait-equal` succeeds"
+            )
+        }));
         Ok(SyncResponse {
             run,
             notes: plan.notes,
@@ -138,64 +156,6 @@ impl MigrationService {
         result.map(drop)
     }
 
-    /// Returns the reasons why the migration cannot finish yet: each is a sign that this node may lack some of the old
-    /// server's final state.
-    ///
-    /// # Errors
-    /// When no migration is open, or a file cannot be read.
-    pub fn finish_blockers(&self) -> Result<Vec<String>, ReplicationError> {
-        self.schema_changer.catch_up_for_change()?;
-        let (mut blockers, mut scopes) = (Vec::new(), Vec::new());
-        self.engine.with_schema(|schema| {
-            let migration = schema.open_migration()?;
-            let mut runs = migration
-                .databases
-                .values()
-                .filter_map(|database| database.link.as_ref()?.run);
-            let has_final_run = runs.any(|run| run.is_from_directory);
-            for database in schema.databases.values() {
-                let Some(link) = migration.live_link(&database.name) else {
-                    continue;
-                };
-                let Some(run) = link.run.filter(|run| run.is_verified) else {
-                    blockers.push(format!(
-                        "the last run did not copy and verify all of {:?}",
-                        database.name
-                    ));
-                    continue;
-                };
-                if run.is_partial && link.was_fully_selected {
-                    let name = &database.name;
-                    blockers.push(format!(
-                        "the last run copied only some retention policies or time ranges of {name:?}"
-                    ));
-                }
-                if has_final_run && !run.is_from_directory {
-                    blockers.push(format!(
-                        "the run from the data directory did not include {:?}",
-                        database.name
-                    ));
-                }
-                scopes.extend(database.policies.iter().map(|policy| VerifyScope {
-                    database: database.name.clone(),
-                    policy: policy.name.clone(),
-                    time: TimeSpan::ALL,
-                    source: Some(run.version),
-                }));
-            }
-            Ok::<_, StorageError>(())
-        })?;
-        for scope in scopes {
-            if self.engine.has_later_copies(&scope)? {
-                blockers.push(format!(
-                    "InfluxDB accepted writes to {:?}.{:?} after the source of the last run was captured",
-                    scope.database, scope.policy
-                ));
-            }
-        }
-        Ok(blockers)
-    }
-
     /// Removes the objects that only the migration needed, and closes the migration.
     ///
     /// # Errors
@@ -221,6 +181,20 @@ impl MigrationService {
     /// When it conflicts with the state of the migration, or the cluster cannot agree on it.
     pub fn apply_step(&self, step: MigrationStep) -> Result<(), ReplicationError> {
         self.schema_changer.apply(&SchemaChange::Migration(step))
+    }
+
+    /// A run compares with this node only, so it cannot remove a copied point that is still on its way here. Waits for
+    /// such points until a silent member counts as disconnected, and then names the nodes that may still have some.
+    fn wait_for_earlier_writes(&self) -> Option<String> {
+        let cluster = self.cluster.as_ref()?;
+        let (version, started) = (self.engine.next_version(), Instant::now());
+        loop {
+            let nodes = cluster.undelivered_from(version)?;
+            if started.elapsed() >= cluster.config.peer_timeout() {
+                return Some(nodes);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
     }
 
     /// The time at which the source was captured, capped at the current time. `None` means now.
@@ -277,7 +251,7 @@ fn source_links(
             .get(name)
             .and_then(|database| database.link.clone());
         let mut link = existing.or_else(|| source.map(|_| SourceLink::default()))?;
-        if !source::is_older(as_of_ns, link.schema_as_of_ns) {
+        if !is_older(as_of_ns, link.schema_as_of_ns) {
             link.schema_as_of_ns = link.schema_as_of_ns.max(as_of_ns);
             link.is_removed = source.is_none();
             if let Some(queries) =

@@ -1,8 +1,8 @@
 //! `hyperbytedb migrate-volume`: migrates a stopped InfluxDB's directories into directories for a node, in one step.
 //!
-//! It runs `migrate run` and `migrate finish` against a temporary node on a loopback port. That node has no
-//! authentication, listeners or init scripts, so the result holds InfluxDB's state and nothing else. The directory
-//! gets its final name last, so a node never starts with half of the data.
+//! It runs `migrate finish` against a temporary node on a loopback port. That node has no authentication, listeners or
+//! init scripts, so the result holds InfluxDB's state and nothing else. The directory gets its final name last, so a
+//! node never starts with half of the data.
 
 use std::fs::{self, File};
 use std::io;
@@ -92,7 +92,7 @@ impl MigrateVolumeCommand {
         }
     }
 
-    /// Returns the first failure that `--force` has overridden, or success.
+    /// Returns the failure that `--force` has overridden, or success.
     fn migrate(&self, config: &Config) -> Result<ExitStatus, MigrateVolumeError> {
         let target: PathBuf = std::path::absolute(&self.into)
             .map_err(io_error(&self.into))?
@@ -130,7 +130,7 @@ impl MigrateVolumeCommand {
         Ok(status)
     }
 
-    /// Writes an `influxdb.conf`, which is how `migrate run` takes three unrelated directories.
+    /// Writes an `influxdb.conf`, which is how `migrate finish` takes three unrelated directories.
     fn write_source(&self, path: &Path) -> io::Result<()> {
         let quote = |directory: &Path| -> io::Result<toml::Value> {
             Ok(std::path::absolute(directory)?
@@ -155,29 +155,24 @@ impl MigrateVolumeCommand {
         url: &str,
         staging: &Path,
     ) -> Result<ExitStatus, MigrateVolumeError> {
-        let run_step = |step: &str, options: &[&str]| {
-            let status = own_program().and_then(|mut command| {
-                command.args(["migrate", step, "--to", url]).args(options);
-                command.current_dir(staging).status()
-            });
-            let status = status.map_err(io_error(staging))?;
-            let is_accepted = self.force && status.code() == Some(EXIT_PARTIAL.into());
-            if status.success() || is_accepted {
-                Ok(status)
-            } else {
-                Err(MigrateVolumeError::Incomplete(status))
-            }
-        };
         let source = source.to_string_lossy();
-        // No client has written to the node, so the source is always right, even after an earlier attempt has finished.
-        let mut options = vec!["--from", &source, "--force", "--no-finish-hint"];
-        options.extend(
+        let mut arguments = vec!["--to", url, "--from", &source, "--no-clients"];
+        arguments.extend(
             self.missing_shards_are_empty
                 .then_some("--missing-shards-are-empty"),
         );
-        let copied = run_step("run", &options)?;
-        let finished = run_step("finish", self.force.then_some("--force").as_slice())?;
-        Ok(if copied.success() { finished } else { copied })
+        arguments.extend(self.force.then_some("--force"));
+        let status = own_program().and_then(|mut command| {
+            command.args(["migrate", "finish"]).args(arguments);
+            command.current_dir(staging).status()
+        });
+        let status = status.map_err(io_error(staging))?;
+        let is_accepted = self.force && status.code() == Some(EXIT_PARTIAL.into());
+        if status.success() || is_accepted {
+            Ok(status)
+        } else {
+            Err(MigrateVolumeError::Incomplete(status))
+        }
     }
 }
 

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use hyper::StatusCode;
 use migration_protocol::{
-    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RecordRequest,
-    StatusRequest, SurplusRequest,
+    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, StatusRequest,
+    SurplusRequest,
 };
 use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
@@ -39,9 +39,8 @@ pub async fn handle(
     let (service, engine) = (service.clone(), engine.clone());
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {
         "compare" => compare(&engine, &parse_json(scope.as_bytes())?, &body),
-        "digests" | "surplus" | "record" | "recorded" => {
-            run_local_operation(&engine, &operation, &body)
-        }
+        "digests" => digests(&engine, &parse_json(&body)?),
+        "surplus" => surplus(&engine, parse_json(&body)?),
         _ => run_cluster_operation(&service, &operation, &body),
     });
     let response = response.await.map_err(|_| HttpError::Internal)??;
@@ -61,7 +60,6 @@ fn run_cluster_operation(
             ));
         }
         "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
-        "obstacles" => return Ok(json!(service.finish_blockers()?)),
         "copy-user" => service.set_copy_password(&parse_json::<CopyUserRequest>(body)?.password)?,
         "replace" => {
             let VerifyScope {
@@ -90,42 +88,19 @@ fn run_cluster_operation(
     Ok(Value::Null)
 }
 
-/// Runs an operation on the points of this node.
-fn run_local_operation(engine: &Engine, operation: &str, body: &[u8]) -> Result<Value, HttpError> {
-    let response = match operation {
-        "digests" => engine.migration_digests(&parse_json(body)?).map(|digests| {
-            let digests = digests
-                .into_iter()
-                .map(|(name, digests)| (name, digests.into()));
-            json!(digests.collect::<BTreeMap<String, MeasurementDigests>>())
-        }),
-        "surplus" => {
-            let SurplusRequest {
-                scope,
-                measurement,
-                matched,
-            } = parse_json(body)?;
-            let surplus =
-                engine.migrated_surplus(&scope, &measurement, matched.into_iter().collect());
-            surplus.map(|findings| json!(findings))
-        }
-        "record" => {
-            let RecordRequest {
-                database,
-                policy,
-                range,
-            } = parse_json(body)?;
-            engine
-                .record_verified((&database, &policy), &range)
-                .map(|()| Value::Null)
-        }
-        _ => {
-            let scope: VerifyScope = parse_json(body)?;
-            let range = engine.verified_range((&scope.database, &scope.policy), scope.time);
-            range.map(|range| json!(range))
-        }
-    };
-    response.map_err(storage_error)
+fn digests(engine: &Engine, scope: &VerifyScope) -> Result<Value, HttpError> {
+    let digests = engine.migration_digests(scope).map_err(storage_error)?;
+    let digests: BTreeMap<String, MeasurementDigests> = digests
+        .into_iter()
+        .map(|(name, digests)| (name, digests.into()))
+        .collect();
+    Ok(json!(digests))
+}
+
+fn surplus(engine: &Engine, request: SurplusRequest) -> Result<Value, HttpError> {
+    let matched = request.matched.into_iter().collect();
+    let findings = engine.migrated_surplus(&request.scope, &request.measurement, matched);
+    Ok(json!(findings.map_err(storage_error)?))
 }
 
 /// Compares a body of columnar MessagePack with the stored points.

@@ -5,6 +5,7 @@ use std::ops::Range;
 use influxql::ast::SelectStatement;
 use points::calendar::rfc3339;
 use query::error::QueryError;
+use services::statements::backfills::too_old_message;
 use storage::{Backfill, Engine};
 
 use super::step::{aligned_range, next_step, scheduled_runs};
@@ -109,15 +110,6 @@ pub fn prepare(
         has_mixed_types: sources.has_mixed_types(),
         skip_reason,
     })
-}
-
-/// `migrate finish` recognizes this message by the words "too old for the target's retention policy".
-fn too_old_message(writable_from: i64) -> String {
-    format!(
-        "nothing was written, because all results are too old for the target's retention policy, which accepts \
-         intervals from {} on; lengthen that policy or write to another one",
-        rfc3339(writable_from)
-    )
 }
 
 fn retained_results_message(intact_from: i64) -> String {

@@ -67,12 +67,7 @@ pub(super) struct UnpackedTsm {
 
 impl UnpackedTsm {
     pub fn into_tsm(self) -> Result<TsmFile, Corruption> {
-        TsmFile::new(
-            self.path,
-            self.file,
-            self.identity.modified,
-            self.tombstones,
-        )
+        TsmFile::new(self.path, self.file, self.tombstones)
     }
 }
 

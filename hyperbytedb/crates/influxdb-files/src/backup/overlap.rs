@@ -58,13 +58,7 @@ pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<O
 fn open(members: &[&UnpackedTsm]) -> Option<ShardFiles> {
     let open = |member: &&UnpackedTsm| {
         let (path, file) = (member.path.clone(), member.file.try_clone().ok()?);
-        TsmFile::new(
-            path,
-            file,
-            member.identity.modified,
-            member.tombstones.clone(),
-        )
-        .ok()
+        TsmFile::new(path, file, member.tombstones.clone()).ok()
     };
     let files = members.iter().map(open).collect::<Option<_>>()?;
     Some(ShardFiles::new(

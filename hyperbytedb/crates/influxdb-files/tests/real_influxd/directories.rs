@@ -1,41 +1,26 @@
-//! Tests the metadata that is read from a server's directories: fingerprints, warnings and precreated shards.
-
-use std::path::Path;
+//! Tests the metadata that is read from a server's directories: identity, warnings and precreated shards.
 
 use chrono::Utc;
 
 use crate::server::{InfluxServer, wait_until};
 use crate::{MONDAY, SECOND, assert_same_points, open_path, query_all_points, read};
 
-fn fingerprint(path: &Path) -> String {
-    let dataset = open_path(path).expect("a dataset");
-    dataset.shards[0].read().expect("a shard").fingerprint()
-}
-
 #[test]
-fn backup_fingerprint_matches_directory_until_write() {
+fn backup_and_directory_name_the_same_server_and_a_running_one_is_noticed() {
     let mut server = InfluxServer::start();
     server.query("CREATE DATABASE plant");
-    // Enough incompressible data that the fingerprint only samples the file.
-    let point = |row: i64| format!("m v={}i {}\n", row.wrapping_pow(9), MONDAY + row);
-    server.write(
-        "plant",
-        "autogen",
-        (0..150_000).map(point).collect::<String>(),
-    );
+    server.write("plant", "autogen", format!("m v=1i {MONDAY}"));
     let before = Utc::now().timestamp() * SECOND;
     let backup = server.backup("portable", &["-portable"]);
-    assert_eq!(fingerprint(&backup), fingerprint(server.directory()));
-    server.write("plant", "autogen", format!("m v=1i {MONDAY}"));
-    assert_ne!(fingerprint(&backup), fingerprint(server.directory()));
+    server.write("plant", "autogen", format!("m v=2i {MONDAY}"));
 
     server.query("CREATE DATABASE later");
     let [old, new] = [&backup, server.directory()].map(|path| open_path(path).expect("a dataset"));
-    assert!(old.shards[0].bytes > 1_100_000);
     assert!(old.taken_at >= Some(before) && new.taken_at.is_none());
     assert!(old.schema.index < new.schema.index);
     assert!(old.schema.cluster_id == new.schema.cluster_id && old.schema.cluster_id != 0);
     assert!(new.warnings[0].contains("running InfluxDB"));
+    assert!(new.running_server.is_some() && old.running_server.is_none());
     server.kill();
     assert!(
         open_path(server.directory())

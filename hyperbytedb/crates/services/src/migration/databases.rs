@@ -3,12 +3,11 @@
 //! Only objects that the migration has created are changed or dropped. A plan contains only the changes that can be
 //! decided from the current schema. For example, the policies of a new database are created by the next plan.
 
-use migration_protocol::{SourceDatabase, SyncRequest, describe_duration};
+use migration_protocol::{SourceDatabase, SyncRequest, describe_duration, is_older};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
 use storage::{Database, Policy, PolicyChange, Schema, SchemaChange, StorageError, Version};
 
 use super::SchemaPlan;
-use super::source::is_older;
 
 /// Returns true if clients may have written into a policy of a database.
 pub type HasClientPoints<'a> = &'a dyn Fn(&str, &str) -> bool;

@@ -4,22 +4,19 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, SecondsFormat};
-use migration_protocol::SyncRequest;
+use migration_protocol::{SyncRequest, is_older};
 use storage::Schema;
-
-/// The time of a backup is only known to the second.
-const PRECISION_NS: i64 = 1_000_000_000;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SourceError {
     #[error(
-        "the open migration seems to be from another InfluxDB. If this is the same server, add --force. Otherwise, \
-         complete that migration first, or abandon it with `hyperbytedb migrate cancel`"
+        "the open migration seems to be from another InfluxDB. If this is the same server, use `hyperbytedb migrate \
+         run --force`. Otherwise, complete that migration first, or abandon it with `hyperbytedb migrate cancel`"
     )]
     OtherServer,
     #[error(
         "the source is from {source_time}, but {database:?} was copied as of {applied_time}, so this run would undo newer \
-         changes: use a newer source, or add --force if this is InfluxDB's current state"
+         changes: use a newer source, or `hyperbytedb migrate run --force` if this is InfluxDB's current state"
     )]
     StaleSource {
         database: String,
@@ -28,7 +25,8 @@ pub enum SourceError {
     },
     #[error(
         "the migration of {0:?} is finished, and copying it again would restore data that clients have since deleted: \
-         compare with `hyperbytedb migrate verify`, or add --force to copy it again (existing data takes precedence)"
+         compare with `hyperbytedb migrate verify`, or copy it again with `hyperbytedb migrate run --force` (existing \
+         data takes precedence)"
     )]
     Finished(String),
     #[error(
@@ -43,10 +41,6 @@ pub enum SourceError {
         "database {old:?} was renamed to {new:?}: free the old name with DROP DATABASE, or choose another with --db"
     )]
     OldName { old: String, new: String },
-}
-
-pub fn is_older(as_of_ns: i64, applied_ns: i64) -> bool {
-    as_of_ns.saturating_add(PRECISION_NS) < applied_ns
 }
 
 /// # Errors
@@ -87,14 +81,23 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
         if link(name).is_none() && migration.finished_databases.contains(name) {
             return Err(SourceError::Finished(name.clone()));
         }
-        let run = link(name).and_then(|link| link.run);
-        if let Some(run) = run.filter(|run| is_older(as_of_ns, run.as_of_ns)) {
+        let applied_ns = link(name).and_then(|link| {
+            // Other runs skip a schema that is older than the node's. The final run cannot, because it must compare it.
+            let schema_ns = request.is_final.then_some(link.schema_as_of_ns);
+            let users_ns =
+                (request.is_final && request.users.is_some()).then_some(migration.users_as_of_ns);
+            link.run
+                .map(|run| run.as_of_ns)
+                .max(schema_ns)
+                .max(users_ns)
+        });
+        if let Some(applied_ns) = applied_ns.filter(|applied_ns| is_older(as_of_ns, *applied_ns)) {
             let format_time =
                 |ns| DateTime::from_timestamp_nanos(ns).to_rfc3339_opts(SecondsFormat::Secs, true);
             return Err(SourceError::StaleSource {
                 database: name.clone(),
                 source_time: format_time(as_of_ns),
-                applied_time: format_time(run.as_of_ns),
+                applied_time: format_time(applied_ns),
             });
         }
     }

@@ -3,13 +3,11 @@
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 
-use migration_protocol::COPY_USER;
-use migration_protocol::SourceUser;
+use migration_protocol::{COPY_USER, SourceUser, is_older};
 use storage::migration::{MigratedUser, Migration, Ownership};
 use storage::{Privilege, Schema, SchemaChange, StorageError, User};
 
 use super::SchemaPlan;
-use super::source::is_older;
 
 /// # Errors
 /// When no migration is open.

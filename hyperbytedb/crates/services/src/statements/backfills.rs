@@ -15,6 +15,10 @@ use storage::{Backfill, BackfillRange, BackfillState, BackfillStep, Engine, Sche
 
 use super::continuous_queries::visible_queries;
 
+/// The beginning of `too_old_message`. The catalog stores the reason for missing results as text.
+const TOO_OLD: &str =
+    "nothing was written, because all results are too old for the target's retention policy";
+
 /// Starts the backfill of an existing continuous query.
 ///
 /// # Errors
@@ -214,6 +218,21 @@ pub fn error(backfill: &Backfill) -> Option<&str> {
     let progress = &backfill.progress;
     let error = progress.error.as_ref().or(progress.rejection.as_ref());
     error.map(String::as_str)
+}
+
+/// The reason for a backfill whose target accepts only intervals from `writable_from_ns` on, and so none of its results.
+#[must_use]
+pub fn too_old_message(writable_from_ns: i64) -> String {
+    format!(
+        "{TOO_OLD}, which accepts intervals from {} on; lengthen that policy or write to another one",
+        rfc3339(writable_from_ns)
+    )
+}
+
+/// Returns true if the backfill ended with [`too_old_message`].
+#[must_use]
+pub fn is_too_old(backfill: &Backfill) -> bool {
+    error(backfill).is_some_and(|reason| reason.starts_with(TOO_OLD))
 }
 
 /// How much of its time range a backfill has computed.

@@ -2,7 +2,7 @@
 
 use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};
-use influxql::parse_query;
+use influxql::{parse_query, parse_statement};
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
@@ -74,6 +74,37 @@ pub fn create(
         if_never_run: true,
     };
     backfills::apply_step(&database, &name, step, schema_changer)
+}
+
+/// Drops a continuous query.
+///
+/// # Errors
+/// When `migrate finish` would create the query again, or the schema refuses the change.
+pub fn remove(
+    database: &str,
+    name: &str,
+    schema_changer: &SchemaChanger,
+) -> Result<(), QueryError> {
+    schema_changer.resolve(|schema| check_not_pending(schema, database, name))?;
+    Ok(schema_changer.apply(&SchemaChange::DropContinuousQuery {
+        database: database.to_string(),
+        name: name.to_string(),
+    })?)
+}
+
+fn check_not_pending(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+    let migration = schema.open_migration().ok();
+    let link = migration.and_then(|migration| migration.live_link(database));
+    let is_pending = link.into_iter().flat_map(|link| &link.queries).any(|text| {
+        matches!(parse_statement(text), Ok(Statement::CreateContinuousQuery(create)) if create.name == name)
+    });
+    if is_pending {
+        return Err(QueryError::Invalid(format!(
+            "continuous query {name:?} is being migrated: drop it in InfluxDB, or here after \
+             `hyperbytedb migrate finish`"
+        )));
+    }
+    Ok(())
 }
 
 /// Fails if the query already exists and its owner has been dropped. Recreating an identical query is a no-op, so the

@@ -71,10 +71,7 @@ pub fn apply(
             backfills::kill((database, name), identity, changes)?;
         }
         Statement::DropContinuousQuery { name, database } => {
-            changes.apply(&SchemaChange::DropContinuousQuery {
-                database: database.clone(),
-                name: name.clone(),
-            })?;
+            continuous_queries::remove(database, name, changes)?;
         }
         Statement::CreateSubscription(create) => subscriptions::create(create, changes)?,
         Statement::DropSubscription {

@@ -87,7 +87,9 @@ impl Scenario {
 
     pub fn write_old_event(&mut self) {
         let event = self.event();
-        self.overlap_times.push(event.points[0].time);
+        if !self.overlap_times.is_empty() {
+            self.overlap_times.push(event.points[0].time);
+        }
         self.apply_old(Change::Write(event));
     }
 
@@ -115,7 +117,7 @@ impl Scenario {
         assert_eq!(delivered, written.collect(), "delivered, and written");
     }
 
-    /// Checks the continuous query's sum for each second in which an event was written during the migration. Returns
+    /// Checks the continuous query's sum for each second in which an event was written since clients moved. Returns
     /// one line for each wrong sum.
     pub fn rollup_differences(&self, ledger: &Ledger, rollups: &Values) -> Vec<String> {
         let by_second = |values: &Values| {

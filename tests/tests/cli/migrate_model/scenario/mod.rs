@@ -41,7 +41,7 @@ struct Scenario {
     /// The changes that each side has acknowledged.
     old_changes: Vec<Change>,
     new_changes: Vec<Change>,
-    /// The times of the events that were written after the migration opened.
+    /// The times of the events since the first one that a node received. Earlier sums are InfluxDB's own.
     overlap_times: Vec<i64>,
     backups: TempDir,
     /// A backup that no run has read yet. It is newer than the data that the last run read.
@@ -217,7 +217,8 @@ impl Scenario {
             89 => self.run_from_outdated_backup(),
             90..=93 => self.change_proxy_faults(),
             94..=96 => self.stop_or_start_node(),
-            _ => self.compact(),
+            97..=98 => self.compact(),
+            _ => self.finish_too_early(),
         }
     }
 

@@ -12,6 +12,14 @@ use super::live::{current_second, wait_for_next_second};
 use super::{OLD_ADMIN, Scenario};
 use crate::migrate_model::session::CommandOutcome;
 
+/// Ways to leave something out of the last run.
+const NARROW_OPTIONS: [&[&str]; 4] = [
+    &["--db", "live"],
+    &["--skip", "users,cqs"],
+    &["--rp", "rollup"],
+    &["--start", "2024-01-09T00:00:00Z"],
+];
+
 #[derive(Debug, Clone)]
 pub struct Backup {
     path: PathBuf,
@@ -117,7 +125,15 @@ impl Scenario {
         }
     }
 
-    /// Runs the last steps while clients keep using the new side.
+    pub fn finish_too_early(&mut self) {
+        let url = self.old().client.url().to_string();
+        let mut finish = self.command(&["migrate", "finish"], &url);
+        let outcome = self.execute(&mut finish);
+        assert_eq!(outcome.status, Some(1), "{}", outcome.text);
+    }
+
+    /// Runs the last steps while clients keep using the new side. Runs from the directory are skipped, repeated and
+    /// narrowed. It ends with the first `finish` that succeeds, whatever came before.
     pub fn finish(&mut self, directory: &Path) {
         let source = directory.to_str().unwrap();
         self.change_new();
@@ -125,8 +141,19 @@ impl Scenario {
             self.kill_run(source, &[]);
             self.change_new();
         }
-        let (outcome, state) = self.run_with_concurrent_clients(source, &[]);
-        outcome.assert_success();
+        let mut state = None;
+        for _ in 0..self.generator.rng.below(3) {
+            let (outcome, name) = self.run_with_concurrent_clients(source, &[]);
+            state = (!self.force_run_if_advised(&outcome, source)).then_some(name);
+        }
+        let has_complete_run = state.is_some();
+        if self.generator.one_in(2) {
+            let options = self.generator.pick(&NARROW_OPTIONS);
+            let (outcome, name) = self.run_with_concurrent_clients(source, options);
+            let is_refused = self.force_run_if_advised(&outcome, source);
+            // Without a complete run, these options would rightly keep `finish` from copying everything.
+            state = (has_complete_run && !is_refused).then_some(name);
+        }
         for _ in 0..self.generator.rng.below(3) {
             self.change_new();
         }
@@ -137,16 +164,40 @@ impl Scenario {
         self.start_nodes();
         // The continuous query computes only intervals that have ended.
         wait_for_next_second();
-        if self.generator.one_in(2) {
+        if has_complete_run && self.generator.one_in(2) {
             self.target.wait_in_sync();
             let arguments = ["migrate", "verify", "--allow-client-changes"];
             let mut verify = self.command(&arguments, source);
             self.execute(&mut verify).assert_success();
         }
-        let node = self.any_node();
-        let arguments = ["migrate", "finish", "--state", &state];
-        let mut finish = self.target.command(node, &arguments, "--to");
-        self.execute(&mut finish).assert_success();
+        let mut finish = match state.filter(|_| !self.generator.one_in(3)) {
+            Some(state) => {
+                let node = self.any_node();
+                self.target
+                    .command(node, &["migrate", "finish", "--state", &state], "--to")
+            }
+            None => self.command(&["migrate", "finish"], source),
+        };
+        let outcome = self.execute(&mut finish);
+        if self.force_run_if_advised(&outcome, source) {
+            let mut finish = self.command(&["migrate", "finish"], source);
+            self.execute(&mut finish).assert_success();
+        }
+    }
+
+    /// Expects success, or a refusal because the directory might be an outdated copy. Points that were forwarded late
+    /// and killed runs make it look like one. Then forces a run, as the message advises, and returns true.
+    fn force_run_if_advised(&mut self, outcome: &CommandOutcome, source: &str) -> bool {
+        let is_advised = outcome.status == Some(1) && outcome.text.contains("migrate run --force");
+        if is_advised {
+            self.history
+                .record(outcome.text.lines().last().unwrap_or_default());
+            let (mut run, _) = self.run_command(source, &["--force"]);
+            self.execute(&mut run).assert_success();
+        } else {
+            outcome.assert_success();
+        }
+        is_advised
     }
 
     /// Builds a command that reads from `source` and connects to a random node.

@@ -1,0 +1,318 @@
+//! Backfills the results that InfluxDB's continuous queries could not compute: those after its stop, and those that lack
+//! points which clients wrote to the node. Earlier results are left alone, because users may have corrected them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use client::output::{CommandError, format_time};
+use client::rows::query_rows;
+use influxql::ast::{CreateContinuousQuery, Measurement, MeasurementName, SelectStatement, Source};
+use influxql::quote_ident;
+use migration_protocol::{BackfillOutcome, BackfillStatus, MigrationStatus};
+use storage::TimeSpan;
+use storage::migration::VerifyScope;
+
+use super::continuous_queries::{existing, parse, pending_statements};
+use super::node_api::NodeApi;
+use super::verification::stored_digests;
+
+/// How long after the end of an interval InfluxDB may not have computed it yet. It looks for due queries every second.
+const INFLUXDB_LAG_NS: i64 = 2_000_000_000;
+/// How long to wait for backfills that make no progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A database and one of its policies.
+type PolicyName<'a> = (&'a str, &'a str);
+
+/// Describes each pending query whose results may have a hole, because points that it would have to read have expired
+/// on the node since the migration was opened.
+pub fn find_holes(status: &MigrationStatus) -> Vec<String> {
+    let intact_since = |measurement: &Measurement| {
+        let (database, policy) = policy_name(measurement)?;
+        Some(
+            status
+                .databases
+                .get(database)?
+                .policies
+                .get(policy)?
+                .intact_since_ns,
+        )
+    };
+    let queries = pending_statements(status).filter_map(|statement| parse(statement));
+    let holes = queries.filter(CreateContinuousQuery::aggregates_by_time).filter_map(|query| {
+        let until_ns = sources(&query.select).into_iter().filter_map(intact_since).max()?;
+        // Results that would have expired too are not missed.
+        let kept_since = query.select.target.as_ref().and_then(intact_since);
+        let from_ns = status.opened_ns.max(kept_since)?;
+        (from_ns < until_ns).then(|| {
+            format!(
+                "the results of {:?} on {:?} from {} to {} cannot be computed, because their source points have expired",
+                query.name,
+                query.database,
+                format_time(from_ns),
+                format_time(until_ns)
+            )
+        })
+    });
+    holes.collect()
+}
+
+/// Runs the backfills to their end. `source_ns` is the time of InfluxDB's last change. Returns the errors of those that
+/// failed.
+pub fn run(
+    api: &mut NodeApi,
+    status: &MigrationStatus,
+    queries: &[CreateContinuousQuery],
+    source_ns: Option<i64>,
+) -> Result<Vec<String>, CommandError> {
+    // The node has capped the times of the runs at its own clock.
+    let runs = status
+        .linked_databases()
+        .filter_map(|(_, _, database)| database.run);
+    let stopped_ns = runs.map(|run| run.as_of_ns).chain(source_ns).min();
+    let computed_until = stopped_ns
+        .unwrap_or_default()
+        .saturating_sub(INFLUXDB_LAG_NS);
+    let moved_ns = first_client_points(api, status, queries, computed_until)?;
+    let mut failures = Vec::new();
+    let mut started: Vec<(&CreateContinuousQuery, i64)> = Vec::new();
+    for query in writers_first(queries) {
+        let policies = sources(&query.select).into_iter().filter_map(policy_name);
+        let raw_times = policies.filter_map(|policy| moved_ns.get(&policy).copied());
+        let writers = started
+            .iter()
+            .filter(|(writer, _)| writes_input_for(writer, query));
+        let since_ns = raw_times
+            .chain(writers.map(|(_, since_ns)| *since_ns))
+            .fold(computed_until, i64::min);
+        started.push((query, since_ns));
+        // An interrupted `finish` may have started it already.
+        if !backfill_of(status, query).is_some_and(is_running) {
+            let result = query_rows(&mut api.session, &backfill_statement(query, since_ns));
+            failures.extend(result.err().map(|error| error.to_string()));
+        }
+    }
+    failures.extend(wait_for_backfills(api, queries)?);
+    Ok(failures)
+}
+
+/// For each policy that the queries read, finds the first time up to `until_ns` at which a client has written one of
+/// their source measurements to the node.
+fn first_client_points<'a>(
+    api: &mut NodeApi,
+    status: &MigrationStatus,
+    queries: &'a [CreateContinuousQuery],
+    until_ns: i64,
+) -> Result<BTreeMap<PolicyName<'a>, i64>, CommandError> {
+    // `None` stands for any measurement.
+    let mut read_names: BTreeMap<PolicyName<'a>, BTreeSet<Option<&str>>> = BTreeMap::new();
+    for source in queries.iter().flat_map(|query| sources(&query.select)) {
+        let Some(policy) = policy_name(source) else {
+            continue;
+        };
+        read_names
+            .entry(policy)
+            .or_default()
+            .insert(match &source.name {
+                MeasurementName::Name(name) => Some(name.as_str()),
+                _ => None,
+            });
+    }
+    let mut times = BTreeMap::new();
+    for ((name, policy), names) in read_names {
+        let database = status.databases.get(name);
+        let Some(database) = database.filter(|database| database.policies.contains_key(policy))
+        else {
+            continue;
+        };
+        // Clients may have moved as soon as the database existed.
+        let since_ns = database
+            .created_ns
+            .into_iter()
+            .chain(status.opened_ns)
+            .min();
+        let first = first_time(
+            TimeSpan::new(since_ns.unwrap_or(until_ns), until_ns),
+            |time| {
+                let scope = VerifyScope {
+                    database: name.to_string(),
+                    policy: policy.to_string(),
+                    time,
+                    source: database.source_version,
+                };
+                Ok(stored_digests(api, &scope)?
+                    .iter()
+                    .any(|(measurement, digests)| {
+                        digests.client.values > 0
+                            && (names.contains(&None)
+                                || names.contains(&Some(measurement.as_str())))
+                    }))
+            },
+        )?;
+        times.extend(first.map(|first| ((name, policy), first)));
+    }
+    Ok(times)
+}
+
+/// Finds the time of the first point in a range by bisection. Together, the tests cover the range at most twice.
+fn first_time(
+    mut time: TimeSpan,
+    mut has_points: impl FnMut(TimeSpan) -> Result<bool, CommandError>,
+) -> Result<Option<i64>, CommandError> {
+    if time.is_empty() || !has_points(time)? {
+        return Ok(None);
+    }
+    while time.first < time.last {
+        let middle = time.first.midpoint(time.last).min(time.last - 1);
+        if has_points(TimeSpan::new(time.first, middle))? {
+            time.last = middle;
+        } else {
+            time.first = middle + 1;
+        }
+    }
+    Ok(Some(time.first))
+}
+
+/// A backfill waits only for backfills that already exist, so a query must start before those that read its output.
+fn writers_first(queries: &[CreateContinuousQuery]) -> Vec<&CreateContinuousQuery> {
+    let mut pending: Vec<&CreateContinuousQuery> = queries.iter().collect();
+    let mut ordered = Vec::new();
+    while !pending.is_empty() {
+        let is_blocked = |query: &CreateContinuousQuery| {
+            pending
+                .iter()
+                .any(|other| *other != query && writes_input_for(other, query))
+        };
+        let (mut blocked, mut ready): (Vec<&CreateContinuousQuery>, Vec<_>) =
+            pending.iter().partition(|query| is_blocked(query));
+        if ready.is_empty() {
+            ready = std::mem::take(&mut blocked);
+        }
+        ordered.extend(ready);
+        pending = blocked;
+    }
+    ordered
+}
+
+/// Stored queries always name the database and the policy.
+fn policy_name(measurement: &Measurement) -> Option<PolicyName<'_>> {
+    measurement
+        .database
+        .as_deref()
+        .zip(measurement.retention_policy.as_deref())
+}
+
+/// The measurements that a statement reads, including those in subqueries.
+fn sources(select: &SelectStatement) -> Vec<&Measurement> {
+    let sources = select.sources.iter().flat_map(|source| match source {
+        Source::Measurement(measurement) => vec![measurement],
+        Source::Subquery(inner) => sources(inner),
+    });
+    sources.collect()
+}
+
+/// Returns true if `reader` may read what `writer` writes.
+fn writes_input_for(writer: &CreateContinuousQuery, reader: &CreateContinuousQuery) -> bool {
+    let Some(target) = &writer.select.target else {
+        return false;
+    };
+    sources(&reader.select).into_iter().any(|source| {
+        policy_name(source) == policy_name(target)
+            && match (&source.name, &target.name) {
+                (MeasurementName::Name(read), MeasurementName::Name(written)) => read == written,
+                _ => true,
+            }
+    })
+}
+
+fn backfill_statement(query: &CreateContinuousQuery, since_ns: i64) -> String {
+    let resample = query
+        .resample_for
+        .map(|period| format!(" - {period}"))
+        .unwrap_or_default();
+    format!(
+        "BACKFILL CONTINUOUS QUERY {} ON {} WHERE time >= {since_ns}{resample}",
+        quote_ident(&query.name),
+        quote_ident(&query.database)
+    )
+}
+
+fn backfill_of<'a>(
+    status: &'a MigrationStatus,
+    query: &CreateContinuousQuery,
+) -> Option<&'a BackfillStatus> {
+    existing(status, query)?.backfill.as_ref()
+}
+
+fn is_running(backfill: &BackfillStatus) -> bool {
+    backfill.outcome == BackfillOutcome::Running
+}
+
+/// Waits until none of the queries' backfills is running. Returns an error message for each unfinished one.
+fn wait_for_backfills(
+    api: &mut NodeApi,
+    queries: &[CreateContinuousQuery],
+) -> Result<Vec<String>, CommandError> {
+    let (mut progress, mut progressed_at) = (Vec::new(), Instant::now());
+    loop {
+        let status = api.status(None)?;
+        let backfills = || {
+            queries
+                .iter()
+                .filter_map(|query| Some((query, backfill_of(&status, query)?)))
+        };
+        let current: Vec<i64> = backfills().map(|(_, backfill)| backfill.done_ns).collect();
+        if current != progress {
+            (progress, progressed_at) = (current, Instant::now());
+        }
+        if backfills().any(|(_, backfill)| is_running(backfill))
+            && progressed_at.elapsed() < STALL_TIMEOUT
+        {
+            std::thread::sleep(POLL_INTERVAL);
+            continue;
+        }
+        let failures =
+            backfills().filter_map(|(query, backfill)| describe_failure(query, backfill));
+        return Ok(failures.collect());
+    }
+}
+
+fn describe_failure(query: &CreateContinuousQuery, backfill: &BackfillStatus) -> Option<String> {
+    let problem = match backfill.outcome {
+        // The migration has lost nothing if all results would have expired.
+        BackfillOutcome::Finished | BackfillOutcome::TooOld => return None,
+        BackfillOutcome::Running => "is stalled: are continuous queries enabled on the node?",
+        BackfillOutcome::Cancelled => "was cancelled",
+        BackfillOutcome::Failed => "is incomplete",
+    };
+    let reason = backfill.error.as_ref().map(|error| format!("{error}: "));
+    Some(format!(
+        "{}the backfill of {:?} on {:?} {problem}",
+        reason.unwrap_or_default(),
+        query.name,
+        query.database
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_time_is_the_earliest_point_in_the_range() {
+        let points = [-7, -6, 0, 3, 9];
+        for first in -10..10 {
+            for last in -10..10 {
+                let earliest = |time: TimeSpan| {
+                    points
+                        .into_iter()
+                        .find(|point| (time.first..=time.last).contains(point))
+                };
+                let time = TimeSpan::new(first, last);
+                let found = first_time(time, |time| Ok(earliest(time).is_some()));
+                assert_eq!(found.unwrap(), earliest(time), "{time:?}");
+            }
+        }
+    }
+}
