@@ -117,6 +117,23 @@ fn without_line_and_column(message: &str) -> String {
     parts.unwrap_or_else(|| message.to_owned())
 }
 
+/// Replaces the rewritten query that an error quotes with the one that the user wrote.
+#[must_use]
+pub fn quote_original(error: EngineError, original: &str) -> EngineError {
+    let message = &error.message;
+    let quotations = ["in scope ", "In scope ", "In query "]
+        .iter()
+        .filter_map(|words| Some(message.find(*words)? + words.len()));
+    let Some(start) = quotations.min() else {
+        return error;
+    };
+    let (cause, quoted) = message.split_at(start);
+    let hint = quoted
+        .rfind(". Maybe you meant")
+        .map_or("", |hint| &quoted[hint..]);
+    engine_error(error.code, format!("{cause}{}{hint}", original.trim()))
+}
+
 /// Names the configuration key or the rule behind an error, where ClickHouse's own words would mislead.
 #[must_use]
 pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {

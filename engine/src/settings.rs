@@ -7,8 +7,27 @@ use sql_protocol::Start;
 /// The name of the configuration file in the engine's directory. It holds the users, too.
 pub const CONFIG_FILE: &str = "config.xml";
 
+/// Our own setting. With 0, a statement is not rewritten and gets [`CLICKHOUSE_DEFAULTS`].
+pub const STANDARD_SQL: &str = "standard_sql";
+
+/// Without this setting, `max(time)` of no rows is 1970.
+pub const NULL_FOR_EMPTY: &str = "aggregate_functions_null_for_empty";
+
+/// ClickHouse's values of the defaults that [`STANDARD_SQL`] stands for.
+pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 4] = [
+    ("union_default_mode", ""),
+    ("except_default_mode", "ALL"),
+    ("intersect_default_mode", "ALL"),
+    ("group_by_use_nulls", "0"),
+];
+
 /// Defaults that a user may change.
-const DEFAULTS: [(&str, &str); 7] = [
+const DEFAULTS: [(&str, &str); 11] = [
+    ("union_default_mode", "DISTINCT"),
+    ("except_default_mode", "DISTINCT"),
+    ("intersect_default_mode", "DISTINCT"),
+    // Otherwise the total of a `ROLLUP` looks like the group of a missing tag.
+    ("group_by_use_nulls", "1"),
     // Otherwise an outer join fills in 0 and 1970.
     ("join_use_nulls", "1"),
     ("fsync_metadata", "0"),

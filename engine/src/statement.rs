@@ -4,7 +4,7 @@ use sql_protocol::{EngineError, Run};
 use sql_syntax::{StatementParts, Token, TokenKind, quote_identifier, quote_string, tokenize};
 
 use crate::error::{code, engine_error, read_only};
-use crate::settings::is_constrained;
+use crate::settings::{STANDARD_SQL, is_constrained};
 
 /// One change of a setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,16 @@ pub struct Assignment {
     pub name: String,
     /// `name = value`, as `SET` takes it.
     pub sql: String,
+}
+
+impl Assignment {
+    #[must_use]
+    pub fn new(name: &str, value: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            sql: format!("{} = {}", quote_identifier(name), quote_string(value)),
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,6 +32,8 @@ pub struct Statement<'a> {
     pub settings: Vec<Assignment>,
     /// The settings of subqueries, which stay in `body`. ClickHouse does not check them against its constraints.
     pub nested_settings: Vec<Assignment>,
+    /// The value of [`STANDARD_SQL`], which ClickHouse does not know and which is not among `settings`.
+    pub is_standard: bool,
 }
 
 impl<'a> Statement<'a> {
@@ -35,14 +47,12 @@ impl<'a> Statement<'a> {
         }
         let parts = StatementParts::split(&run.text)
             .map_err(|error| engine_error(code::SYNTAX_ERROR, error.to_string()))?;
-        let settings = run.settings.iter().map(|(name, value)| Assignment {
-            name: name.clone(),
-            sql: format!("{} = {}", quote_identifier(name), quote_string(value)),
-        });
+        let settings = (run.settings.iter()).map(|(name, value)| Assignment::new(name, value));
         let mut statement = Self {
             body: parts.body,
             settings: settings.collect(),
             nested_settings: Vec::new(),
+            is_standard: true,
         };
         let tokens: Vec<_> = tokenize(parts.body).collect();
         for keyword in (1..tokens.len()).filter(|&index| starts_settings(&tokens, index)) {
@@ -63,6 +73,9 @@ impl<'a> Statement<'a> {
             let value = tokenize(&setting.sql).last();
             setting.name != "readonly" || value.is_none_or(|value| value.value() != "1")
         });
+        for setting in (statement.settings).extract_if(.., |setting| setting.name == STANDARD_SQL) {
+            statement.is_standard = flag(&setting)?;
+        }
         Ok(statement)
     }
 
@@ -169,6 +182,18 @@ pub(crate) fn is_any_keyword(token: &Token<'_>, keywords: &[&str]) -> bool {
 
 pub(crate) fn is_name(token: &Token<'_>) -> bool {
     matches!(token.kind, TokenKind::Word | TokenKind::QuotedIdentifier)
+}
+
+fn flag(setting: &Assignment) -> Result<bool, EngineError> {
+    let value: String = tokenize(&setting.sql).skip(2).map(|t| t.value()).collect();
+    match value.to_ascii_lowercase().as_str() {
+        "1" | "true" | "default" => Ok(true),
+        "0" | "false" => Ok(false),
+        _ => {
+            let message = format!("Setting {} must be 0 or 1", setting.name);
+            Err(engine_error(code::BAD_ARGUMENTS, message))
+        }
+    }
 }
 
 /// Tells the keyword from a column or table of that name.

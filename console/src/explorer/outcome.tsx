@@ -3,7 +3,6 @@ import { useEffect, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
 import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
-import { isSignificant, tokens, unquote } from '../influxql/tokens'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
@@ -11,7 +10,7 @@ import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
-import { type QuerySpec, timeRange } from './query-spec'
+import { timeRange } from './query-spec'
 import type { Execution, QuerySession } from './session'
 import { REFRESH_INTERVALS } from './time-controls'
 
@@ -71,13 +70,6 @@ function timeAxis({ spec, startedAt }: Execution, session: QuerySession): TimeAx
   }
 }
 
-/** In SQL, an alias replaces the column of the same name even in `WHERE`. */
-function hasTimeAlias({ q = '', lang }: QuerySpec): boolean {
-  if (lang !== 'sql' || !usesVariable(q, '$time', 'sql')) return false
-  const words = tokens(q, 'sql').filter(isSignificant)
-  return words.some((token, index) => unquote(token) === 'time' && words[index - 1]?.text.toUpperCase() === 'AS')
-}
-
 /** The results of an execution, refreshed if the user has asked for it. */
 export function Outcome({ session, execution, refresh = '', editorText }: Props): JSX.Element {
   const { run, startedAt } = execution
@@ -99,12 +91,6 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
   ]
   return (
     <>
-      {hasTimeAlias(execution.spec) && (
-        <p class="hint doubtful">
-          The alias <code>time</code> hides the column of that name, so <code>$time</code> may select the wrong points.
-          Choose another alias.
-        </p>
-      )}
       <Results run={run} axis={timeAxis(execution, session)} remark={remarks.filter(Boolean).join('; ')} />
       {isEmpty && <EmptyResultHint spec={execution.spec} onChoose={(change): void => void session.choose(change)} />}
     </>

@@ -86,7 +86,8 @@ impl Plan {
 
 fn is_repeatable(step: &Json) -> bool {
     let is_extreme = |aggregate: &Json| {
-        matches!(text(&aggregate["Function"], "Name"), "min" | "max")
+        let name = text(&aggregate["Function"], "Name");
+        matches!(name, "min" | "max" | "minOrNull" | "maxOrNull")
             && base_type(text(&aggregate["Function"], "Result Type")).starts_with("Date")
     };
     let is_known = match text(step, "Node Type") {

@@ -136,12 +136,13 @@ fn has_uncertain_scope(planner: &Planner<'_>, tokens: &[Token<'_>]) -> bool {
             .any(|table| table.name == name.value())
     };
     let has_leading_with = tokens.first().is_some_and(|token| token.is_keyword("with"));
-    tokens.windows(3).any(|window| {
-        let [first, second, third] = window else {
+    tokens.windows(4).any(|window| {
+        let [first, second, third, fourth] = window else {
             return false;
         };
         let is_inner_with = second.is_keyword("with")
-            && !is_any_keyword(third, &["fill", "ties", "totals", "rollup", "cube"]);
+            && (fourth.is_keyword("as")
+                || !is_any_keyword(third, &["fill", "ties", "totals", "rollup", "cube"]));
         let hides_table = is_name(first)
             && second.is_keyword("as")
             && (third.is_symbol('(') || third.is_keyword("materialized"))

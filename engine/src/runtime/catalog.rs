@@ -1,5 +1,6 @@
 //! The databases and views in chDB.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -27,6 +28,7 @@ pub struct Catalog {
     defined: BTreeSet<String>,
     /// The databases that exist in chDB.
     created: BTreeSet<String>,
+    aggregate_functions: OnceCell<BTreeSet<String>>,
 }
 
 impl Catalog {
@@ -41,11 +43,22 @@ impl Catalog {
             streams: BTreeMap::new(),
             defined: BTreeSet::new(),
             created: BTreeSet::new(),
+            aggregate_functions: OnceCell::new(),
         })
     }
 
     pub fn tables(&self) -> &Tables {
         &self.tables
+    }
+
+    /// The names in lower case. Listing them takes longer than most statements, so it is done once, when needed.
+    pub fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError> {
+        if let Some(names) = self.aggregate_functions.get() {
+            return Ok(names);
+        }
+        let sql = "SELECT lower(name) FROM system.functions WHERE is_aggregate";
+        let names = self.admin.query(sql)?.lines().map(String::from).collect();
+        Ok(self.aggregate_functions.get_or_init(|| names))
     }
 
     /// After an error, only some of the changes have been applied.

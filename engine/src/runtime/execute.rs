@@ -1,13 +1,16 @@
-//! Runs one statement: checks it, plans its scans and forwards its result. Each gets a new connection, so that no
-//! setting outlives it.
+//! Runs one statement: checks and rewrites it, plans its scans and forwards its result. Each gets a new connection, so
+//! that no setting outlives it.
 
+use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use chdb_rust::admin::QueryClass;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan};
+use hyperbytedb_engine::rewrite::{self, Analyzer};
 use hyperbytedb_engine::settings::{limits_result, prevents_planning};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
@@ -100,7 +103,14 @@ impl Executor {
         let settings = |late: bool| {
             (statement.settings.iter()).filter(move |setting| limits_result(&setting.name) == late)
         };
-        connection.set(settings(false))?;
+        let implied = rewrite::implied_settings(&statement);
+        connection.set(implied.iter().chain(settings(false)))?;
+        let rewritten = self.rewrite(&connection, &statement, run)?;
+        let original = statement.body;
+        let statement = Statement {
+            body: rewritten.as_deref().unwrap_or(original),
+            ..statement.clone()
+        };
         let planned_at = current_second();
         let plan = may_plan
             .then(|| self.plan(&connection, &statement, run))
@@ -135,7 +145,38 @@ impl Executor {
             {
                 Ok(Attempt::MissedColumn(error))
             }
+            Err(error) if rewritten.is_some() => Err(error::quote_original(error, original)),
             result => result.map(|rows| Attempt::Finished { rows }),
+        }
+    }
+
+    fn rewrite(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+    ) -> Result<Option<String>, EngineError> {
+        let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
+        let now = i64::try_from(elapsed.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
+        let runner = self.runner(connection);
+        let rewritten = rewrite::rewrite(statement, &run.parameters, now, &runner)?;
+        // The text that runs must be a text that was checked.
+        if let Some(body) = (rewritten.as_deref()).filter(|_| !self.start.skip_statement_checks) {
+            check_read_only(connection, body)?;
+            let statement = Statement {
+                body,
+                ..statement.clone()
+            };
+            statement.refuse_file_functions()?;
+        }
+        Ok(rewritten)
+    }
+
+    fn runner<'a>(&'a self, connection: &'a Connection) -> PlanningRunner<'a> {
+        PlanningRunner {
+            connection,
+            scans: &self.scans,
+            catalog: &self.catalog,
         }
     }
 
@@ -171,10 +212,7 @@ impl Executor {
             return None;
         }
         let planner = Planner {
-            runner: &PlanningRunner {
-                connection,
-                scans: &self.scans,
-            },
+            runner: &self.runner(connection),
             tables: self.catalog.tables(),
             parameters: &run.parameters,
             has_session_zone: statement
@@ -204,6 +242,17 @@ impl Executor {
 struct PlanningRunner<'a> {
     connection: &'a Connection,
     scans: &'a Scans,
+    catalog: &'a Catalog,
+}
+
+impl Analyzer for PlanningRunner<'_> {
+    fn answer(&self, sql: &str) -> Option<String> {
+        self.query(sql, None)
+    }
+
+    fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError> {
+        self.catalog.aggregate_functions()
+    }
 }
 
 impl QueryRunner for PlanningRunner<'_> {

@@ -133,9 +133,15 @@ fn parse_statement(
     Ok((statement, format))
 }
 
+/// `WITH totals AS (…)` and `WITH totals(a, b) AS (…)` define a common table instead.
 fn has_totals(text: &str) -> bool {
-    let mut pairs = tokenize(text).zip(tokenize(text).skip(1));
-    pairs.any(|(first, second)| first.is_keyword("with") && second.is_keyword("totals"))
+    let tokens: Vec<_> = tokenize(text).collect();
+    (1..tokens.len()).any(|index| {
+        let next = tokens.get(index + 1);
+        tokens[index - 1].is_keyword("with")
+            && tokens[index].is_keyword("totals")
+            && !next.is_some_and(|next| next.is_keyword("as") || next.is_symbol('('))
+    })
 }
 
 /// Collects the `param_` parameters. Any other unknown parameter is an error: `rp` or `epoch`, for example, would

@@ -6,6 +6,7 @@
 
 mod cancellation;
 mod clickhouse;
+mod dialect;
 mod engines;
 mod faults;
 mod formats;

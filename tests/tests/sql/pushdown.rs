@@ -180,7 +180,7 @@ fn panel_of_one_host_and_hour_reads_only_that_series_and_file() {
                 .collect();
             assert_eq!(json!(means), json!(Vec::from_iter(607..667)), "{panel}");
             // A condition on a rounded time is widened by the intervals.
-            let is_rounded = alias == "time" || range.starts_with("toStartOf");
+            let is_rounded = range.starts_with("toStartOf");
             let rows_max = if is_rounded { 65 } else { 60 };
             let reply = sql.send(&panel);
             let [series, files, rows] = ["series", "files", "rows"].map(|name| cost(&reply, name));

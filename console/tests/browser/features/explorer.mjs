@@ -85,8 +85,6 @@ export const results_match_the_settings_and_hints_name_the_cause = (browser, nod
 
     await go(page, 'query', { db: DB, measurement: 'm', field: 'a', range: 'all' })
     await eventually(() => values(page), ['1'])
-    await go(page, 'query', { db: DB, lang: 'sql', q: 'SELECT toStartOfDay(time) AS time FROM m WHERE $time' })
-    await page.getByText('hides the column').waitFor()
     if (!node.user) return
     await button(page, 'Sign out').click()
     await signIn(page, node)

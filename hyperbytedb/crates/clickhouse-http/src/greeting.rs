@@ -1,4 +1,4 @@
-//! The first statements of two drivers, which the engine alone would answer wrongly.
+//! The first statements of some clients, which the engine alone would answer wrongly.
 //!
 //! clickhouse-go, which Grafana's data source uses, announces a protocol revision and expects the `Native` format of
 //! that revision, which the engine cannot write. It parses all later results by the revision in the answer to its
@@ -7,9 +7,11 @@
 //!
 //! The JDBC driver asks for `currentUser()`, and some versions (0.8.6 and 0.9.0 among them) log in with the answer from
 //! then on. In the engine every user is `default`, so the node puts the real name in the statement.
+//!
+//! Metabase sends `SET ROLE NONE` on each connection. There are no roles, so it has nothing to change.
 
 use sql_protocol::CHDB_VERSION;
-use sql_syntax::quote_string;
+use sql_syntax::{quote_string, tokenize};
 
 use crate::response::DISPLAY_NAME;
 
@@ -28,6 +30,19 @@ pub fn jdbc_greeting_for_user(text: &str, user: &str) -> Option<String> {
         "SELECT {} AS user, timezone() AS timezone{rest}",
         quote_string(user)
     ))
+}
+
+/// Returns true if the text is `SET ROLE NONE` or `SET ROLE DEFAULT`, and nothing else.
+pub fn resets_role(text: &str) -> bool {
+    let mut tokens = tokenize(text);
+    let mut next_is = |keywords: &[&str]| {
+        let token = tokens.next();
+        token.is_some_and(|token| keywords.iter().any(|keyword| token.is_keyword(keyword)))
+    };
+    next_is(&["set"])
+        && next_is(&["role"])
+        && next_is(&["none", "default"])
+        && tokens.all(|token| token.is_symbol(';'))
 }
 
 /// The answer to [`GO_GREETING`]: a block with one row. `timezone` must be shorter than 128 bytes.

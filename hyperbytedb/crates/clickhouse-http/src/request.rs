@@ -215,9 +215,12 @@ impl Statement {
         }
     }
 
-    /// The result, if this is the greeting of clickhouse-go, which the engine cannot answer.
+    /// The result, if this is the greeting of clickhouse-go or Metabase, which the engine cannot answer.
     #[must_use]
     pub fn greeting_answer(&self) -> Option<Vec<u8>> {
+        if greeting::resets_role(&self.text) {
+            return Some(Vec::new());
+        }
         let is_greeting = self.text == greeting::GO_GREETING
             && self.format == "Native"
             && self.client_revision >= greeting::REVISION_MIN;
@@ -241,6 +244,9 @@ fn check_statement_kind(text: &str) -> Result<(), RequestError> {
     };
     if starts_with("INSERT") {
         return Err(RequestError::Insert);
+    }
+    if greeting::resets_role(text) {
+        return Ok(());
     }
     match SESSION_STATEMENTS
         .into_iter()

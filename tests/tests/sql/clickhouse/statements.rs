@@ -118,6 +118,23 @@ fn statement_takes_its_text_database_parameters_settings_and_format_from_the_req
 }
 
 #[test]
+fn metabase_resets_its_role_and_superset_opens_an_encoded_policy() {
+    let node = ClickHouseNode::with_users(sandbox());
+    let post = |target: &str, body: &str| node.post(target, &READER, body);
+    for statement in ["SET ROLE NONE;", "set role default"] {
+        assert_result(&post("/", statement), "");
+        assert_result(&post("/?compress=1", statement), "");
+        assert_eq!(node.post("/", &[], statement).status, 401);
+    }
+    for statement in ["SET ROLE admin", "SET ROLE NONE; SELECT 1"] {
+        assert_exception(&post("/", statement), 400, 48, "SET is not supported");
+    }
+    let tables = |database: &str| post(&format!("/?database={database}"), "SHOW TABLES");
+    assert_result(&tables("shop%252Fautogen"), "cpu\nmem\n");
+    assert_exception(&tables("private%252Fautogen"), 403, 497, "private");
+}
+
+#[test]
 fn result_that_fails_late_breaks_the_connection_in_every_encoding() {
     let node = ClickHouseNode::start(sandbox());
     for target in [

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use auth::{Forbidden, Identity};
+use percent_encoding::percent_decode_str;
 use query::error::QueryError;
 use storage::{Engine, Schema, Table};
 
@@ -162,6 +163,12 @@ fn current_database(
     }
     if requested.is_empty() || requested == CLIENT_DEFAULT_DATABASE {
         return Ok(String::new());
+    }
+    // Superset encodes the name once more than its driver decodes it.
+    if let Ok(decoded) = percent_decode_str(requested).decode_utf8()
+        && readable.contains_key(&*decoded)
+    {
+        return Ok(decoded.into_owned());
     }
     let without_policy = requested
         .rsplit_once('/')

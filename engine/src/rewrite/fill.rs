@@ -1,0 +1,128 @@
+//! `ORDER BY … WITH FILL`.
+
+use sql_protocol::EngineError;
+use sql_syntax::TokenKind;
+
+use super::outline::{Clause, Outline, Select, Span};
+use super::times::Times;
+use super::{Rewriter, refusal};
+
+/// One key of an `ORDER BY` that has `WITH FILL`.
+struct FilledKey {
+    expression: Span,
+    is_descending: bool,
+    from: Option<Span>,
+    to: Option<Span>,
+}
+
+impl FilledKey {
+    fn parse(outline: &Outline<'_>, span: Span) -> Option<Self> {
+        const MODIFIERS: [&str; 6] = ["asc", "ascending", "desc", "descending", "nulls", "with"];
+        let find = |start: usize, keywords: &[&str]| {
+            let mut following = outline.level(start..span.end).skip(1);
+            following.find(|&index| {
+                !outline.is_operand(index) && outline.is_any_keyword(index, keywords)
+            })
+        };
+        let with = find(span.start, &["with"]).filter(|i| outline.is_keyword(i + 1, "fill"))?;
+        let bound = |keyword: &str| {
+            let start = find(with, &[keyword])? + 1;
+            Some(start..find(start, &["to", "step", "staleness"]).unwrap_or(span.end))
+        };
+        let end = find(span.start, &MODIFIERS)?;
+        Some(Self {
+            expression: span.start..end,
+            is_descending: outline.is_any_keyword(end, &["desc", "descending"]),
+            from: bound("from"),
+            to: bound("to"),
+        })
+    }
+}
+
+pub(super) fn rewrite(
+    rewriter: &mut Rewriter<'_>,
+    times: &Times<'_>,
+    select: &Select,
+) -> Result<(), EngineError> {
+    let outline = rewriter.outline;
+    let keys = outline.split(select.clause(Clause::OrderBy).unwrap_or_default());
+    let mut follows_series_key = false;
+    for key in keys {
+        let Some(key) = FilledKey::parse(outline, key) else {
+            follows_series_key = true;
+            continue;
+        };
+        // Only `FROM` adds rows before the first one of a series.
+        if follows_series_key && key.from.is_some() && select.clause(Clause::Interpolate).is_some()
+        {
+            return Err(refusal(
+                "INTERPOLATE with FROM would copy values from one series into the next; fill in a subquery, and select \
+                 last_value(value) OVER (PARTITION BY series ORDER BY bucket) from it",
+            ));
+        }
+        cast_bounds(rewriter, times, select, key)?;
+    }
+    Ok(())
+}
+
+/// ClickHouse wants the bounds in the type of the key, which for a bucket depends on its length and on settings.
+fn cast_bounds(
+    rewriter: &mut Rewriter<'_>,
+    times: &Times<'_>,
+    select: &Select,
+    key: FilledKey,
+) -> Result<(), EngineError> {
+    let outline = rewriter.outline;
+    let items = outline.items(select, Clause::Select);
+    let first = outline.tokens[key.expression.start].value();
+    let is_selected = |position: usize| {
+        let alias = items[position].alias.as_deref();
+        key.expression.len() == 1 && (alias == Some(&*first) || first == (position + 1).to_string())
+    };
+    let definition = match (0..items.len()).find(|&position| is_selected(position)) {
+        Some(position) => items[position].expression.clone(),
+        None => key.expression.clone(),
+    };
+    if (key.from.is_none() && key.to.is_none())
+        || !times.is_time(definition.clone(), &rewriter.edits)
+    {
+        return Ok(());
+    }
+    // The name of an aggregate's type is not a constant.
+    for index in outline.own_tokens(definition.clone()) {
+        if rewriter.is_aggregate(index)? {
+            return Ok(());
+        }
+    }
+    let is_position = outline.is_kind(key.expression.start, TokenKind::Number);
+    let value = rewriter.text(if is_position {
+        definition
+    } else {
+        key.expression
+    });
+    let key_type = format!("toTypeName(assumeNotNull({value}))");
+    for (bound, rounds_up) in [(key.from, false), (key.to, !key.is_descending)] {
+        let Some(bound) = bound else {
+            continue;
+        };
+        let bound_type = type_of(rewriter, bound.clone())?;
+        if rounds_up && bound_type.contains("DateTime") {
+            // `TO` is exclusive, so cutting it to a date would lose the day that has begun.
+            let seconds = format!(", if({key_type} LIKE '%DateTime%', 0, 86399))");
+            rewriter.edits.wrap(bound.clone(), "addSeconds(", &seconds);
+        }
+        if bound_type.contains("Date") || bound_type.contains("String") {
+            let cast = format!(", {key_type})");
+            rewriter.edits.wrap(bound, "CAST(", &cast);
+        }
+    }
+    Ok(())
+}
+
+/// The empty string if the expression is not valid by itself.
+fn type_of(rewriter: &mut Rewriter<'_>, span: Span) -> Result<String, EngineError> {
+    let query = rewriter.query_at(span.start, &format!("({}) AS _bound", rewriter.text(span)));
+    let column = rewriter.ask(format!("DESCRIBE ({query})"))?;
+    let data_type = column.as_deref().and_then(|row| row.split('\t').nth(1));
+    Ok(data_type.unwrap_or_default().to_owned())
+}
