@@ -192,10 +192,11 @@ impl App {
 
     /// Serves requests until a shutdown signal arrives, then finishes the running requests and flushes.
     pub async fn run(self) {
+        // Whoever learns that the node is up may stop it at once.
+        let stop = daemon::shutdown::wait_for_signal();
         self.servers.log_addresses();
         daemon::supervisor::notify_ready();
-        self.run_until(Box::pin(daemon::shutdown::wait_for_signal()))
-            .await;
+        self.run_until(Box::pin(stop)).await;
     }
 
     /// `stop` is boxed, so that the large code of the servers is compiled only once.
