@@ -8,7 +8,8 @@ mod pattern;
 mod types;
 pub mod value;
 
-use arrow_array::{Array, BooleanArray};
+use arrow_array::{Array, ArrayRef, BooleanArray};
+use arrow_buffer::BooleanBuffer;
 use influxql::ast::{BinaryOp, DataType, Expr};
 use influxql::ensure_stack;
 
@@ -16,6 +17,7 @@ use self::column::Column;
 use self::math::MathFunction;
 use self::value::Value;
 use crate::error::QueryError;
+use crate::scan::{Comparison, FieldComparison, Number};
 use binary::evaluate_binary;
 pub use pattern::compile as compile_regex;
 pub(crate) use types::{call_type, column_type, expression_type, type_name};
@@ -34,6 +36,32 @@ pub(crate) fn integer_cast(number: Expr, to: DataType) -> Expr {
     Expr::Call {
         name: name.to_owned(),
         args: vec![number],
+    }
+}
+
+/// Returns which of a field's `values` meet a comparison.
+pub(crate) fn compare_with_number(
+    values: &ArrayRef,
+    comparison: &FieldComparison,
+) -> BooleanBuffer {
+    let op = match comparison.operator {
+        Comparison::Equal => BinaryOp::Eq,
+        Comparison::NotEqual => BinaryOp::NotEq,
+        Comparison::Less => BinaryOp::Lt,
+        Comparison::LessOrEqual => BinaryOp::LtEq,
+        Comparison::Greater => BinaryOp::Gt,
+        Comparison::GreaterOrEqual => BinaryOp::GtEq,
+    };
+    let number = Operand::Scalar(match comparison.number {
+        Number::Float(value) => Value::Float(value),
+        Number::Integer(value) => Value::Integer(value),
+        Number::Unsigned(value) => Value::Unsigned(value),
+    });
+    let len = values.len();
+    let column = Operand::Column(Column::from_array(values).unwrap_or(Column::Null(len)));
+    match evaluate_binary(op, &column, &number, len, false) {
+        Operand::Column(Column::Boolean(mask)) => mask.into_parts().0,
+        _ => BooleanBuffer::new_unset(len),
     }
 }
 

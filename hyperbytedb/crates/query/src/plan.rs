@@ -3,6 +3,7 @@
 
 mod fields;
 pub mod filter;
+pub(super) mod predicate;
 pub(super) mod sources;
 pub(super) mod types;
 

@@ -1,17 +1,22 @@
-//! The interface below all InfluxQL operators: read, filter, group, aggregate.
+//! The reader's interface, below the operators of InfluxQL, Flux and SQL: read, filter, group, aggregate.
 //!
 //! A [`Scan`] describes the data to read from one measurement; a [`ScanReader`] returns it as Arrow batches. The
 //! operators above this interface know nothing of the storage engine, so tests can run them on a reader in memory.
+//! Aggregates are read from summaries where the filter concerns only tags.
+
+mod predicate;
 
 use std::fmt;
 
 use arrow_array::RecordBatch;
-use influxql::ast::Expr;
 
 use crate::context::QueryContext;
 use crate::distinct::Named;
 use crate::error::QueryError;
 
+pub use self::predicate::{
+    Comparison, Condition, FieldComparison, Number, Predicate, RowTest, TestInput,
+};
 pub use crate::window::{BucketInterval, ScanWindow};
 /// The type of a field.
 pub use points::FieldType;
@@ -34,13 +39,11 @@ impl Named for FieldRef {
 }
 
 /// The data to read from one measurement.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Scan {
     pub table: TableName,
     pub time: TimeSpan,
-    /// A boolean expression without `time`. Every reference is resolved: its cast is `Tag` or the type to read the
-    /// field as. A missing tag compares as the empty string; a comparison with a missing field is never true.
-    pub filter: Option<Expr>,
+    pub filter: Option<Predicate>,
     /// The tag keys to group by. A key that the measurement lacks yields ''.
     pub dimensions: Vec<String>,
     pub descending: bool,

@@ -1,13 +1,10 @@
 //! Resolves the fields that a scan reads to the columns that store them.
 
-use influxql::ast::{DataType, Expr};
-use influxql::ensure_stack;
 use points::FieldType;
 use storage::{ColumnId, ReadView};
 
 use crate::distinct::{DistinctList, Named};
-use crate::error::QueryError;
-use crate::scan::{Scan, ScanOutput};
+use crate::scan::{FieldRef, Scan, ScanOutput};
 
 /// The columns that a scan reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,10 +29,8 @@ impl Named for FieldColumn {
 
 impl ColumnLayout {
     /// Collects the columns in the output and filter of a scan.
-    ///
-    /// # Errors
-    /// When the filter contains an unresolved reference.
-    pub fn new(scan: &Scan, view: &ReadView) -> Result<Self, QueryError> {
+    #[must_use]
+    pub fn new(scan: &Scan, view: &ReadView) -> Self {
         let mut layout = ColumnLayout {
             fields: DistinctList::default(),
         };
@@ -52,9 +47,10 @@ impl ColumnLayout {
             }
         }
         if let Some(filter) = &scan.filter {
-            layout.add_references(filter, view)?;
+            let mut add = |field: &FieldRef| layout.add_field(&field.name, field.field_type, view);
+            filter.condition.visit_fields(&mut add);
         }
-        Ok(layout)
+        layout
     }
 
     fn add_field(&mut self, name: &str, field_type: FieldType, view: &ReadView) {
@@ -74,28 +70,6 @@ impl ColumnLayout {
         });
     }
 
-    fn add_references(&mut self, expr: &Expr, view: &ReadView) -> Result<(), QueryError> {
-        match expr {
-            Expr::VarRef { name, cast } => match cast {
-                Some(DataType::Tag) => {}
-                Some(cast) => self.add_field(name, field_type(*cast, name)?, view),
-                None => return Err(QueryError::Internal(format!("unresolved reference {name}"))),
-            },
-            Expr::Binary { lhs, rhs, .. } => {
-                ensure_stack(|| self.add_references(lhs, view))?;
-                ensure_stack(|| self.add_references(rhs, view))?;
-            }
-            Expr::Paren(inner) => ensure_stack(|| self.add_references(inner, view))?,
-            Expr::Call { args, .. } => {
-                for arg in args {
-                    ensure_stack(|| self.add_references(arg, view))?;
-                }
-            }
-            _ => {}
-        }
-        Ok(())
-    }
-
     /// The index of a field that is read as `field_type`.
     #[must_use]
     pub fn field_index(&self, name: &str, field_type: FieldType) -> Option<usize> {
@@ -111,22 +85,5 @@ impl ColumnLayout {
         ids.sort_unstable();
         ids.dedup();
         ids
-    }
-}
-
-/// The field type of a resolved reference.
-///
-/// # Errors
-/// When the data type is not a field type.
-pub fn field_type(data_type: DataType, name: &str) -> Result<FieldType, QueryError> {
-    match data_type {
-        DataType::Float => Ok(FieldType::Float),
-        DataType::Integer => Ok(FieldType::Integer),
-        DataType::Unsigned => Ok(FieldType::Unsigned),
-        DataType::String => Ok(FieldType::String),
-        DataType::Boolean => Ok(FieldType::Boolean),
-        DataType::Tag | DataType::AnyField => Err(QueryError::Internal(format!(
-            "reference {name} does not resolve to a field"
-        ))),
     }
 }

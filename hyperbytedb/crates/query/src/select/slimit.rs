@@ -8,6 +8,7 @@ use super::source::{ScanContext, run_scan};
 use crate::blocks::{BlockStream, GroupKey};
 use crate::error::QueryError;
 use crate::plan::filter::{TableFilter, for_table, tag_condition};
+use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{AggregateCall, AggregateFunction, FieldRef, Scan, ScanOutput};
 use crate::shard::shard_range;
@@ -79,7 +80,7 @@ fn table_groups(
     let filter = match for_table(select.condition.as_ref(), table)? {
         TableFilter::MatchNone => return Ok(Vec::new()),
         TableFilter::MatchAll => None,
-        TableFilter::Where(expr) => tag_condition(&expr),
+        TableFilter::Where(expr) => tag_condition(&expr).map(predicate::translate).transpose()?,
     };
     let count_call = |(name, field_type): &(String, _)| AggregateCall {
         function: AggregateFunction::Count,

@@ -18,6 +18,7 @@ use crate::expression::column_type;
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table};
+use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{BatchStream, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeSpan, TopN};
 
@@ -207,7 +208,7 @@ fn scan_table<'a>(
     let filter = match for_table(condition, table)? {
         TableFilter::MatchNone => return Ok(None),
         TableFilter::MatchAll => None,
-        TableFilter::Where(expr) => Some(expr),
+        TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
     let (mut fields, mut tags) = (DistinctList::default(), Vec::<String>::new());
     for column in &request.columns {

@@ -9,12 +9,12 @@ use influxql::ast::DataType;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::expression::Expression;
 use crate::expression::column::{Column, ColumnBuilder};
+use crate::expression::compare_with_number;
 use crate::expression::value::Value;
 use crate::scan::{
-    AggregateCall, AggregateFunction, BatchStream, FieldType, Scan, ScanOutput, ScanPlan,
-    ScanReader, ScanWindow, TableName, TimeSpan,
+    AggregateCall, AggregateFunction, BatchStream, Condition, FieldRef, FieldType, Scan,
+    ScanOutput, ScanPlan, ScanReader, ScanWindow, TableName, TestInput, TimeSpan,
 };
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
@@ -344,33 +344,44 @@ impl Row {
     }
 }
 
+impl Row {
+    fn meets(&self, condition: &Condition) -> bool {
+        let values = |field: &FieldRef| {
+            let value = self.fields.get(&field.name).unwrap_or(&Value::Null);
+            let column = Column::repeated(value, 1).cast(column_type(field.field_type));
+            column.to_array()
+        };
+        match condition {
+            Condition::Tags(filter) => filter.matches(&|key| {
+                let tag = self.tags.iter().find(|(tag, _)| tag == key);
+                tag.map_or("", |(_, value)| value.as_str())
+            }),
+            Condition::Field(comparison) => {
+                compare_with_number(&values(&comparison.field), comparison).value(0)
+            }
+            Condition::Computed(test) => {
+                let inputs = test.inputs().iter().map(|input| match input {
+                    TestInput::Tag(key) => {
+                        Column::repeated(&Value::String(self.tag(key)), 1).to_array()
+                    }
+                    TestInput::Field(field) => values(field),
+                });
+                test.evaluate(&inputs.collect::<Vec<_>>(), 1).value(0)
+            }
+            Condition::All(parts) => parts.iter().all(|part| self.meets(part)),
+            Condition::Any(parts) => parts.iter().any(|part| self.meets(part)),
+        }
+    }
+}
+
 impl ScanReader for MemoryDatabase {
     fn scan(&self, scan: &Scan, _context: &QueryContext) -> Result<BatchStream, QueryError> {
         let empty = Table::default();
         let table = MemoryDatabase::table(self, &scan.table).unwrap_or(&empty);
         let in_time_range = |row: &&Row| scan.time.contains(row.time);
         let mut rows: Vec<&Row> = table.rows.iter().filter(in_time_range).collect();
-        if let Some(condition) = &scan.filter {
-            let mut names: Vec<(String, Option<DataType>)> = Vec::new();
-            let compiled = Expression::compile_condition(condition, &mut |name, cast| {
-                names.push((name.to_owned(), cast));
-                Some(names.len() - 1)
-            })?;
-            rows.retain(|row| {
-                let columns: Vec<Column> = names
-                    .iter()
-                    .map(|(name, cast)| match cast {
-                        Some(DataType::Tag) => Column::repeated(&Value::String(row.tag(name)), 1),
-                        cast => match row.fields.get(name) {
-                            Some(value) => {
-                                Column::repeated(value, 1).cast(cast.unwrap_or(DataType::AnyField))
-                            }
-                            None => Column::nulls(*cast, 1),
-                        },
-                    })
-                    .collect();
-                compiled.evaluate_mask(&columns, 1).value(0)
-            });
+        if let Some(filter) = &scan.filter {
+            rows.retain(|row| row.meets(&filter.condition));
         }
         let mut groups: BTreeMap<Vec<String>, Vec<&Row>> = BTreeMap::new();
         for row in rows {

@@ -1,18 +1,19 @@
 //! Evaluates the part of a condition that series selection does not cover. Each term is evaluated only for the rows
 //! that match all previous terms.
 
-use arrow_array::StringArray;
+use std::sync::Arc;
+
 use arrow_array::builder::StringBuilder;
-use arrow_buffer::BooleanBuffer;
-use influxql::ast::{BinaryOp, DataType, Expr};
-use storage::{ColumnId, FilePart, ReadView, Rows};
+use arrow_array::{ArrayRef, NullArray, StringArray};
+use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
+use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter};
 
 use super::page_filter::PageFilter;
 use crate::error::QueryError;
-use crate::expression::Expression;
-use crate::expression::column::Column;
+use crate::expression::compare_with_number;
 use crate::read::field::field_array;
-use crate::read::layout::{ColumnLayout, field_type};
+use crate::read::layout::ColumnLayout;
+use crate::scan::{Condition, FieldRef, TestInput};
 use crate::scan_budget::ScanBudget;
 
 /// If fewer than one in this many rows match, further columns are read for the matching rows only.
@@ -25,37 +26,26 @@ pub struct RowFilter {
 }
 
 struct FilterTerm {
-    expression: Expression,
-    references: Vec<ColumnRef>,
-}
-
-/// A column in a term.
-enum ColumnRef {
-    Tag(String),
-    Field(usize),
+    condition: Condition,
+    /// The stored columns that the condition reads.
+    columns: Vec<ColumnId>,
 }
 
 impl RowFilter {
-    /// # Errors
-    /// [`QueryError::Invalid`] when the expression is not a condition.
-    pub fn new(condition: &Expr, layout: &ColumnLayout) -> Result<Self, QueryError> {
-        let mut terms = Vec::new();
-        let mut stack = vec![condition];
-        while let Some(expr) = stack.pop() {
-            match expr {
-                Expr::Paren(inner) => stack.push(inner),
-                Expr::Binary {
-                    op: BinaryOp::And,
-                    lhs,
-                    rhs,
-                } => stack.extend([&**rhs, &**lhs]),
-                term => terms.push(FilterTerm::new(term, layout)?),
-            }
-        }
-        Ok(Self {
-            terms,
+    #[must_use]
+    pub fn new(condition: &Condition, layout: &ColumnLayout) -> Self {
+        let terms = match condition {
+            Condition::All(terms) => terms.as_slice(),
+            term => std::slice::from_ref(term),
+        };
+        // The selection of series has already applied the terms that concern only tags.
+        let terms = terms
+            .iter()
+            .filter(|term| !matches!(term, Condition::Tags(_)));
+        Self {
+            terms: terms.map(|term| FilterTerm::new(term, layout)).collect(),
             pages: PageFilter::new(condition, layout),
-        })
+        }
     }
 
     /// Returns a part without the pages in which no row can match.
@@ -91,11 +81,8 @@ impl RowFilter {
         budget: &ScanBudget,
     ) -> Result<Option<Rows>, QueryError> {
         let mut unread_columns = layout.column_ids();
-        let uses_all_columns = |term: &FilterTerm| {
-            unread_columns
-                .iter()
-                .all(|id| term.uses_column(*id, layout))
-        };
+        let uses_all_columns =
+            |term: &FilterTerm| unread_columns.iter().all(|id| term.columns.contains(id));
         if !view.windows.is_empty() || self.terms.first().is_none_or(uses_all_columns) {
             return Ok(None);
         }
@@ -103,8 +90,7 @@ impl RowFilter {
         let mut rows: Option<Rows> = None;
         let mut match_mask: Option<BooleanBuffer> = None;
         for term in self.terms.iter().map(Some).chain([None]) {
-            let is_needed =
-                |id: &mut ColumnId| term.is_none_or(|term| term.uses_column(*id, layout));
+            let is_needed = |id: &mut ColumnId| term.is_none_or(|term| term.columns.contains(id));
             let needed_columns: Vec<ColumnId> = unread_columns.extract_if(.., is_needed).collect();
             let mut current = match rows.take() {
                 Some(rows) if needed_columns.is_empty() => rows,
@@ -158,42 +144,69 @@ pub fn set_indices(mask: &BooleanBuffer) -> Vec<u32> {
 }
 
 impl FilterTerm {
-    fn new(term: &Expr, layout: &ColumnLayout) -> Result<Self, QueryError> {
-        let mut references = Vec::new();
-        let mut lookup = |name: &str, cast: Option<DataType>| {
-            let reference = match cast? {
-                DataType::Tag => ColumnRef::Tag(name.to_string()),
-                cast => ColumnRef::Field(layout.field_index(name, field_type(cast, name).ok()?)?),
-            };
-            references.push(reference);
-            Some(references.len() - 1)
-        };
-        let expression = Expression::compile_condition(term, &mut lookup)?;
-        Ok(Self {
-            expression,
-            references,
-        })
-    }
-
-    fn uses_column(&self, id: ColumnId, layout: &ColumnLayout) -> bool {
-        self.references.iter().any(|reference| match reference {
-            ColumnRef::Field(index) => layout.fields[*index].columns.contains(&id),
-            ColumnRef::Tag(_) => false,
-        })
+    fn new(condition: &Condition, layout: &ColumnLayout) -> Self {
+        let mut columns = Vec::new();
+        condition.visit_fields(&mut |field| {
+            if let Some(index) = layout.field_index(&field.name, field.field_type) {
+                columns.extend(&layout.fields[index].columns);
+            }
+        });
+        Self {
+            condition: condition.clone(),
+            columns,
+        }
     }
 
     fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
-        let read_column = |reference: &ColumnRef| match reference {
-            ColumnRef::Field(index) => field_array(&layout.fields[*index], rows)
-                .ok()
-                .and_then(|array| Column::from_array(&array).ok())
-                .unwrap_or(Column::Null(rows.len())),
-            ColumnRef::Tag(key) => Column::String(tag_column(view, key, rows)),
-        };
-        let columns: Vec<Column> = self.references.iter().map(read_column).collect();
-        let mask = self.expression.evaluate_mask(&columns, rows.len());
-        mask.values().clone()
+        condition_mask(&self.condition, rows, view, layout)
     }
+}
+
+fn condition_mask(
+    condition: &Condition,
+    rows: &Rows,
+    view: &ReadView,
+    layout: &ColumnLayout,
+) -> BooleanBuffer {
+    let mask = |part| condition_mask(part, rows, view, layout);
+    let values = |field: &FieldRef| {
+        let index = layout.field_index(&field.name, field.field_type);
+        let array = index.and_then(|index| field_array(&layout.fields[index], rows).ok());
+        array.unwrap_or_else(|| Arc::new(NullArray::new(rows.len())))
+    };
+    match condition {
+        Condition::Tags(filter) => series_mask(filter, rows, view),
+        Condition::Field(comparison) => compare_with_number(&values(&comparison.field), comparison),
+        Condition::Computed(test) => {
+            let read_input = |input: &TestInput| -> ArrayRef {
+                match input {
+                    TestInput::Tag(key) => Arc::new(tag_column(view, key, rows)),
+                    TestInput::Field(field) => values(field),
+                }
+            };
+            let inputs: Vec<ArrayRef> = test.inputs().iter().map(read_input).collect();
+            test.evaluate(&inputs, rows.len())
+        }
+        Condition::All(parts) => {
+            let combined = parts.iter().map(mask).reduce(|all, part| &all & &part);
+            combined.unwrap_or_else(|| BooleanBuffer::new_set(rows.len()))
+        }
+        Condition::Any(parts) => {
+            let combined = parts.iter().map(mask).reduce(|any, part| &any | &part);
+            combined.unwrap_or_else(|| BooleanBuffer::new_unset(rows.len()))
+        }
+    }
+}
+
+/// The rows whose series matches.
+fn series_mask(filter: &SeriesFilter, rows: &Rows, view: &ReadView) -> BooleanBuffer {
+    let mut mask = BooleanBufferBuilder::new(rows.len());
+    view.table.with_series(|series_index| {
+        for (series, range) in rows.by_series() {
+            mask.append_n(range.len(), filter.matches_key(series_index.key(series)));
+        }
+    });
+    mask.finish()
 }
 
 /// The values of a tag, row by row; '' if a series lacks it.

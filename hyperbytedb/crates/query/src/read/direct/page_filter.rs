@@ -1,30 +1,27 @@
 //! Skips the pages of a file in which no row can match a condition, judging by their lowest and highest values.
 //!
 //! Only comparisons of a numeric field with a number are used, joined by `AND` and `OR`. The remaining rows are still
-//! checked against the whole condition, so keeping too many pages only costs time. Two rules of `expression` make
+//! checked against the whole condition, so keeping too many pages only costs time. Two rules of `FieldComparison` make
 //! skipping safe: a comparison with null is false, and numbers are compared as floats if either side is a float, and
 //! exactly otherwise. Converting integers to floats preserves their order, so bounds remain bounds.
 
-use influxql::ast::{BinaryOp, Expr};
 use points::FieldType;
 use storage::{ColumnId, FilePart, PageBounds, ReadView, StorageError};
 
-use crate::read::layout::{ColumnLayout, field_type};
-
-/// Parts of a condition that are nested more deeply than this are not used to skip pages.
-const MAX_DEPTH: usize = 200;
+use crate::read::layout::ColumnLayout;
+use crate::scan::{Comparison, Condition, FieldComparison, Number};
 
 /// A condition on the bounds of pages. It may accept rows that the query's condition rejects, but never the reverse.
 pub enum PageFilter {
-    Compare(ColumnId, Comparison),
+    Compare(ColumnId, BoundsTest),
     All(Vec<PageFilter>),
     Any(Vec<PageFilter>),
 }
 
 /// A comparison with a column on the left and a constant on the right.
 #[derive(Debug, Clone, Copy)]
-pub struct Comparison {
-    op: BinaryOp,
+pub struct BoundsTest {
+    op: Comparison,
     constant: Constant,
 }
 
@@ -37,55 +34,40 @@ enum Constant {
 
 impl PageFilter {
     /// Returns `None` if the condition allows no page to be skipped.
-    pub fn new(condition: &Expr, layout: &ColumnLayout) -> Option<Self> {
-        Self::within_depth(condition, layout, MAX_DEPTH)
-    }
-
-    fn within_depth(condition: &Expr, layout: &ColumnLayout, max_depth: usize) -> Option<Self> {
-        let child = |child: &Expr| Self::within_depth(child, layout, max_depth.checked_sub(1)?);
+    pub fn new(condition: &Condition, layout: &ColumnLayout) -> Option<Self> {
+        let child = |child| Self::new(child, layout);
         match condition {
-            Expr::Paren(inner) => child(inner),
-            Expr::Binary { op, lhs, rhs } => match op {
-                BinaryOp::And => match (child(lhs), child(rhs)) {
-                    (Some(left), Some(right)) => Some(Self::All(vec![left, right])),
-                    (left, right) => left.or(right),
-                },
-                BinaryOp::Or => Some(Self::Any(vec![child(lhs)?, child(rhs)?])),
-                _ => {
-                    let mirrored = mirror(*op)?;
-                    Self::comparison(lhs, *op, rhs, layout)
-                        .or_else(|| Self::comparison(rhs, mirrored, lhs, layout))
-                }
-            },
-            _ => None,
+            Condition::Tags(_) | Condition::Computed(_) => None,
+            Condition::Field(comparison) => Self::comparison(comparison, layout),
+            Condition::All(parts) => {
+                let filters: Vec<Self> = parts.iter().filter_map(child).collect();
+                (!filters.is_empty()).then_some(Self::All(filters))
+            }
+            Condition::Any(parts) => parts
+                .iter()
+                .map(child)
+                .collect::<Option<_>>()
+                .map(Self::Any),
         }
     }
 
-    fn comparison(
-        field: &Expr,
-        op: BinaryOp,
-        number: &Expr,
-        layout: &ColumnLayout,
-    ) -> Option<Self> {
-        let Expr::VarRef { name, cast } = field else {
-            return None;
+    fn comparison(comparison: &FieldComparison, layout: &ColumnLayout) -> Option<Self> {
+        let field = &comparison.field;
+        let constant = match comparison.number {
+            Number::Float(value) => Constant::Float(value),
+            Number::Integer(value) => Constant::Integer(i128::from(value)),
+            Number::Unsigned(value) => Constant::Integer(i128::from(value)),
         };
-        let field_type = field_type((*cast)?, name).ok()?;
-        let constant = match number {
-            Expr::Number(value) => Constant::Float(*value),
-            Expr::Integer(value) => Constant::Integer(i128::from(*value)),
-            Expr::Unsigned(value) => Constant::Integer(i128::from(*value)),
-            _ => return None,
-        };
-        let constant = match field_type {
+        let constant = match field.field_type {
             FieldType::Float => Constant::Float(constant.to_float()),
             FieldType::Integer | FieldType::Unsigned => constant,
             FieldType::String | FieldType::Boolean => return None,
         };
         // A row takes its value from any one of the field's columns.
-        let columns = &layout.fields[layout.field_index(name, field_type)?].columns;
-        let comparison = Comparison { op, constant };
-        let filters = columns.iter().map(|id| Self::Compare(*id, comparison));
+        let columns = &layout.fields[layout.field_index(&field.name, field.field_type)?].columns;
+        let op = comparison.operator;
+        let test = BoundsTest { op, constant };
+        let filters = columns.iter().map(|id| Self::Compare(*id, test));
         Some(Self::Any(filters.collect()))
     }
 
@@ -120,18 +102,6 @@ impl PageFilter {
     }
 }
 
-/// The operator that gives the same result with swapped operands; `None` unless `op` is a comparison.
-fn mirror(op: BinaryOp) -> Option<BinaryOp> {
-    match op {
-        BinaryOp::Eq | BinaryOp::NotEq => Some(op),
-        BinaryOp::Lt => Some(BinaryOp::Gt),
-        BinaryOp::LtEq => Some(BinaryOp::GtEq),
-        BinaryOp::Gt => Some(BinaryOp::Lt),
-        BinaryOp::GtEq => Some(BinaryOp::LtEq),
-        _ => None,
-    }
-}
-
 impl Constant {
     fn to_float(self) -> f64 {
         match self {
@@ -141,12 +111,12 @@ impl Constant {
     }
 }
 
-impl Comparison {
+impl BoundsTest {
     /// Returns false if no value in a page with these bounds can match.
     fn may_match(self, bounds: PageBounds) -> bool {
         match (bounds, self.constant) {
             // NaN differs from every number, and the bounds do not say whether the page has one.
-            (PageBounds::Float(..), _) if self.op == BinaryOp::NotEq => true,
+            (PageBounds::Float(..), _) if self.op == Comparison::NotEqual => true,
             (PageBounds::Float(low, high), constant) => {
                 may_hold(self.op, (low, high), constant.to_float())
             }
@@ -161,15 +131,14 @@ impl Comparison {
 }
 
 /// Returns true if `x op value` holds for some `x` between the bounds.
-fn may_hold<T: PartialOrd + Copy>(op: BinaryOp, (low, high): (T, T), value: T) -> bool {
+fn may_hold<T: PartialOrd + Copy>(op: Comparison, (low, high): (T, T), value: T) -> bool {
     match op {
-        BinaryOp::Eq => low <= value && value <= high,
-        BinaryOp::NotEq => low != value || high != value,
-        BinaryOp::Lt => low < value,
-        BinaryOp::LtEq => low <= value,
-        BinaryOp::Gt => high > value,
-        BinaryOp::GtEq => high >= value,
-        _ => true,
+        Comparison::Equal => low <= value && value <= high,
+        Comparison::NotEqual => low != value || high != value,
+        Comparison::Less => low < value,
+        Comparison::LessOrEqual => low <= value,
+        Comparison::Greater => high > value,
+        Comparison::GreaterOrEqual => high >= value,
     }
 }
 
@@ -179,8 +148,8 @@ mod tests {
 
     #[test]
     fn float_page_is_kept_for_inequality_because_it_may_hold_nan() {
-        let differs = Comparison {
-            op: BinaryOp::NotEq,
+        let differs = BoundsTest {
+            op: Comparison::NotEqual,
             constant: Constant::Float(1.0),
         };
         assert!(differs.may_match(PageBounds::Float(1.0, 1.0)));
@@ -190,8 +159,8 @@ mod tests {
     #[test]
     fn large_integers_are_rounded_only_when_compared_with_a_float() {
         let odd = (1_i128 << 53) + 1;
-        let equals = |constant| Comparison {
-            op: BinaryOp::Eq,
+        let equals = |constant| BoundsTest {
+            op: Comparison::Equal,
             constant,
         };
         let page = PageBounds::Integer(odd, odd);

@@ -87,7 +87,7 @@ impl ScanUnits {
             }
             view.select(series);
         }
-        let layout = ColumnLayout::new(scan, &view)?;
+        let layout = ColumnLayout::new(scan, &view);
         if fully_filtered
             && required_end(&scan.output).is_none()
             && let Some(plan) = summaries::plan(&view, &scan.output, &layout)
@@ -146,7 +146,7 @@ impl ScanUnits {
         max_threads: usize,
         budget: &ScanBudget,
     ) -> Result<Self, QueryError> {
-        let layout = ColumnLayout::new(scan, &view)?;
+        let layout = ColumnLayout::new(scan, &view);
         Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget)
     }
 
@@ -157,10 +157,8 @@ impl ScanUnits {
         max_threads: usize,
         budget: &ScanBudget,
     ) -> Result<Self, QueryError> {
-        let filter = match scan.filter.as_ref().filter(|_| !fully_filtered) {
-            Some(filter) => Some(RowFilter::new(filter, &layout)?),
-            None => None,
-        };
+        let filter = scan.filter.as_ref().filter(|_| !fully_filtered);
+        let filter = filter.map(|filter| RowFilter::new(&filter.condition, &layout));
         let end = required_end(&scan.output).filter(|_| filter.is_none());
         let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
         let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());

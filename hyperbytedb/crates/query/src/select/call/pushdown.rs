@@ -15,6 +15,7 @@ use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::column_type;
 use crate::expression::value::Value;
 use crate::plan::filter::{TableFilter, for_table};
+use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, ScanWindow};
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
@@ -196,7 +197,7 @@ fn push_down_table<'a>(
     let filter = match for_table(condition, table)? {
         TableFilter::MatchNone => return Ok(Some(Box::new(std::iter::empty()))),
         TableFilter::MatchAll => None,
-        TableFilter::Where(expr) => Some(expr),
+        TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
     let (calls, leaf_columns, value_count_pairs) = plan_reader_calls(table, leaves);
     let (Some(first), false) = (leaves.first(), calls.is_empty()) else {
