@@ -212,3 +212,24 @@ fn split_field_columns_are_merged_when_type_reverts() {
         "db.m=1 db.m=2 db.m=3"
     );
 }
+
+#[test]
+fn points_that_the_node_shows_again_after_each_extension_of_the_policy_are_copied() {
+    let (fixture, day) = (ExportedNode::start(), two_days_ago());
+    for hour in [1, 9, 17] {
+        fixture.write(&format!("m v={hour}"), day + hour * HOUR_US);
+    }
+    let compact = ["compact", "--wait", "--url", fixture.node.url()];
+    tools::run(&mut fixture.sandbox.command(&compact));
+    let mut rows = Vec::new();
+    for hour in [17, 9, 1] {
+        let seconds = (now_us() - day - (hour - 4) * HOUR_US) / 1_000_000;
+        fixture.execute(&format!(
+            "ALTER RETENTION POLICY autogen ON db DURATION {seconds}s SHARD DURATION 1h"
+        ));
+        fixture.export(&[]);
+        rows.insert(0, json!({"time": day + hour * HOUR_US, "v": hour}));
+        fixture.assert_rows(&json!(rows));
+        assert_eq!(fixture.export(&[]), "0 files, 0 B\n");
+    }
+}

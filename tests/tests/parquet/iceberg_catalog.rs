@@ -294,6 +294,18 @@ fn names_resolve_as_each_client_spells_them() {
 }
 
 #[test]
+fn dropped_table_is_not_answered_with_one_that_differs_in_case() {
+    let catalog = CatalogNode::start();
+    catalog.run("CREATE DATABASE db");
+    catalog.export("db", "cpu lower=1 1\nCPU upper=1 1");
+    catalog.send(ADMIN, "POST", "/query?db=db&q=DROP+MEASUREMENT+cpu", "");
+    catalog.export("db", "CPU upper=2 2");
+    assert_eq!(catalog.visible_tables(ADMIN), ["db.CPU"]);
+    let reply = catalog.get(ADMIN, "namespaces/db/tables/cpu");
+    assert_error(&reply, 404, "NoSuchTable");
+}
+
+#[test]
 fn writes_and_invalid_requests_get_errors_in_the_iceberg_model() {
     let catalog = CatalogNode::start();
     catalog.run("CREATE DATABASE db");

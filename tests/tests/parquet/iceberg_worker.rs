@@ -27,6 +27,16 @@ fn exporting_sandbox(interval: &str) -> Sandbox {
     sandbox.with("iceberg", "location", &location)
 }
 
+/// A node that exports on request, through a proxy.
+fn sandbox_with_bucket(service: &S3Service, proxy: &HttpFaultProxy) -> Sandbox {
+    service
+        .configure(Sandbox::new())
+        .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
+        .with("storage.s3", "region", "'us-east-1'")
+        .with("iceberg", "location", "'s3://files/tables'")
+        .with("iceberg", "interval", "0")
+}
+
 /// The number of rows in the current snapshot of a table, given as `database/policy/measurement`.
 fn row_count(sandbox: &Sandbox, table: &str) -> Option<u64> {
     let directory = location(sandbox).join(table).join("metadata");
@@ -202,12 +212,7 @@ fn hanging_upload_blocks_no_change_and_its_request_is_answered_at_shutdown() {
     };
     let target = service.url().trim_start_matches("http://");
     let proxy = HttpFaultProxy::with_interceptor(target, 0, Box::new(hold_uploads));
-    let sandbox = service
-        .configure(Sandbox::new())
-        .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
-        .with("storage.s3", "region", "'us-east-1'")
-        .with("iceberg", "location", "'s3://files/tables'")
-        .with("iceberg", "interval", "0");
+    let sandbox = sandbox_with_bucket(&service, &proxy);
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
@@ -227,6 +232,35 @@ fn hanging_upload_blocks_no_change_and_its_request_is_answered_at_shutdown() {
     let reply = request.join().unwrap();
     assert_eq!(reply.status, 503);
     assert!(reply.text().contains("stopping"), "{}", reply.text());
+}
+
+#[test]
+fn bucket_without_conditional_writes_is_refused_before_the_first_upload() {
+    let service = S3Service::s3s().expect("a bucket");
+    let (sender, changes) = mpsc::channel();
+    let refuse_conditions = move |head: &str, _: &[u8]| {
+        if head.to_lowercase().contains("\r\nif-none-match:") {
+            let error = "<Error><Code>NotImplemented</Code></Error>";
+            return Some(("501 Not Implemented", error));
+        }
+        let words: Vec<_> = head.split([' ', '?']).take(2).map(String::from).collect();
+        if words[1].contains("/tables/") && words[0] != "GET" {
+            sender.send(words).unwrap();
+        }
+        None
+    };
+    let target = service.url().trim_start_matches("http://");
+    let proxy = HttpFaultProxy::with_interceptor(target, 0, Box::new(refuse_conditions));
+    let sandbox = sandbox_with_bucket(&service, &proxy);
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1000\nn v=2 1000");
+    let refusal = export_now(node.client()).text();
+    assert!(refusal.contains("refuses conditional writes"), "{refusal}");
+    let changes: Vec<_> = changes.try_iter().collect();
+    let probe = changes[0][1].as_str();
+    assert!(probe.contains("-probe-"), "{probe}");
+    assert_eq!(changes, [["PUT", probe], ["DELETE", probe]]);
 }
 
 #[test]

@@ -80,6 +80,9 @@ pub struct ExportCommand {
     #[arg(long, value_parser = parse_keep, value_name = "DURATION")]
     #[arg(requires = "to", conflicts_with = "parquet")]
     keep: Option<Duration>,
+    /// With `--iceberg`: take over the tables of the node or cluster that this one replaces, such as after a restore
+    #[arg(long, requires = "to", conflicts_with = "parquet")]
+    take_over: bool,
     /// With `--parquet`: precision of timestamps; many programs support nothing finer than `us`
     #[arg(long, default_value = "us", value_parser = ["us", "ns"])]
     timestamps: String,

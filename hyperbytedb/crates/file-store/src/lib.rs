@@ -157,8 +157,10 @@ impl FileStore {
             return Ok(());
         }
         let files = self.list_with_partial_files(prefix)?;
-        let suffix = format!("{name}.{PARTIAL_EXTENSION}");
-        let mut partial = files.keys().filter(|key| key.ends_with(&suffix));
+        // Older releases named their partial files without the leading dot.
+        let suffixes = ["/.", "/"].map(|start| format!("{start}{name}.{PARTIAL_EXTENSION}"));
+        let is_partial = |key: &&String| suffixes.iter().any(|suffix| key.ends_with(suffix));
+        let mut partial = files.keys().filter(is_partial);
         partial.try_for_each(|key| self.remove(key))
     }
 

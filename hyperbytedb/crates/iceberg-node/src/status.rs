@@ -55,6 +55,8 @@ pub(crate) struct ExportState {
     pub written_bytes: u64,
     /// The number of exports requested so far.
     pub requests: u64,
+    /// The number of the latest request that asked to take the tables over.
+    pub takeover_request: u64,
     /// The requests up to this number have been answered, the latest of them with `request_error`.
     pub answered_requests: u64,
     pub request_error: Option<ExportRequestError>,
@@ -97,11 +99,12 @@ impl ExportStatus {
         cluster.is_none_or(|cluster| cluster.is_leader())
     }
 
-    /// Waits for an export that begins after this call. Concurrent requests share one.
+    /// Waits for an export that begins after this call. Concurrent requests share one. For `take_over`, see
+    /// [`iceberg::ExportOptions::take_over`].
     ///
     /// # Errors
     /// When another node exports, the node stops, or any part of the export fails.
-    pub async fn export_now(&self) -> Result<(), ExportRequestError> {
+    pub async fn export_now(&self, take_over: bool) -> Result<(), ExportRequestError> {
         if !self.is_exporter() {
             return Err(ExportRequestError::NotLeader);
         }
@@ -109,6 +112,9 @@ impl ExportStatus {
         self.state.send_modify(|state| {
             state.requests += 1;
             request = state.requests;
+            if take_over {
+                state.takeover_request = request;
+            }
         });
         let mut receiver = self.state.subscribe();
         let answered = receiver.wait_for(|state| state.answered_requests >= request);

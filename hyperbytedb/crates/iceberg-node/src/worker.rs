@@ -22,7 +22,7 @@ use storage::Engine;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
-use self::job::{ExportJobs, ExportOutcome};
+use self::job::{ExportJobs, ExportOutcome, Trigger};
 use crate::status::{ExportRequestError, ExportState, ExportStatus, RunSummary};
 
 /// How often the worker checks its schedule and its leadership.
@@ -93,15 +93,14 @@ impl ExportWorker {
         self.next_refresh = Instant::now() + delay;
     }
 
-    /// Runs an export, and cancels it if this node stops being the leader. Unless it is forced, the export is skipped
-    /// if the location shows that it is not due.
-    async fn export(&mut self, is_forced: bool) -> Result<(), ExportRequestError> {
+    /// Runs an export, and cancels it if this node stops being the leader.
+    async fn export(&mut self, trigger: Trigger) -> Result<(), ExportRequestError> {
         let (started_ns, start) = (self.status.engine.now_ns(), Instant::now());
         let state = self.status.state.clone();
         state.send_modify(|state| state.running_since_ns = Some(started_ns));
         self.cancelled.store(false, Ordering::Relaxed);
         let (jobs, cancelled) = (self.jobs.clone(), self.cancelled.clone());
-        let mut thread = spawn_query(move || jobs.export(started_ns, is_forced, cancelled));
+        let mut thread = spawn_query(move || jobs.export(started_ns, trigger, cancelled));
         let result = loop {
             match timeout(POLL_INTERVAL, &mut thread).await {
                 Ok(result) => break result,
@@ -173,10 +172,11 @@ impl Worker for ExportWorker {
     async fn run_once(&mut self) {
         let (now, now_ns) = (Instant::now(), self.status.engine.now_ns());
         let is_exporter = self.status.is_exporter();
-        let (new_requests, last_success) = {
+        let (new_requests, take_over, last_success) = {
             let state = self.status.state.borrow();
             let requests = Some(state.requests).filter(|count| *count > state.answered_requests);
-            (requests, state.last_success.clone())
+            let take_over = state.takeover_request > state.answered_requests;
+            (requests, take_over, state.last_success.clone())
         };
         if !is_exporter {
             self.reset_retries();
@@ -189,14 +189,15 @@ impl Worker for ExportWorker {
         let needs_refresh = !is_exporter || (last_success.is_none() && self.retry_at.is_none());
         if let Some(requests) = new_requests {
             let result = if is_exporter {
-                self.export(true).await
+                self.export(Trigger::Request { take_over }).await
             } else {
                 Err(ExportRequestError::NotLeader)
             };
             self.answer_requests(requests, result);
         } else if is_exporter && is_due {
+            let trigger = self.retry_at.map_or(Trigger::Schedule, |_| Trigger::Retry);
             // The status and the log have the result.
-            let _recorded = self.export(self.retry_at.is_some()).await;
+            let _recorded = self.export(trigger).await;
         } else if needs_refresh && self.next_refresh <= now {
             self.refresh().await;
         }

@@ -13,11 +13,12 @@ use crate::commit::read_latest_metadata;
 use crate::layout::{TableDirectory, encode_name, is_encoded_name, metadata_path};
 use crate::metadata::DATABASE_PROPERTY;
 use crate::source::TableName;
+use crate::state::TableState;
 use crate::{IcebergError, Result};
 
 const INDEX_NAME: &str = "_tables.json";
 
-/// A table that has points.
+/// A table that has points, or whose old snapshots have.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogEntry {
     /// The name that the database had when it was exported.
@@ -26,6 +27,10 @@ pub struct CatalogEntry {
     pub database_created: u64,
     pub policy: String,
     pub measurement: String,
+    /// An emptied table is hidden. Its entry stays, so that exports of a renamed database still clean it up, and its
+    /// name is not taken for that of another table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_empty: bool,
 }
 
 /// The latest version of a table.
@@ -35,29 +40,21 @@ pub struct LoadedTable {
     pub metadata: Value,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct IndexEntry {
-    #[serde(flatten)]
-    pub table: CatalogEntry,
-    /// An emptied table is hidden. Its entry stays, so that exports of a renamed database still clean it up.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_empty: bool,
-}
-
 #[derive(Serialize, Deserialize)]
 struct IndexFile {
-    tables: Vec<IndexEntry>,
+    tables: Vec<CatalogEntry>,
 }
 
-pub(crate) type DatabaseIndex = BTreeMap<TableDirectory, IndexEntry>;
+pub(crate) type DatabaseIndex = BTreeMap<TableDirectory, CatalogEntry>;
 
 impl CatalogEntry {
-    pub(crate) fn new(name: TableName, database_created: u64) -> Self {
+    pub(crate) fn new(state: TableState) -> Self {
         Self {
-            database: name.database,
-            database_created,
-            policy: name.policy,
-            measurement: name.measurement,
+            is_empty: state.is_empty(),
+            database: state.name.database,
+            database_created: state.provenance.database_created,
+            policy: state.name.policy,
+            measurement: state.name.measurement,
         }
     }
 
@@ -77,7 +74,7 @@ impl CatalogEntry {
 pub fn list_tables(store: &FileStore) -> Result<Vec<CatalogEntry>> {
     let mut entries = Vec::new();
     for database in list_directories(store, "")? {
-        entries.extend(tables_with_points(read_index(store, &database)?));
+        entries.extend(read_index(store, &database)?.into_values());
     }
     Ok(entries)
 }
@@ -88,12 +85,7 @@ pub fn list_tables(store: &FileStore) -> Result<Vec<CatalogEntry>> {
 /// When the location cannot be read, or the index is corrupt.
 pub fn list_database_tables(store: &FileStore, database: &str) -> Result<Vec<CatalogEntry>> {
     let index = read_index(store, &encode_name(database))?;
-    Ok(tables_with_points(index).collect())
-}
-
-fn tables_with_points(index: DatabaseIndex) -> impl Iterator<Item = CatalogEntry> {
-    let entries = index.into_values().filter(|entry| !entry.is_empty);
-    entries.map(|entry| entry.table)
+    Ok(index.into_values().collect())
 }
 
 /// Loads a table. Returns `None` if it has no points by now, or belongs to another database than the entry says.
@@ -134,7 +126,7 @@ pub(crate) fn read_index(store: &FileStore, database: &str) -> Result<DatabaseIn
         IcebergError::CorruptIndex { key, reason }
     })?;
     let entries = index.tables.into_iter();
-    let entries = entries.map(|entry| (entry.table.directory(), entry));
+    let entries = entries.map(|entry| (entry.directory(), entry));
     let entries = entries.filter(|(directory, _)| directory.database == database);
     Ok(entries.collect())
 }
@@ -143,7 +135,7 @@ pub(crate) fn read_index(store: &FileStore, database: &str) -> Result<DatabaseIn
 pub(crate) fn update_index(
     store: &FileStore,
     database: &str,
-    changes: Vec<(TableDirectory, Option<IndexEntry>)>,
+    changes: Vec<(TableDirectory, Option<CatalogEntry>)>,
 ) -> Result<()> {
     let previous = match read_index(store, database) {
         Err(IcebergError::CorruptIndex { .. }) => None,
@@ -157,7 +149,8 @@ pub(crate) fn update_index(
         };
     }
     let key = format!("{database}/{INDEX_NAME}");
-    if previous.as_ref() == Some(&index) {
+    // An unreadable file in a directory without tables may belong to another program.
+    if previous.map_or(index.is_empty(), |previous| previous == index) {
         return Ok(());
     } else if index.is_empty() {
         store.remove(&key)?;

@@ -8,6 +8,7 @@
 //! export can still commit the file. So cleanup needs no clock and no lock: it removes the files of existing versions
 //! that the latest version does not mention.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use file_store::FileStore;
 use serde_json::Value;
 
 use crate::layout::{
-    FileRole, TableDirectory, file_role, hint_path, latest_version, metadata_path, unique_path,
+    FileRole, MetadataFile, TableDirectory, file_role, hint_path, latest_version, metadata_path,
 };
 use crate::manifest::SnapshotFiles;
 use crate::metadata::{DATABASE_PROPERTY, STATE_PROPERTY, TableMetadata};
@@ -30,9 +31,24 @@ pub struct TableVersion {
     pub state: TableState,
 }
 
+/// The location as one run knows it.
+pub struct Location<'a> {
+    pub store: &'a FileStore,
+    /// True once a conditional write has succeeded.
+    is_probed: Cell<bool>,
+}
+
+impl<'a> Location<'a> {
+    pub fn new(store: &'a FileStore) -> Self {
+        let is_probed = Cell::new(false);
+        Self { store, is_probed }
+    }
+}
+
 /// A table's directory as one run knows it.
 pub struct StoredTable<'a> {
     pub store: &'a FileStore,
+    is_probed: &'a Cell<bool>,
     pub directory: &'a TableDirectory,
     /// The lengths of the files, by path.
     pub files: BTreeMap<String, u64>,
@@ -76,12 +92,14 @@ fn list_files(store: &FileStore, directory: &TableDirectory) -> Result<BTreeMap<
 impl<'a> StoredTable<'a> {
     /// Returns `None` for another program's table, unless `is_needed` says that a measurement belongs there.
     pub fn open(
-        store: &'a FileStore,
+        location: &'a Location<'_>,
         directory: &'a TableDirectory,
         is_needed: bool,
     ) -> Result<Option<Self>> {
+        let store = location.store;
         let mut table = Self {
             store,
+            is_probed: &location.is_probed,
             directory,
             files: list_files(store, directory)?,
             latest: None,
@@ -162,8 +180,29 @@ impl<'a> StoredTable<'a> {
     }
 
     /// Records a file that is about to be written for the next version.
-    pub fn add_uncommitted(&mut self, path: &str) {
+    pub fn add_uncommitted(&mut self, path: &str) -> Result<()> {
+        if !self.is_probed.get() {
+            self.probe()?;
+            self.is_probed.set(true);
+        }
         self.uncommitted.push(path.to_string());
+        Ok(())
+    }
+
+    /// Tries a conditional write before the run's first upload. Without one, no commit can succeed, and nothing may
+    /// remove the uploaded files. The probe is named like the version's other files, so cleanup removes it.
+    fn probe(&mut self) -> Result<()> {
+        let path = MetadataFile::Probe.unique_path(self.next_version());
+        let key = self.directory.key(&path);
+        self.uncommitted.push(path);
+        match self.store.write_if_absent(&key, b"probe") {
+            Ok(_) => Ok(()),
+            // A plain write tells whether the condition is the cause.
+            Err(error) if !error.is_unreachable() && self.store.write(&key, b"probe").is_ok() => {
+                Err(IcebergError::NoConditionalWrites(error))
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Removes the files of a commit that will not happen. Whatever remains is removed after the next commit.
@@ -241,12 +280,12 @@ impl<'a> StoredTable<'a> {
         let mut manifest = None;
         if !files.files.is_empty() {
             let content = files.encode_manifest(&schema)?;
-            let path = self.write_metadata_file("manifest", "avro", &content)?;
+            let path = self.write_metadata_file(MetadataFile::Manifest, &content)?;
             manifest = Some((path, content.len()));
         }
         let entry = (manifest.as_ref()).map(|(path, bytes)| (path.as_str(), *bytes));
         let list = files.encode_manifest_list(entry, metadata.current_snapshot_id)?;
-        let list_path = self.write_metadata_file("snapshot", "avro", &list)?;
+        let list_path = self.write_metadata_file(MetadataFile::ManifestList, &list)?;
         metadata.add_snapshot(snapshot, &list_path, state);
         state.manifests = vec![list_path];
         state.manifests.extend(manifest.map(|(path, _)| path));
@@ -260,15 +299,16 @@ impl<'a> StoredTable<'a> {
         Ok(())
     }
 
-    fn write_metadata_file(&mut self, label: &str, kind: &str, content: &[u8]) -> Result<String> {
-        let path = unique_path("metadata", self.next_version(), label, kind);
-        self.add_uncommitted(&path);
+    fn write_metadata_file(&mut self, kind: MetadataFile, content: &[u8]) -> Result<String> {
+        let path = kind.unique_path(self.next_version());
+        self.add_uncommitted(&path)?;
         self.store.write(&self.directory.key(&path), content)?;
         Ok(path)
     }
 
     fn write_version(&mut self, mut metadata: TableMetadata, state: TableState) -> Result<()> {
-        let state_path = self.write_metadata_file("state", "json", &serde_json::to_vec(&state)?)?;
+        let state_path =
+            self.write_metadata_file(MetadataFile::State, &serde_json::to_vec(&state)?)?;
         metadata.properties = [(STATE_PROPERTY.to_string(), state_path)].into();
         if !state.is_empty() {
             let created = state.provenance.database_created.to_string();

@@ -35,6 +35,16 @@ pub enum IcebergError {
     )]
     ForeignDatabase,
     #[error(
+        "the table belongs to another node or cluster with the same database; if this one replaces it, export once \
+         with `--take-over` or with POST /api/v1/iceberg?take_over=true, and otherwise export to another location"
+    )]
+    OtherOwner,
+    #[error(
+        "the location refuses conditional writes (If-None-Match in S3), which Iceberg tables need for their commits; \
+         export to another location, or use `export --parquet`: {0}"
+    )]
+    NoConditionalWrites(StoreError),
+    #[error(
         "the table holds expired points of an earlier database with the same name; move its directory away, or \
          export to another location"
     )]
@@ -48,7 +58,10 @@ pub enum IcebergError {
     NewerFormat(String),
     #[error("{key} is corrupt: {reason}; restore it, or move the table's directory away")]
     Corrupt { key: String, reason: String },
-    #[error("{key} is corrupt: {reason}; the next export of its database replaces it")]
+    #[error(
+        "{key} is corrupt: {reason}; the next export of its database replaces it; if that has no tables, move the \
+         file away"
+    )]
     CorruptIndex { key: String, reason: String },
     #[error(transparent)]
     Store(#[from] StoreError),
@@ -75,7 +88,7 @@ impl IcebergError {
     /// Returns true if the remaining tables would fail in the same way.
     pub(crate) fn ends_run(&self) -> bool {
         match self {
-            Self::Cancelled | Self::NodeUnavailable(_) => true,
+            Self::Cancelled | Self::NodeUnavailable(_) | Self::NoConditionalWrites(_) => true,
             Self::Store(error) => error.is_unreachable(),
             _ => false,
         }

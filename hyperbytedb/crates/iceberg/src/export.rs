@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 
 use file_store::FileStore;
 
-use crate::catalog::{DatabaseIndex, IndexEntry, list_directories, read_index, update_index};
+use crate::catalog::{DatabaseIndex, list_directories, read_index, update_index};
+use crate::commit::Location;
 use crate::layout::{TableDirectory, encode_name};
 use crate::retention::is_same_database;
 use crate::source::{NodeListing, Source, TableName};
@@ -26,6 +27,8 @@ pub struct ExportOptions {
     pub measurement: Option<String>,
     /// How long replaced snapshots and their files stay.
     pub keep: Duration,
+    /// Makes the node the owner of the tables that another node or cluster exported from the same databases.
+    pub take_over: bool,
 }
 
 /// What a run has done.
@@ -70,28 +73,35 @@ pub fn export(
     let mut tables: Vec<_> = selection.into_iter().collect();
     // After a rename, write the points under the new name before removing them under the old one.
     tables.sort_by_key(|(_, name)| name.is_none());
+    let location = Location::new(store);
     for database in tables.chunk_by(|(a, _), (b, _)| a.database == b.database) {
-        export_database(source, store, database, options.keep, &mut report)?;
+        export_database(source, &location, database, options, &mut report)?;
     }
     Ok(report)
 }
 
 fn export_database(
     source: &mut dyn Source,
-    store: &FileStore,
+    location: &Location<'_>,
     tables: &[(TableDirectory, Option<TableName>)],
-    keep: Duration,
+    options: &ExportOptions,
     report: &mut ExportReport,
 ) -> Result<()> {
     let (mut changes, mut last_update) = (Vec::new(), Instant::now());
     for (index, (directory, name)) in tables.iter().enumerate() {
-        match export_table(source, store, (directory, name.as_ref()), keep, report) {
+        match export_table(
+            source,
+            location,
+            (directory, name.as_ref()),
+            options,
+            report,
+        ) {
             Ok(entry) => changes.push((directory.clone(), entry)),
             Err(error) => report.add_failure(directory.prefix(), error)?,
         }
         if index + 1 == tables.len() || last_update.elapsed() > INDEX_INTERVAL {
             let changes = std::mem::take(&mut changes);
-            if let Err(error) = update_index(store, &directory.database, changes) {
+            if let Err(error) = update_index(location.store, &directory.database, changes) {
                 report.add_failure(directory.database.clone(), error)?;
             }
             last_update = Instant::now();
@@ -154,7 +164,7 @@ fn select_tables(
             selection.extend(directories.into_iter().map(|directory| (directory, None)));
         } else {
             // A selected database may have been exported under a former name.
-            index.retain(|_, IndexEntry { table, .. }| {
+            index.retain(|_, table| {
                 selected_databases.iter().any(|database| {
                     is_same_database(database, &table.database, table.database_created)
                 })
@@ -183,7 +193,7 @@ fn check_not_renamed(
     index: &DatabaseIndex,
     options: &ExportOptions,
 ) -> Result<()> {
-    for IndexEntry { table, .. } in index.values().filter(|entry| !entry.is_empty) {
+    for table in index.values().filter(|entry| !entry.is_empty) {
         let mut databases = node.databases.iter();
         let current = databases
             .find(|database| is_same_database(database, &table.database, table.database_created));

@@ -3,6 +3,9 @@
 //! Engines disagree on whether paths are percent-decoded, and some expand wildcards. So directory names use only
 //! characters that no URL escapes.
 
+use std::str::FromStr;
+
+use chrono::NaiveDate;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
@@ -11,6 +14,7 @@ use crate::source::TableName;
 /// File systems allow 255 bytes in a name, and S3 allows 1024 in a key.
 const MAX_NAME_BYTES: usize = 120;
 const HASH_DIGITS: usize = 32;
+const DATA_EXTENSION: &str = "parquet";
 const HINT_NAME: &str = "version-hint.text";
 const METADATA_SUFFIX: &str = ".metadata.json";
 
@@ -91,41 +95,91 @@ pub fn metadata_path(version: u64) -> String {
     format!("metadata/v{version}{METADATA_SUFFIX}")
 }
 
-/// A new path for a file that `version` adds.
-pub fn unique_path(directory: &str, version: u64, label: &str, extension: &str) -> String {
+/// The kinds of files that a version adds to `metadata`, besides its own.
+#[derive(Debug, Clone, Copy)]
+pub enum MetadataFile {
+    Manifest,
+    ManifestList,
+    State,
+    /// Shows that the location can write a file conditionally.
+    Probe,
+}
+
+impl MetadataFile {
+    const ALL: [Self; 4] = [Self::Manifest, Self::ManifestList, Self::State, Self::Probe];
+
+    fn label_and_extension(self) -> (&'static str, &'static str) {
+        match self {
+            Self::Manifest => ("manifest", "avro"),
+            Self::ManifestList => ("snapshot", "avro"),
+            Self::State => ("state", "json"),
+            Self::Probe => ("probe", "text"),
+        }
+    }
+
+    /// A new path for a file of this kind that `version` adds.
+    pub fn unique_path(self, version: u64) -> String {
+        unique_path("metadata", version, self.label_and_extension())
+    }
+}
+
+/// A new path for the data file of a day since 1970 that `version` adds.
+pub fn unique_data_path(version: u64, day: i64) -> String {
+    let date = i32::try_from(day).ok().and_then(NaiveDate::from_epoch_days);
+    let date = date.unwrap_or_default().to_string();
+    unique_path("data", version, (&date, DATA_EXTENSION))
+}
+
+fn unique_path(directory: &str, version: u64, (label, extension): (&str, &str)) -> String {
     let id = Uuid::new_v4().simple();
     format!("{directory}/{version}-{label}-{id}.{extension}")
 }
 
+/// Cleanup removes the files that have a role. So a name has one only if an export could have chosen exactly that name.
 pub fn file_role(path: &str) -> FileRole {
-    let Some(("data" | "metadata", name)) = path.split_once('/') else {
+    let Some((directory, name)) = path.split_once('/') else {
         return FileRole::Foreign;
     };
     let partial = name.strip_prefix('.').and_then(|name| {
         let (name, _random) = name.strip_suffix(".part")?.rsplit_once('.')?;
         Some(name)
     });
-    match (partial.map_or_else(|| name_role(name), name_role), partial) {
-        (FileRole::Metadata(version), Some(_)) => FileRole::WrittenFor(version),
-        (FileRole::Hint, Some(_)) => FileRole::PartialHint,
-        (role, _) => role,
+    match (name_role(directory, partial.unwrap_or(name)), partial) {
+        (Some(FileRole::Metadata(version)), Some(_)) => FileRole::WrittenFor(version),
+        (Some(FileRole::Hint), Some(_)) => FileRole::PartialHint,
+        (role, _) => role.unwrap_or(FileRole::Foreign),
     }
 }
 
-fn name_role(name: &str) -> FileRole {
-    let metadata = || {
-        let version = name.strip_prefix('v')?.strip_suffix(METADATA_SUFFIX)?;
-        Some(FileRole::Metadata(version.parse().ok()?))
+fn name_role(directory: &str, name: &str) -> Option<FileRole> {
+    if directory == "metadata" {
+        if name == HINT_NAME {
+            return Some(FileRole::Hint);
+        }
+        if let Some(stem) = name.strip_suffix(METADATA_SUFFIX) {
+            return parse_exactly(stem.strip_prefix('v')?).map(FileRole::Metadata);
+        }
+    }
+    let (version, rest) = name.split_once('-')?;
+    let (stem, extension) = rest.rsplit_once('.')?;
+    let (label, id) = stem.rsplit_once('-')?;
+    let is_digit = |byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    let is_id = id.len() == HASH_DIGITS && id.bytes().all(is_digit);
+    let is_kind = match directory {
+        "data" => extension == DATA_EXTENSION && parse_exactly::<NaiveDate>(label).is_some(),
+        "metadata" => MetadataFile::ALL
+            .map(MetadataFile::label_and_extension)
+            .contains(&(label, extension)),
+        _ => false,
     };
-    let unique = || {
-        let (version, rest) = name.split_once('-')?;
-        let (_, id) = rest.rsplit_once('.')?.0.rsplit_once('-')?;
-        let is_id = id.len() == HASH_DIGITS && id.bytes().all(|byte| byte.is_ascii_hexdigit());
-        is_id.then_some(FileRole::WrittenFor(version.parse().ok()?))
-    };
-    let hint = (name == HINT_NAME).then_some(FileRole::Hint);
-    let role = hint.or_else(metadata).or_else(unique);
-    role.unwrap_or(FileRole::Foreign)
+    let version = parse_exactly(version).filter(|_| is_id && is_kind);
+    version.map(FileRole::WrittenFor)
+}
+
+/// Parses a text only if the value is written in just this way, for example without leading zeros.
+fn parse_exactly<T: FromStr + ToString>(text: &str) -> Option<T> {
+    let value = text.parse().ok();
+    value.filter(|value: &T| value.to_string() == text)
 }
 
 /// The highest version among the paths of a table's files.
@@ -159,7 +213,7 @@ mod tests {
 
     #[test]
     fn only_files_of_an_export_have_a_role() {
-        let data = unique_path("data", 3, "2026-01-31", "parquet");
+        let data = unique_data_path(3, 20_000);
         let partial = format!("{}.aB3dEf.part", data.replace('/', "/."));
         for (path, role) in [
             (data.as_str(), FileRole::WrittenFor(3)),
@@ -175,6 +229,28 @@ mod tests {
             ),
         ] {
             assert_eq!(file_role(path), role, "{path}");
+        }
+        for kind in MetadataFile::ALL {
+            assert_eq!(file_role(&kind.unique_path(7)), FileRole::WrittenFor(7));
+        }
+    }
+
+    #[test]
+    fn name_that_only_resembles_those_of_an_export_has_no_role() {
+        for pattern in [
+            "data/1-part-ID.parquet",
+            "data/1-2026-01-31-ID.orc",
+            "data/1-2026-1-31-ID.parquet",
+            "data/00001-2026-01-31-ID.parquet",
+            "data/1-state-ID.json",
+            "data/version-hint.text",
+            "metadata/1-2026-01-31-ID.parquet",
+            "metadata/1-manifest-ID.json",
+            "metadata/v01.metadata.json",
+            "other/1-state-ID.json",
+        ] {
+            let path = pattern.replace("ID", &"0a".repeat(HASH_DIGITS / 2));
+            assert_eq!(file_role(&path), FileRole::Foreign, "{path}");
         }
     }
 }

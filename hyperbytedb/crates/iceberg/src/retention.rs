@@ -6,8 +6,9 @@
 //! The cutoff that follows from a policy can move back: the policy is extended or dropped, a backup is restored, or the
 //! clock is corrected. So each day records which of its points have been old enough.
 //!
-//! A missing database looks the same whether it was dropped or the node has lost its disk. Only the node or cluster
-//! that exported a table may conclude the former.
+//! A table has one owner: the node or cluster that exported it. A missing database looks the same whether it was
+//! dropped or the node has lost its disk, and a restored node looks the same whether it replaces the original or runs
+//! beside it. Only the owner may conclude that a database was dropped, and only the operator that the original is gone.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,7 @@ use crate::{IcebergError, Result};
 /// Where a table's points came from.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Provenance {
-    /// See [`TableListing::origin`].
+    /// The owner; see [`TableListing::origin`]. Empty for a new table.
     pub origin: String,
     pub database_created: u64,
     pub policy_created: u64,
@@ -49,21 +50,8 @@ impl Provenance {
 
     /// Follows the changes to the policy from which the table was exported. Also returns a cutoff that has applied
     /// since the last export, but may no longer do so.
-    ///
-    /// # Errors
-    /// When the table has points, and the node cannot tell whether their database was dropped.
-    pub fn follow_policy(
-        &self,
-        name: &TableName,
-        listing: &TableListing,
-        has_points: bool,
-    ) -> Result<(Self, Option<i64>)> {
-        let mut databases = listing.databases.iter();
-        let database = databases
-            .find(|database| is_same_database(database, &name.database, self.database_created));
-        if database.is_none() && self.origin != listing.origin && has_points {
-            return Err(IcebergError::ForeignDatabase);
-        }
+    pub fn follow_policy(&self, name: &TableName, listing: &TableListing) -> (Self, Option<i64>) {
+        let database = self.find_database(name, listing);
         let policy = database.and_then(|database| find_policy(database, name));
         let policy = policy.filter(|policy| policy.created == self.policy_created);
         let current = Self {
@@ -77,7 +65,17 @@ impl Provenance {
         } else {
             (current.duration_ns != self.duration_ns).then(|| self.cutoff_ns(listing.now_ns))
         };
-        Ok((current, past_cutoff))
+        (current, past_cutoff)
+    }
+
+    /// The database from which the table was exported, if the node has it.
+    fn find_database<'a>(
+        &self,
+        name: &TableName,
+        listing: &'a TableListing,
+    ) -> Option<&'a DatabaseInfo> {
+        let mut databases = listing.databases.iter();
+        databases.find(|database| is_same_database(database, &name.database, self.database_created))
     }
 
     /// The provenance of the measurement that has the table's name now, if there is one.
@@ -106,14 +104,25 @@ pub enum Succession {
     Blocked,
 }
 
-/// Updates the provenance of a table, and records which of its points have expired.
+/// Checks that a node may change a table, and so become its owner.
 ///
 /// # Errors
-/// See [`Provenance::follow_policy`].
-pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Result<Succession> {
-    let has_points = !state.is_empty();
-    let (followed, past_cutoff) =
-        (state.provenance).follow_policy(&state.name, listing, has_points)?;
+/// When the table has another owner. `take_over` overrides that only if the node has the table's database.
+pub fn check_owner(state: &TableState, listing: &TableListing, take_over: bool) -> Result<()> {
+    let provenance = &state.provenance;
+    if provenance.origin.is_empty() || provenance.origin == listing.origin {
+        return Ok(());
+    }
+    match provenance.find_database(&state.name, listing) {
+        Some(_) if !take_over => Err(IcebergError::OtherOwner),
+        None if !state.is_empty() => Err(IcebergError::ForeignDatabase),
+        _ => Ok(()),
+    }
+}
+
+/// Updates the provenance of a table, and records which of its points have expired.
+pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Succession {
+    let (followed, past_cutoff) = (state.provenance).follow_policy(&state.name, listing);
     let cutoff_ns = followed.cutoff_ns(listing.now_ns);
     let mut has_expired_points = false;
     for day in state.days.values_mut() {
@@ -129,19 +138,19 @@ pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Resu
     }
     state.provenance = followed;
     let Some(current) = Provenance::from_listing(&state.name, listing) else {
-        return Ok(Succession::SamePolicy);
+        return Succession::SamePolicy;
     };
     let is_same_database = current.database_created == state.provenance.database_created;
     if has_expired_points && !is_same_database {
-        return Ok(Succession::Blocked);
+        return Succession::Blocked;
     }
     let is_same_policy = current.policy_created == state.provenance.policy_created;
     state.provenance = current;
-    Ok(if is_same_database && is_same_policy {
+    if is_same_database && is_same_policy {
         Succession::SamePolicy
     } else {
         Succession::NewPolicy
-    })
+    }
 }
 
 fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a PolicyInfo> {
@@ -214,7 +223,7 @@ mod tests {
             },
         };
         let mut state = TableState::new(name());
-        update_provenance(&mut state, &listing("a", Some(("db", 5)))).unwrap();
+        update_provenance(&mut state, &listing("a", Some(("db", 5))));
         state.days.entry(0).or_default().file = Some(file);
         state
     }
@@ -227,7 +236,7 @@ mod tests {
     fn cutoff_stops_moving_once_the_database_is_dropped() {
         for (database, later_cutoff) in [(None, 90_000), (Some(("renamed", 5)), 190_000)] {
             let mut state = table(PARTLY_EXPIRED);
-            update_provenance(&mut state, &listing("a", database)).unwrap();
+            update_provenance(&mut state, &listing("a", database));
             assert_eq!(cutoff_at(&state, 2 * NOW_NS), later_cutoff);
         }
     }
@@ -237,7 +246,7 @@ mod tests {
         let mut restored = listing("b", Some(("db", 5)));
         restored.databases[0].policies[0].duration_ns = 0;
         let mut state = table(PARTLY_EXPIRED);
-        update_provenance(&mut state, &restored).unwrap();
+        update_provenance(&mut state, &restored);
         assert_eq!(cutoff_at(&state, NOW_NS), 90_000);
     }
 
@@ -249,7 +258,7 @@ mod tests {
                 ..listing("a", Some(("db", 5)))
             };
             let mut state = table(EXPIRED);
-            update_provenance(&mut state, &listing).unwrap();
+            update_provenance(&mut state, &listing);
             assert_eq!(is_before(EXPIRED.1, cutoff_at(&state, 0)), is_clock_trusted);
         }
     }
@@ -260,20 +269,29 @@ mod tests {
         extended.databases[0].policies[0].duration_ns = 0;
         extended.databases[0].policies[0].expired_before_ns = Some(90_000);
         let mut state = table(YOUNG);
-        update_provenance(&mut state, &extended).unwrap();
+        update_provenance(&mut state, &extended);
         state.days = table(EXPIRED).days;
-        update_provenance(&mut state, &extended).unwrap();
+        update_provenance(&mut state, &extended);
         assert_eq!(cutoff_at(&state, NOW_NS), i64::MIN);
     }
 
     #[test]
-    fn other_node_may_change_the_table_only_if_it_has_the_same_database() {
+    fn other_node_may_change_the_table_only_by_taking_it_over_with_the_same_database() {
         for database in [None, Some(("db", 6))] {
-            let result = update_provenance(&mut table(YOUNG), &listing("b", database));
+            let result = check_owner(&table(YOUNG), &listing("b", database), true);
             assert!(matches!(result, Err(IcebergError::ForeignDatabase)));
         }
-        let restored = update_provenance(&mut table(YOUNG), &listing("b", Some(("db", 5))));
-        assert_eq!(restored.unwrap(), Succession::SamePolicy);
+        let (mut state, restored) = (table(YOUNG), listing("b", Some(("db", 5))));
+        let result = check_owner(&state, &restored, false);
+        assert!(matches!(result, Err(IcebergError::OtherOwner)));
+        check_owner(&state, &restored, true).unwrap();
+        assert_eq!(
+            update_provenance(&mut state, &restored),
+            Succession::SamePolicy
+        );
+        check_owner(&state, &restored, false).unwrap();
+        let result = check_owner(&state, &listing("a", Some(("db", 5))), false);
+        assert!(matches!(result, Err(IcebergError::OtherOwner)));
     }
 
     #[test]
@@ -284,7 +302,7 @@ mod tests {
         ] {
             let mut state = table(points);
             let result = update_provenance(&mut state, &listing("a", Some(("db", 6))));
-            assert_eq!(result.unwrap(), expected);
+            assert_eq!(result, expected);
             assert_eq!(state.provenance.database_created, database_created);
         }
     }

@@ -1,19 +1,16 @@
 //! Brings one table up to date: finds the days that differ from the node, writes their files, and commits them together.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use chrono::NaiveDate;
-use file_store::FileStore;
 use uuid::Uuid;
 
-use crate::catalog::{CatalogEntry, IndexEntry};
+use crate::catalog::CatalogEntry;
 use crate::columns::{FieldTypes, TIME_ID};
-use crate::commit::StoredTable;
+use crate::commit::{Location, StoredTable};
 use crate::day::{BuiltDay, DayBuilder, PreviousFile};
-use crate::export::ExportReport;
-use crate::layout::{TableDirectory, unique_path};
-use crate::retention::{Succession, is_before, update_provenance};
+use crate::export::{ExportOptions, ExportReport};
+use crate::layout::{TableDirectory, unique_data_path};
+use crate::retention::{Succession, check_owner, is_before, update_provenance};
 use crate::source::{MeasurementInfo, Source, TableName};
 use crate::state::{DataFile, DayState, SnapshotId, TableState};
 use crate::{IcebergError, Result};
@@ -42,15 +39,15 @@ struct TableExport<'a, 'b> {
 /// Exports the table in a directory. `name` is its name if the node has it. Returns its entry, unless it is gone.
 pub fn export_table(
     source: &mut dyn Source,
-    store: &FileStore,
+    location: &Location<'_>,
     (directory, name): (&TableDirectory, Option<&TableName>),
-    keep: Duration,
+    options: &ExportOptions,
     report: &mut ExportReport,
-) -> Result<Option<IndexEntry>> {
-    let Some(mut table) = StoredTable::open(store, directory, name.is_some())? else {
+) -> Result<Option<CatalogEntry>> {
+    let Some(mut table) = StoredTable::open(location, directory, name.is_some())? else {
         return Ok(None);
     };
-    let result = update(source, &mut table, name, keep, report);
+    let result = update(source, &mut table, name, options, report);
     match &result {
         Err(IcebergError::Store(error)) if error.is_unreachable() => {}
         _ => table.discard_uncommitted(),
@@ -65,10 +62,7 @@ pub fn export_table(
         return Ok(None);
     };
     report.tables += u64::from(!state.is_empty());
-    Ok(Some(IndexEntry {
-        is_empty: state.is_empty(),
-        table: CatalogEntry::new(state.name, state.provenance.database_created),
-    }))
+    Ok(Some(CatalogEntry::new(state)))
 }
 
 /// Commits the node's points. Returns false if they must not be exported; see [`Succession::Blocked`].
@@ -76,7 +70,7 @@ fn update(
     source: &mut dyn Source,
     table: &mut StoredTable<'_>,
     name: Option<&TableName>,
-    keep: Duration,
+    options: &ExportOptions,
     report: &mut ExportReport,
 ) -> Result<bool> {
     let snapshot = SnapshotId {
@@ -89,7 +83,7 @@ fn update(
         // A killed run may have left files for a measurement that is gone by now.
         (None, None) => {
             let nameless = TableState::new(TableName::default());
-            return table.commit(nameless, snapshot, keep).map(|_| true);
+            return table.commit(nameless, snapshot, options.keep).map(|_| true);
         }
     };
     match name {
@@ -104,7 +98,8 @@ fn update(
     }
     let created = (table.latest.as_ref()).map(|_| state.provenance.database_created);
     let listing = source.describe(&state.name, created)?;
-    let succession = update_provenance(&mut state, &listing)?;
+    check_owner(&state, &listing, options.take_over)?;
+    let succession = update_provenance(&mut state, &listing);
     let is_allowed = succession != Succession::Blocked;
     let mut export = TableExport {
         cutoff_ns: match succession {
@@ -124,7 +119,7 @@ fn update(
     let state = export.state;
     let added = state.data_files().filter(|file| file.added_in == snapshot);
     let sizes: Vec<u64> = added.map(|file| file.bytes).collect();
-    report.changed_tables += u64::from(table.commit(state, snapshot, keep)?);
+    report.changed_tables += u64::from(table.commit(state, snapshot, options.keep)?);
     report.files += sizes.len() as u64;
     report.bytes += sizes.iter().sum::<u64>();
     report.warnings.extend(warnings);
@@ -229,9 +224,7 @@ impl TableExport<'_, '_> {
 
     /// Builds a day's file, and stores it unless the table already has the same rows.
     fn refresh(&mut self, day: i64) -> Result<()> {
-        let date = i32::try_from(day).ok().and_then(NaiveDate::from_epoch_days);
-        let date = date.unwrap_or_default().to_string();
-        let path = unique_path("data", self.snapshot.sequence_number, &date, "parquet");
+        let path = unique_data_path(self.snapshot.sequence_number, day);
         let (store, directory) = (self.table.store, self.table.directory);
         let staged = store.stage(&directory.key(&path))?;
         let old_state = self.state.days.remove(&day).unwrap_or_default();
@@ -266,7 +259,7 @@ impl TableExport<'_, '_> {
             _ if content.rows == 0 => None,
             Some(file) if file.content == content && fits_columns(&file.columns) => Some(file),
             _ => {
-                self.table.add_uncommitted(&path);
+                self.table.add_uncommitted(&path)?;
                 Some(DataFile {
                     bytes: store.publish(staged)?,
                     columns,

@@ -18,15 +18,16 @@ pub async fn handle(
 ) -> Result<HttpResponse, HttpError> {
     if request.method == Method::POST {
         let mut names = request.parameters.names();
-        let has_parameters = names.any(|name| !["u", "p", "pretty"].contains(&name));
+        let has_parameters = names.any(|name| !["u", "p", "pretty", "take_over"].contains(&name));
         drop(names);
         if has_parameters || !request.take_body().is_empty() {
             return Err(HttpError::Parameter(
-                "this route takes no parameters and no body; iceberg.databases selects what it exports".into(),
+                "this route takes no body, and no parameter but take_over; iceberg.databases selects what it exports".into(),
             ));
         }
         let missing = || HttpError::Parameter("iceberg.location is not set on this node".into());
-        status.ok_or_else(missing)?.export_now().await?;
+        let take_over = request.parameters.flag("take_over")?;
+        status.ok_or_else(missing)?.export_now(take_over).await?;
     }
     let body = match status {
         Some(status) => status.to_json().await,

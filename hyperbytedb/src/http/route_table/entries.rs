@@ -280,7 +280,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `failures` and `warnings`. |\n\n\
         `POST` starts an export after any that is in progress, waits for it and returns the status. If \
         anything fails, the response is 500 with the first failure. A node that is not the leader responds \
-        with 503.",
+        with 503. With `take_over=true`, the export [takes the tables over](iceberg.md#after-a-restore).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/iceberg""#,
         ..Route::for_admins("/api/v1/iceberg", "GET, POST", RouteAction::Iceberg)
     },

@@ -6,7 +6,7 @@ use process_tests::Sandbox;
 use process_tests::clock::FakeClock;
 use serde_json::json;
 
-use super::fixture::{IcebergFixture, TABLE_FAILED, assert_no_stray_files};
+use super::fixture::{IcebergFixture, TABLE_FAILED, assert_no_stray_files, modification_times};
 use crate::copy::{DAY_US, now_us};
 
 /// A time in hours after the start of the day ten days ago. Midnight during a test does not move it.
@@ -265,4 +265,26 @@ fn points_of_a_dropped_policy_do_not_count_as_expired_under_a_shorter_successor(
     fixture.write("m v=2", now_us());
     fixture.export(&[]);
     fixture.assert_matches_node("db", "m");
+}
+
+#[test]
+fn points_that_the_node_shows_again_after_each_extension_of_the_policy_are_exported() {
+    let (fixture, hour) = (IcebergFixture::start(), hours());
+    for index in [1, 9, 17] {
+        fixture.write(&format!("m v={index}"), hour(index));
+    }
+    fixture.compact();
+    let mut rows = Vec::new();
+    for index in [17, 9, 1] {
+        let seconds = (now_us() - hour(index - 4)) / 1_000_000;
+        fixture.execute(&format!(
+            "ALTER RETENTION POLICY autogen ON db DURATION {seconds}s SHARD DURATION 1h"
+        ));
+        fixture.export(&[]);
+        rows.push(json!({"time": hour(index), "v": index}));
+        fixture.table("m").assert_rows(&json!(rows));
+        let before = modification_times(&fixture.location);
+        fixture.export(&[]);
+        assert_eq!(modification_times(&fixture.location), before);
+    }
 }

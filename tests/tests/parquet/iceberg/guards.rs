@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use process_tests::tools;
+use process_tests::node::quote_path;
+use process_tests::{Sandbox, tools};
 use serde_json::json;
 
 use super::fixture::{IcebergFixture, TABLE_FAILED, modification_times};
@@ -93,6 +94,44 @@ fn wiped_node_does_not_touch_the_tables_of_its_predecessor() {
     original.assert_export("2 tables, 0 changed, 0 files, ");
 }
 
+#[test]
+fn restored_node_changes_the_tables_of_the_original_only_after_a_takeover() {
+    let original = IcebergFixture::start();
+    let (table, location) = (original.table("m"), original.location.clone());
+    original.write("m v=1", JANUARY);
+    let backup = original.sandbox.path().join("backup");
+    let backup = backup.to_string_lossy();
+    let arguments = ["backup", "--url", original.node.url(), "--to", &backup];
+    tools::run(&mut original.sandbox.command(&arguments));
+    original.write("m v=2", FEBRUARY);
+    original.export(&[]);
+    let before = modification_times(&location);
+
+    let sandbox = Sandbox::new()
+        .with("iceberg", "location", &quote_path(&location))
+        .with("iceberg", "interval", "'0s'");
+    let config = sandbox.write_config();
+    let restore = ["restore", "--from", &backup, "--config"];
+    tools::run(sandbox.command(&restore).arg(config));
+    let restored = sandbox.start();
+    let export = |target| restored.client().send("POST", target, &[], "");
+    let refusal = export("/api/v1/iceberg").expect("a reply").text();
+    assert!(refusal.contains("take_over=true"), "{refusal}");
+    assert_eq!(modification_times(&location), before);
+
+    for target in ["/api/v1/iceberg?take_over=true", "/api/v1/iceberg"] {
+        let reply = export(target).expect("a reply");
+        assert_eq!(reply.status, 200, "{}", reply.text());
+    }
+    table.assert_rows(&json!([{"time": JANUARY, "v": 1}]));
+    let message = original.failing_export(&[], TABLE_FAILED);
+    assert!(message.contains("--take-over"), "{message}");
+    original.export(&["--take-over"]);
+    original.assert_matches_node("db", "m");
+    // A takeover holds for one export only.
+    assert_eq!(export("/api/v1/iceberg").expect("a reply").status, 500);
+}
+
 /// ClickHouse can write to a table that it finds by its path.
 #[test]
 fn table_that_another_program_has_committed_to_is_refused() {
@@ -179,6 +218,8 @@ fn files_of_other_programs_in_the_location_are_never_removed() {
         "notes.txt",
         "db/autogen/notes.txt",
         "other/schema/table/data/part-0.parquet",
+        "other/schema/table/data/1-part-0123456789abcdef0123456789abcdef.parquet",
+        "other/_tables.json",
     ];
     let foreign = foreign.map(|path| fixture.location.join(path));
     for path in &foreign {

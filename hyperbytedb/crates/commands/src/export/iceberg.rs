@@ -37,6 +37,7 @@ pub fn write(
         policy: command.retention.clone(),
         measurement: command.measurement.clone(),
         keep: command.keep.unwrap_or(DEFAULT_KEEP),
+        take_over: command.take_over,
     };
     let mut source = HttpSource(command.connection.session()?);
     let report = iceberg::export(&mut source, &store, &options).map_err(|error| match error {

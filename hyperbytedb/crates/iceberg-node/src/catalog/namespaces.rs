@@ -6,6 +6,9 @@
 //! Clients alter names. Trino puts them in lowercase. ClickHouse and pyiceberg take the last dot of `db.cpu.load` for
 //! the end of the namespace. A request without an exact match therefore gets the table that such a client would name
 //! this way, provided that there is only one. Hidden tables play no part in this, so no response depends on them.
+//!
+//! An emptied table is neither listed nor returned, but it still is an exact match. Otherwise, the readers of a dropped
+//! `cpu` would go on with the points of `CPU`.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +34,12 @@ struct PolicyTables {
     tables: BTreeMap<String, CatalogEntry>,
 }
 
+impl PolicyTables {
+    fn has_points(&self) -> bool {
+        self.tables.values().any(|entry| !entry.is_empty)
+    }
+}
+
 pub(super) struct Namespaces {
     policies: Vec<PolicyTables>,
     /// Maps each name of a policy to its index in `policies`.
@@ -38,7 +47,9 @@ pub(super) struct Namespaces {
 }
 
 impl Namespaces {
-    pub fn new(entries: Vec<CatalogEntry>, privileges: &ReadPrivileges) -> Self {
+    pub fn new(mut entries: Vec<CatalogEntry>, privileges: &ReadPrivileges) -> Self {
+        // An emptied policy must not take the name of its database from another one.
+        entries.sort_by_key(|entry| entry.is_empty);
         let mut policies = Vec::new();
         let mut names = BTreeMap::new();
         for entry in entries {
@@ -68,34 +79,43 @@ impl Namespaces {
         let names = self.names.iter();
         names
             .filter(|(name, index)| self.policies[**index].listed_name == **name)
+            .filter(|(_, index)| self.policies[**index].has_points())
             .map(|(name, _)| name.clone())
             .collect()
     }
 
     /// The namespace with exactly this name.
     pub fn namespace(&self, name: &str) -> Option<CatalogNamespace> {
-        let tables = &self.policies[*self.names.get(name)?].tables;
-        Some(CatalogNamespace {
+        let policy = &self.policies[*self.names.get(name)?];
+        let tables = policy.tables.values().filter(|entry| !entry.is_empty);
+        policy.has_points().then(|| CatalogNamespace {
             name: name.to_string(),
-            tables: tables.keys().cloned().collect(),
+            tables: tables.map(|entry| entry.measurement.clone()).collect(),
         })
     }
 
     /// The table with exactly these names.
     pub fn table(&self, namespace: &str, table: &str) -> Option<&CatalogEntry> {
-        self.policies[*self.names.get(namespace)?].tables.get(table)
+        let entry = self.policies[*self.names.get(namespace)?].tables.get(table);
+        entry.filter(|entry| !entry.is_empty)
     }
 
     pub fn resolve_namespace(&self, requested: &str) -> Option<CatalogNamespace> {
-        self.namespace(resolve(&self.names, requested)?.0)
+        self.namespace(self.resolve_policy(requested)?.0)
+    }
+
+    fn resolve_policy(&self, requested: &str) -> Option<(&String, &usize)> {
+        resolve(&self.names, requested, |index| {
+            self.policies[*index].has_points()
+        })
     }
 
     pub fn resolve_table(&self, namespace: &str, table: &str) -> Option<&CatalogEntry> {
         let find = |namespace: &str, table: &str| {
-            let (_, index) = resolve(&self.names, namespace)?;
-            Some(resolve(&self.policies[*index].tables, table)?.1)
+            let tables = &self.policies[*self.resolve_policy(namespace)?.1].tables;
+            Some(resolve(tables, table, |entry| !entry.is_empty)?.1)
         };
-        find(namespace, table).or_else(|| {
+        let entry = find(namespace, table).or_else(|| {
             let ends = namespace.match_indices('.').take(MAX_NAMESPACE_DOTS);
             only(ends.filter_map(|(end, _)| {
                 find(
@@ -103,15 +123,20 @@ impl Namespaces {
                     &format!("{}.{table}", &namespace[end + 1..]),
                 )
             }))
-        })
+        });
+        entry.filter(|entry| !entry.is_empty)
     }
 }
 
-/// Finds the item with the requested name, or else the only one that has it in lowercase.
-fn resolve<'a, T>(items: &'a BTreeMap<String, T>, requested: &str) -> Option<(&'a String, &'a T)> {
+/// Finds the item with the requested name, or else the only one with points that has it in lowercase.
+fn resolve<'a, T>(
+    items: &'a BTreeMap<String, T>,
+    requested: &str,
+    has_points: impl Fn(&T) -> bool,
+) -> Option<(&'a String, &'a T)> {
     items.get_key_value(requested).or_else(|| {
         let items = items.iter();
-        only(items.filter(|(name, _)| name.to_lowercase() == requested))
+        only(items.filter(|(name, item)| name.to_lowercase() == requested && has_points(item)))
     })
 }
 
@@ -126,13 +151,14 @@ mod tests {
 
     use super::*;
 
-    /// The view of an admin. Each table is a database, a policy and a measurement.
+    /// The view of an admin. Each table is a database, a policy and a measurement. `!` marks an emptied table.
     fn namespaces(tables: &[[&str; 3]], databases: &[Database]) -> Namespaces {
         let entries = tables.iter().map(|[database, policy, name]| CatalogEntry {
             database: (*database).to_string(),
             database_created: 1,
             policy: (*policy).to_string(),
-            measurement: (*name).to_string(),
+            measurement: name.trim_start_matches('!').to_string(),
+            is_empty: name.starts_with('!'),
         });
         let privileges = ReadPrivileges::new(&Identity::Server, databases);
         Namespaces::new(entries.collect(), &privileges)
@@ -176,6 +202,28 @@ mod tests {
         for table in ["disk", "MEM", "net"] {
             assert_eq!(resolved(&all, "db", table), None, "{table}");
         }
+    }
+
+    #[test]
+    fn name_of_an_emptied_table_or_namespace_resolves_to_no_other() {
+        let tables = [
+            ["db", "!cpu"],
+            ["db", "CPU"],
+            ["db", "!Mem"],
+            ["db", "MEM"],
+            ["db", "a.b"],
+            ["db.a", "!b"],
+            ["home", "!air"],
+            ["Home", "air"],
+        ];
+        let all = namespaces(&tables.map(|[db, name]| [db, "autogen", name]), &[]);
+        for (namespace, table) in [("db", "cpu"), ("db.a", "b"), ("home", "air")] {
+            assert_eq!(resolved(&all, namespace, table), None, "{table}");
+        }
+        assert_eq!(resolved(&all, "db", "mem").unwrap(), "db MEM");
+        assert_eq!(all.resolve_namespace("home"), None);
+        assert_eq!(all.listed_names(), ["Home", "db"]);
+        assert_eq!(all.namespace("db").unwrap().tables, ["CPU", "MEM", "a.b"]);
     }
 
     #[test]

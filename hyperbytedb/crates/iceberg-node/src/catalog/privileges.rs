@@ -91,6 +91,7 @@ mod tests {
             database_created: created,
             policy: "autogen".to_string(),
             measurement: "m".to_string(),
+            is_empty: false,
         };
         ReadPrivileges::new(&Identity::User(Arc::new(user)), &databases).can_read(&entry)
     }

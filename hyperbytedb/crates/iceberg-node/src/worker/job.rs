@@ -31,6 +31,17 @@ pub(super) enum JobError {
     Panic(#[from] tokio::task::JoinError),
 }
 
+/// Why an export runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Trigger {
+    /// The export is skipped if the location shows that it is not due.
+    Schedule,
+    Retry,
+    Request {
+        take_over: bool,
+    },
+}
+
 pub(super) enum ExportOutcome {
     /// Another node, or this one before its restart, has exported recently enough.
     NotDue,
@@ -92,17 +103,19 @@ impl ExportJobs {
     pub fn export(
         &self,
         started_ns: i64,
-        is_forced: bool,
+        trigger: Trigger,
         cancelled: Arc<AtomicBool>,
     ) -> (Option<LastSuccess>, ExportOutcome) {
         let stored = match self.read_last_success() {
             Ok(stored) => stored,
             Err(error) => return (None, ExportOutcome::failed(&error)),
         };
-        if !is_forced && !schedule::is_due(stored.as_ref(), &self.config.iceberg, started_ns) {
+        if trigger == Trigger::Schedule
+            && !schedule::is_due(stored.as_ref(), &self.config.iceberg, started_ns)
+        {
             return (stored, ExportOutcome::NotDue);
         }
-        let result = self.export_tables(cancelled.clone());
+        let result = self.export_tables(trigger, cancelled.clone());
         // The next leader may have begun, so errors are expected, and its record must not be overwritten.
         if cancelled.load(Ordering::Relaxed) {
             return (stored, ExportOutcome::Cancelled);
@@ -120,13 +133,18 @@ impl ExportJobs {
         (stored, ExportOutcome::Finished(summary))
     }
 
-    fn export_tables(&self, cancelled: Arc<AtomicBool>) -> Result<ExportReport, JobError> {
+    fn export_tables(
+        &self,
+        trigger: Trigger,
+        cancelled: Arc<AtomicBool>,
+    ) -> Result<ExportReport, JobError> {
         let (engine, settings) = (&self.status.engine, &self.config.iceberg);
         // Another node may have acknowledged a delete or a rename that this one has not applied yet.
         SchemaChanger::new(engine.clone(), self.status.cluster.clone()).catch_up()?;
         let options = ExportOptions {
             databases: settings.databases.clone(),
             keep: settings.keep_duration(),
+            take_over: matches!(trigger, Trigger::Request { take_over: true }),
             ..ExportOptions::default()
         };
         let mut source = NodeSource::new(engine.clone(), cancelled);

@@ -29,7 +29,8 @@ pub struct FileList {
 pub struct DayFingerprint {
     /// Its first nanosecond since 1970.
     pub start: i64,
-    /// Identifies the files and tombstones behind the day's points. If it is unchanged, so are the points.
+    /// Identifies the files and tombstones behind the day's points. If it is unchanged, so are the points, except
+    /// that more of them may have expired.
     pub fingerprint: String,
 }
 
@@ -128,9 +129,14 @@ impl Engine {
                 times.for_each(|time| append(time, &tombstone_key));
             }
         }
-        let days = days.into_iter().map(|(day, fingerprint)| DayFingerprint {
-            start: day.saturating_mul(DAY_NS),
-            fingerprint,
+        let days = days.into_iter().map(|(day, mut fingerprint)| {
+            let start = day.saturating_mul(DAY_NS);
+            // A longer policy shows points again that the same files had hidden. The duration is needed too, because
+            // `expired_before_ns` stays if an earlier extension began at a later cutoff.
+            if let Some(before_ns) = policy.expired_before_ns.filter(|ns| start < *ns) {
+                fingerprint += &format!("<{before_ns}-{} ", policy.duration_ns);
+            }
+            DayFingerprint { start, fingerprint }
         });
         days.collect()
     }
