@@ -16,13 +16,13 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::catalog::migration::{
     MigratedDatabase, MigratedPolicy, MigratedUser, Migration, MigrationStep, Ownership,
-    PrivilegeEdit, RunRecord, SourceLink, VerifiedRange,
+    PrivilegeEdit, RunRecord, SourceLink,
 };
 pub use crate::clock::migrated::MigrationVersions;
 pub use compare::{BatchComparison, FieldFinding, FieldMatches, ValueOutcome};
 pub(crate) use compare::{compare, find_surplus};
 pub use digests::OriginDigests;
-pub(crate) use digests::{digests, has_later_copies};
+pub(crate) use digests::digests;
 
 use crate::anti_entropy::CHUNK_LIMITS;
 use crate::catalog::record::ColumnDef;
@@ -92,14 +92,6 @@ fn scope_tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Tabl
     let mut tables = schema.tables(Some(&scope.database));
     tables.retain(|table| table.policy() == scope.policy);
     Ok(tables)
-}
-
-/// Returns true if a file with points of a scope is missing or truncated.
-pub(crate) fn has_lost_files(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
-    let tables = scope_tables(state, scope)?;
-    let files = tables.iter().flat_map(|table| table.files());
-    let mut files = files.filter(|file| file.time_span().overlaps(scope.time));
-    Ok(files.any(|file| state.data_files.check_length(&file).is_err()))
 }
 
 /// Visits the rows of a table in files and in memory, series by series.

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use super::change::SchemaChange;
 use super::database::PolicyChange;
 use super::record::Privilege;
-use super::transaction::{encode, query_key, with_number};
+use super::transaction::encode;
 use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, decode};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
@@ -177,19 +177,6 @@ pub enum MigrationStep {
     },
 }
 
-/// A time range that a run has copied and verified on this node. The record only avoids repeated work, so it is not
-/// replicated.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct VerifiedRange {
-    /// Nanoseconds, both ends included.
-    pub time: TimeSpan,
-    pub run: Version,
-    /// Identifies the source server's data in this range.
-    pub fingerprint: String,
-    /// The result, as encoded by the `migrate` command.
-    pub summary: String,
-}
-
 impl Migration {
     #[must_use]
     pub fn is_open(&self) -> bool {
@@ -244,11 +231,6 @@ impl Migration {
     }
 }
 
-fn verified_key((database, policy): (&str, &str), created: Version, start: i64) -> Vec<u8> {
-    let key = with_number(query_key(VERIFIED, database, policy), created.0);
-    with_number(key, start.cast_unsigned())
-}
-
 impl CatalogTransaction {
     pub fn put_migration(&mut self, migration: Option<&Migration>) {
         let Some(migration) = migration else {
@@ -258,19 +240,7 @@ impl CatalogTransaction {
         self.format = self.format.max(FORMAT_MIGRATION);
     }
 
-    /// `created` is the policy's creation version, which distinguishes it from a dropped policy of the same name.
-    pub fn put_verified_range(
-        &mut self,
-        names: (&str, &str),
-        created: Version,
-        range: &VerifiedRange,
-    ) {
-        self.batch.put(
-            verified_key(names, created, range.time.first),
-            encode(range),
-        );
-    }
-
+    /// Removes what earlier builds recorded about the time ranges that they had verified.
     pub fn remove_verified_ranges(&mut self) {
         self.remove_prefix(&[VERIFIED]);
     }
@@ -283,22 +253,6 @@ impl Catalog {
         let record = self.kv.get(&[MIGRATION])?;
         record
             .map(|value| decode("the migration", &value))
-            .transpose()
-    }
-
-    /// Returns the policy's verified range that begins at `start`, if there is one.
-    ///
-    /// # Errors
-    /// When the record cannot be read.
-    pub fn verified_range(
-        &self,
-        names: (&str, &str),
-        created: Version,
-        start: i64,
-    ) -> Result<Option<VerifiedRange>> {
-        let record = self.kv.get(&verified_key(names, created, start))?;
-        record
-            .map(|value| decode("a verified shard", &value))
             .transpose()
     }
 }

@@ -48,42 +48,6 @@ pub(crate) fn digests(
     Ok(by_measurement)
 }
 
-/// Returns true if the migration has stored values in a scope that are newer than its source snapshot. Reads only the
-/// time ranges of files and runs that may contain such values.
-pub(crate) fn has_later_copies(state: &EngineState, scope: &VerifyScope) -> Result<bool> {
-    let classifier = OriginClassifier::new(state, scope);
-    let Some((range, source)) = classifier.0 else {
-        return Ok(false);
-    };
-    for table in scope_tables(state, scope)? {
-        let inner = table.read();
-        let candidates = inner
-            .source_bounds()
-            .filter(|(_, (oldest, newest))| *oldest < range.end && *newest > source)
-            .map(|(time, _)| time.intersect(scope.time));
-        let mut times: Vec<_> = candidates.filter(|time| !time.is_empty()).collect();
-        drop(inner);
-        times.sort_unstable();
-        times.dedup_by(|next, joined| {
-            let overlaps = next.first <= joined.last;
-            if overlaps {
-                joined.last = joined.last.max(next.last);
-            }
-            overlaps
-        });
-        for time in times {
-            if table_digests(state, &table, time, classifier)?
-                .later_copies
-                .values
-                > 0
-            {
-                return Ok(true);
-            }
-        }
-    }
-    Ok(false)
-}
-
 fn table_digests(
     state: &EngineState,
     table: &Table,

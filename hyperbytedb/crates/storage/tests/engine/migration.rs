@@ -167,7 +167,9 @@ fn check_history(seed: u64) {
         time: TimeSpan::ALL,
         source: Some(last_run),
     };
-    assert!(!engine.has_later_copies(&scope).unwrap(), "seed {seed}");
+    for digests in engine.migration_digests(&scope).unwrap().values() {
+        assert_eq!(digests.later_copies.values, 0, "seed {seed}");
+    }
     let mut expected = source;
     expected.retain(|key, _| !client_edits.contains_key(key));
     expected.extend(
