@@ -196,6 +196,17 @@ impl FinishCommand {
                 selection.left_out
             ))?;
         }
+        let databases = source.schema().databases.iter();
+        let targets = databases.flat_map(|database| {
+            let parts = selection.parts.iter();
+            parts.filter_map(|part| part.target_name(&database.name))
+        });
+        if are_all_dropped(targets, status) {
+            self.refuse_unless_forced(&format!(
+                "every selected database was dropped on the node, so no point would be copied; {}",
+                report::START_OVER
+            ))?;
+        }
         selection.notes.extend(self.skip_notes(status));
         let source_ns = source.as_of_ns();
         if let Some(source_ns) = source_ns.filter(|_| !source.is_directory()) {
@@ -300,4 +311,14 @@ impl FinishCommand {
         warn(&format!("overridden by --force: {reason}"));
         Ok(())
     }
+}
+
+/// Returns true if there are databases, and clients have dropped each of them during the open migration.
+fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationStatus) -> bool {
+    let mut names = names.peekable();
+    let is_dropped = |name| {
+        let mut linked = status.linked_databases();
+        linked.any(|(_, target, database)| target == name && database.is_dropped_by_client)
+    };
+    names.peek().is_some() && names.all(is_dropped)
 }

@@ -1,6 +1,6 @@
 //! The report of a run or a verification, and its verdict.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::connection::ConnectionError;
 use client::output::{
@@ -14,12 +14,49 @@ use super::losses::LossSummary;
 use super::run::now_ns;
 use super::state::{CopiedShard, MigrationReport, PolicyReport, ReportEntry, ValueDifference};
 use super::verification::is_fault;
-use super::worker::{JobResult, MigrationJob};
+use super::worker::{JobResult, JobTarget, MigrationJob};
 
 /// The number of differences that are printed.
 const MAX_PRINTED_DIFFERENCES: usize = 20;
 /// The number of differences that are kept for each policy.
 const MAX_STORED_DIFFERENCES: usize = 100;
+
+/// The advice for somebody who has dropped databases in order to copy them again.
+pub const START_OVER: &str = "to start over, run `hyperbytedb migrate cancel` first";
+
+/// Notes on the databases and policies that stay empty because a client has dropped them.
+pub fn explain_dropped_targets(jobs: &[MigrationJob]) -> BTreeSet<String> {
+    let dropped = jobs
+        .iter()
+        .filter(|job| matches!(job.target, JobTarget::Absent(ValueOutcome::DeletedByClient)));
+    let describe = |job: &MigrationJob| {
+        format!(
+            "{}.{} was dropped on the node, so this migration copies nothing into it; {START_OVER}",
+            job.scope.database, job.scope.policy
+        )
+    };
+    dropped.map(describe).collect()
+}
+
+/// Notes on differences that no run can remove: after a change of the shard duration, InfluxDB may hold a point twice.
+pub fn explain_overlaps(jobs: &[MigrationJob], results: &[JobResult]) -> Vec<String> {
+    let overlapping = jobs.iter().zip(results).filter(|(job, result)| {
+        job.range.shards.len() > 1
+            && result
+                .findings
+                .totals
+                .contains_key(&ValueOutcome::Different)
+    });
+    let describe = |(job, _): (&MigrationJob, _)| {
+        let ids: Vec<u64> = job.range.shards.iter().map(|shard| shard.id).collect();
+        format!(
+            "the shards {ids:?} of {} overlap. If a point was written to two of them, InfluxDB returns both values, and \
+             the node keeps one; to accept that, finish with --force",
+            job.source_database
+        )
+    };
+    overlapping.map(describe).collect()
+}
 
 /// Builds the report entries for the given jobs.
 pub fn build_entries(

@@ -155,6 +155,8 @@ impl MigrationRun<'_> {
         state.add(ReportEntry::Postponed(queries))?;
         notes.extend(skip_dropped_policies(&mut jobs));
         let results = self.process(&jobs)?;
+        notes.extend(report::explain_overlaps(&jobs, &results));
+        notes.extend(report::explain_dropped_targets(&jobs));
 
         let failed = jobs.iter().zip(&results);
         let failed =
@@ -307,6 +309,7 @@ impl VerifyCommand {
             is_forced: false,
         };
         let results = run.process(&jobs)?;
+        notes.extend(report::explain_overlaps(&jobs, &results));
         let is_missing =
             |result: &JobResult| result.findings.totals.contains_key(&ValueOutcome::Missing);
         if status.closed_ns.is_some() && results.iter().any(is_missing) {
@@ -414,7 +417,7 @@ fn plan_jobs(
         if !is_complete {
             problems.push(format!(
                 "the backup may not contain all of {source_database}.{policy}: use a full backup, or select its contents with \
-                 --db and --rp"
+                 the --db and --rp of `hyperbytedb migrate`"
             ));
         }
         let shards = shards

@@ -83,6 +83,9 @@ impl MigrationService {
         self.apply_step(MigrationStep::Open {
             source_fingerprints: request.source_marks.clone(),
             reset_users: request.is_forced,
+            is_same_server: self
+                .engine
+                .with_schema(|schema| source::is_last_server(schema, request)),
         })?;
         let mut run = None;
         if request.is_run {

@@ -38,7 +38,7 @@ pub(crate) struct ChangeContext<'a> {
     pub entry: Option<(&'a LastApplied, &'a AppliedResult)>,
     /// The change is rejected unless these names still denote the same databases.
     pub pins: &'a [DatabasePin],
-    /// The change and its author, which are recorded if a migration is open.
+    /// The change and its author, for the record of the migration.
     pub change: Option<(&'a SchemaChange, ChangeAuthor)>,
 }
 
@@ -68,13 +68,17 @@ impl ChangeContext<'_> {
         Ok(())
     }
 
-    /// Returns the updated record of the open migration, or `None` if the change does not affect it.
+    /// Returns the updated record of the migration, or `None` if the change does not affect it.
     fn migration_after(&self, state: &EngineState) -> Result<Option<Migration>> {
         let schema = state.schema.read();
         match (self.change, schema.open_migration()) {
             (Some((change, author)), Ok(migration)) => migration.after_change(change, author),
             (Some((_, ChangeAuthor::Migration { .. })), Err(error)) => Err(error),
-            _ => Ok(None),
+            (Some((change, ChangeAuthor::Client)), Err(_)) => {
+                let closed = schema.migration.as_ref();
+                Ok(closed.and_then(|closed| closed.after_later_change(change)))
+            }
+            (None, _) => Ok(None),
         }
     }
 }

@@ -14,7 +14,7 @@ use super::{CommandOutput, START_NS, TargetNode, path_str};
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An InfluxDB with two databases of one point each, a continuous query and a user.
-fn small_influxdb() -> InfluxDb {
+pub(super) fn small_influxdb() -> InfluxDb {
     let influxdb = InfluxDb::start_with(&[("INFLUXDB_SUBSCRIBER_ENABLED", "true")]).unwrap();
     let client = influxdb.client();
     for database in ["d", "e"] {
@@ -29,12 +29,12 @@ fn small_influxdb() -> InfluxDb {
 }
 
 /// The first column of a statement's result.
-fn names(client: &Client, statement: &str) -> Value {
+pub(super) fn names(client: &Client, statement: &str) -> Value {
     let rows = client.rows("", statement);
     rows.iter().map(|row| row[0].clone()).collect()
 }
 
-fn point_count(client: &Client, database: &str) -> usize {
+pub(super) fn point_count(client: &Client, database: &str) -> usize {
     client.rows(database, "SELECT v FROM m").len()
 }
 

@@ -104,6 +104,14 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     Ok(())
 }
 
+/// Returns true if there is evidence that the last migration came from the server of this request.
+pub fn is_last_server(schema: &Schema, request: &SyncRequest) -> bool {
+    schema.migration.as_ref().is_some_and(|last| {
+        let (recorded, actual) = (&last.source_fingerprints, &request.source_marks);
+        !recorded.is_disjoint(actual) && is_same_server(recorded, actual)
+    })
+}
+
 /// Returns true if two sets of fingerprints come from the same InfluxDB server. If both contain a server ID, the IDs
 /// decide. The ID can only be read from files and not over HTTP, so otherwise any shared fingerprint, such as a shard,
 /// counts as a match.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use migration_protocol::{COPY_USER, SourceUser, is_older};
-use storage::migration::{MigratedUser, Migration, Ownership};
+use storage::migration::{MigratedUser, Migration, Ownership, PrivilegeEdit};
 use storage::{Privilege, Schema, SchemaChange, StorageError, User};
 
 use super::SchemaPlan;
@@ -30,6 +30,11 @@ pub fn plan(
         .iter()
         .map(|user| (user.name.as_str(), user))
         .collect();
+    // A source that predates a finished migration must not bring back an old password or a dropped user.
+    let is_outdated = |record: &MigratedUser| {
+        let finished_ns = record.finished_as_of_ns;
+        finished_ns.is_some_and(|finished_ns| is_older(as_of_ns, finished_ns))
+    };
     // Demotions come last, after all new admins exist.
     let mut demotions = Vec::new();
     for source in source.iter().filter(|user| user.name != COPY_USER) {
@@ -42,7 +47,12 @@ pub fn plan(
                 .unwrap_or_default(),
         );
         match (existing.get(name.as_str()), record.ownership) {
-            (None, Ownership::Unclaimed | Ownership::Migration) => create(source, &record, plan),
+            (None, Ownership::Unclaimed | Ownership::Migration) if !is_outdated(&record) => {
+                create(source, &record, plan);
+            }
+            (Some(user), Ownership::Migration) if is_outdated(&record) => {
+                sync_privileges(schema, migration, (source, &record, user), plan);
+            }
             (Some(user), Ownership::Migration) => {
                 sync_password(source, &record, plan);
                 sync_privileges(schema, migration, (source, &record, user), plan);
@@ -81,7 +91,9 @@ pub fn plan(
     let dropped = schema.users.iter().filter(|user| {
         let record = migration.users.get(&user.name);
         !names.contains(user.name.as_str())
-            && record.is_some_and(|record| record.ownership == Ownership::Migration)
+            && record.is_some_and(|record| {
+                record.ownership == Ownership::Migration && !is_outdated(record)
+            })
     });
     demotions.extend(dropped.map(|user| {
         (
@@ -144,9 +156,12 @@ fn sync_privileges(
         .databases
         .iter()
         .filter(|(_, database)| database.link.is_some());
+    // A revocation applies to the source's privilege, which is not known for a database of an earlier migration.
+    let edits = record.privileges.iter();
+    let granted = edits.filter(|(_, edit)| matches!(edit, PrivilegeEdit::Set(_)));
     let databases: BTreeSet<&String> = linked
         .map(|(name, _)| name)
-        .chain(record.privileges.keys())
+        .chain(granted.map(|(name, _)| name))
         .collect();
     for database in databases
         .into_iter()

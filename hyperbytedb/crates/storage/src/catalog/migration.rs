@@ -5,6 +5,9 @@
 //! a migration is open, each schema change updates the record in the same transaction. The record thus tracks which
 //! objects the migration has created and may update or drop, and how clients have changed them. It is part of the
 //! cluster's schema, so it is the same on all nodes and does not depend on any file that the `migrate` command keeps.
+//!
+//! Users belong to the server, not to a database, so their records outlast a migration. The next migration from the same
+//! server goes on to keep them in sync, and clients' changes to them are recorded in between too.
 
 mod changes;
 
@@ -121,6 +124,26 @@ pub struct MigratedUser {
     pub admin: Option<bool>,
     /// By database.
     pub privileges: BTreeMap<String, PrivilegeEdit>,
+    /// Set once a migration with this user has been finished: the time of its source snapshot, in nanoseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finished_as_of_ns: Option<i64>,
+}
+
+impl MigratedUser {
+    /// Returns true if the record ends with a cancelled attempt, so that the next one creates a user whom somebody has
+    /// dropped to start over.
+    pub(crate) fn is_forgotten_on_cancel(&self) -> bool {
+        self.ownership != Ownership::Migration && self.finished_as_of_ns.is_none()
+    }
+
+    /// Forgets everything but whether a migration with this user has been finished.
+    pub(crate) fn reset(&mut self, ownership: Ownership) {
+        *self = Self {
+            ownership,
+            finished_as_of_ns: self.finished_as_of_ns,
+            ..Self::default()
+        };
+    }
 }
 
 /// The combined effect of clients' statements on a user's privilege.
@@ -142,6 +165,9 @@ pub enum MigrationStep {
         /// Allows recreating users that earlier migrations created.
         #[serde(rename = "forgets_users")]
         reset_users: bool,
+        /// The last migration came from this server too, so its users are kept in sync.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        is_same_server: bool,
     },
     /// Assigns a version to a run whose source snapshot was taken at this time.
     BeginRun {

@@ -29,7 +29,10 @@ pub(crate) fn apply_step(
         MigrationStep::Open {
             source_fingerprints,
             reset_users,
-        } => open(state, context, source_fingerprints, *reset_users),
+            is_same_server,
+        } => open(state, context, source_fingerprints, |user| {
+            inherit_user(user, *is_same_server, *reset_users)
+        }),
         MigrationStep::BeginRun { as_of_ns } => update_migration(state, context, |migration| {
             let versions = migration.versions();
             let last = migration.last_run.unwrap_or(versions.first);
@@ -132,7 +135,7 @@ fn open(
     state: &EngineState,
     context: &ChangeContext<'_>,
     source_fingerprints: &BTreeSet<String>,
-    reset_users: bool,
+    inherit: impl Fn(&mut MigratedUser) -> bool,
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut previous = state.schema.read().migration.clone();
@@ -146,9 +149,7 @@ fn open(
     if previous.number >= MigrationVersions::MAX_MIGRATIONS {
         return Err(MigrationError::TooManyMigrations(previous.number).into());
     }
-    if reset_users {
-        previous.users.clear();
-    }
+    previous.users.retain(|_, user| inherit(user));
     // Keep client versions above the migrated ones. This only matters if the wall clock was never set.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
@@ -170,6 +171,19 @@ fn open(
         schema.forget_tombstones(&database, &[old_seq]);
     }
     Ok(())
+}
+
+/// Adapts the record of an earlier migration's user to a new migration. Returns false if it is to be forgotten.
+fn inherit_user(user: &mut MigratedUser, is_same_server: bool, reset_users: bool) -> bool {
+    if user.ownership == Ownership::Migration {
+        if is_same_server {
+            return true;
+        }
+        // Another server's user of this name is another person.
+        user.reset(Ownership::Client);
+        return !reset_users && user.finished_as_of_ns.is_some();
+    }
+    !reset_users
 }
 
 /// Returns a copy of the tombstone that does not hide the migration's data. Returns `None` if the tombstone already has
@@ -223,8 +237,8 @@ fn renew_tombstones(
 fn close(migration: &mut Migration, version: Version, is_finished: bool) {
     migration.closed = Some(version);
     if !is_finished {
-        migration.users.clear();
-        return;
+        let users = &mut migration.users;
+        return users.retain(|_, user| !user.is_forgotten_on_cancel());
     }
     let linked = migration
         .databases
@@ -233,12 +247,12 @@ fn close(migration: &mut Migration, version: Version, is_finished: bool) {
     migration
         .finished_databases
         .extend(linked.map(|(name, _)| name.clone()));
-    // From now on, dropping these users is not recorded, so later migrations must never create them.
     for user in migration.users.values_mut() {
-        *user = MigratedUser {
-            ownership: Ownership::Client,
-            ..MigratedUser::default()
-        };
+        user.finished_as_of_ns = user.finished_as_of_ns.max(Some(migration.users_as_of_ns));
+        // From now on, dropping such a user is not recorded, so later migrations must never create it.
+        if user.ownership != Ownership::Migration {
+            user.reset(Ownership::Client);
+        }
     }
 }
 

@@ -22,6 +22,7 @@ fn begin_run(engine: &Engine) -> Version {
         MigrationStep::Open {
             source_fingerprints: Default::default(),
             reset_users: false,
+            is_same_server: false,
         },
     );
     let as_of_ns = engine.next_version().time_ns();

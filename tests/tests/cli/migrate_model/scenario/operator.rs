@@ -179,7 +179,13 @@ impl Scenario {
             None => self.command(&["migrate", "finish"], source),
         };
         let outcome = self.execute(&mut finish);
-        if self.force_run_if_advised(&outcome, source) {
+        if outcome.text.contains("every selected database was dropped") {
+            // These clients meant it, and do not want to start over.
+            let (mut run, _) = self.run_command(source, &["--force"]);
+            self.execute(&mut run).assert_success();
+            let mut finish = self.command(&["migrate", "finish", "--force"], source);
+            self.execute(&mut finish).assert_success();
+        } else if self.force_run_if_advised(&outcome, source) {
             let mut finish = self.command(&["migrate", "finish"], source);
             self.execute(&mut finish).assert_success();
         }

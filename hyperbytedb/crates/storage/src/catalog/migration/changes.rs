@@ -83,6 +83,30 @@ impl Migration {
         Ok(Some(next))
     }
 
+    /// Like [`Migration::after_change`], for a client's change after the migration was closed. Only its users matter then.
+    pub(crate) fn after_later_change(&self, change: &SchemaChange) -> Option<Migration> {
+        let user = match change {
+            SchemaChange::CreateUser { name, .. }
+            | SchemaChange::DropUser { name, .. }
+            | SchemaChange::SetPassword { name, .. }
+            | SchemaChange::Grant { user: name, .. }
+            | SchemaChange::Revoke { user: name, .. } => Some(name),
+            SchemaChange::DropDatabase { .. } | SchemaChange::RenameDatabase(_) => None,
+            _ => return None,
+        };
+        if user.is_some_and(|name| {
+            self.users.get(name).map(|user| user.ownership) != Some(Ownership::Migration)
+        }) {
+            return None;
+        }
+        let mut next = self.clone();
+        next.record_client_user_change(change);
+        if let Some(name) = user.filter(|name| next.user(name).is_forgotten_on_cancel()) {
+            next.users.remove(name);
+        }
+        (next != *self).then_some(next)
+    }
+
     fn database(&mut self, name: &str) -> &mut MigratedDatabase {
         self.databases.entry(name.to_string()).or_default()
     }
@@ -108,9 +132,6 @@ impl Migration {
             }
             SchemaChange::DropDatabase { name } => {
                 self.database(name).ownership = Ownership::Dropped;
-                for user in self.users.values_mut() {
-                    user.privileges.remove(name);
-                }
             }
             SchemaChange::CreatePolicy {
                 database,
@@ -153,8 +174,9 @@ impl Migration {
                 self.check_rename(&name.to)?;
             }
             SchemaChange::RenameMeasurement(rename) => self.check_rename(&rename.database)?,
-            _ => self.record_client_user_change(change),
+            _ => {}
         }
+        self.record_client_user_change(change);
         Ok(())
     }
 
@@ -167,13 +189,21 @@ impl Migration {
     }
 
     fn record_client_user_change(&mut self, change: &SchemaChange) {
-        let reset = |ownership| MigratedUser {
-            ownership,
-            ..MigratedUser::default()
-        };
         match change {
-            SchemaChange::CreateUser { name, .. } => *self.user(name) = reset(Ownership::Client),
-            SchemaChange::DropUser { name, .. } => *self.user(name) = reset(Ownership::Dropped),
+            SchemaChange::DropDatabase { name } => {
+                for user in self.users.values_mut() {
+                    user.privileges.remove(name);
+                }
+            }
+            SchemaChange::RenameDatabase(name) => {
+                for user in self.users.values_mut() {
+                    let edit = user.privileges.remove(&name.from);
+                    user.privileges
+                        .extend(edit.map(|edit| (name.to.clone(), edit)));
+                }
+            }
+            SchemaChange::CreateUser { name, .. } => self.user(name).reset(Ownership::Client),
+            SchemaChange::DropUser { name, .. } => self.user(name).reset(Ownership::Dropped),
             // If `expected_hash` is set, a login is only rehashing the same password, which is not a client change.
             SchemaChange::SetPassword {
                 name,
