@@ -394,3 +394,21 @@ fn import_prefers_the_database_that_the_file_names() {
     );
     assert_failure(&mut command, 3, "1 line was rejected");
 }
+
+#[test]
+fn import_runs_statements_without_a_ddl_line_and_still_writes_points() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let import = |text: &str| {
+        fs::write(sandbox.path().join("file"), text).unwrap();
+        influx(&sandbox, &node, &["-import", "-path=file", "-database=d"])
+    };
+    let statements = "# setup\nCREATE DATABASE d;\ncreate user reader with password 'a,b=\"c';\n";
+    tools::run(&mut import(statements));
+    let users = node.client().rows("", "SHOW USERS");
+    assert_eq!(json!(users), json!([["reader", false]]));
+    tools::run(&mut import("GRANT READ ON d TO reader\ncreate v=1 1\n"));
+    assert_eq!(node.client().rows("d", "SELECT v FROM \"create\"").len(), 1);
+    assert_failure(&mut import("CREATE DATABSE e\n"), 3, "line 1");
+    assert_failure(&mut import("# DML\nDROP DATABASE d\n"), 3, "rejected");
+}

@@ -93,12 +93,7 @@ fn flag_without_effect_is_refused_by_name() {
     for (arguments, message) in [
         ("run -config absent.conf", "-config: absent.conf"),
         ("run -cpuprofile f", "-cpuprofile is not"),
-        (
-            "backup -portable -start 2020-01-01T00:00:00Z b",
-            "-start is not",
-        ),
-        ("backup -since=2020-01-01T00:00:00Z b", "-since is not"),
-        ("backup -db d -rp r b", "-rp is not"),
+        ("restore -portable -db d -rp r b", "-rp is not"),
         ("backup b -db d", "one directory"),
         ("restore -portable -shard 1 b", "-shard is not"),
         ("restore -portable -newdb n b", "-newdb needs -db"),
@@ -161,6 +156,72 @@ fn restore_takes_the_newest_backup_of_each_database() {
         1,
         "run: No such file",
     );
+}
+
+#[test]
+fn backups_are_flat_and_complete_whatever_the_flags_select() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let run = |arguments: &str| tools::run(&mut influxd(&sandbox, &node, arguments));
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    // This is the layout that `influxd backup` used to write.
+    tools::run(&mut sandbox.command(&["backup", "--to", "earlier", "--url", node.url()]));
+    node.client().write("d", "m v=2 2");
+    run("backup -portable nightly");
+    let files = || -> Vec<_> {
+        let entries = fs::read_dir(sandbox.path().join("nightly")).unwrap();
+        entries.map(|entry| entry.unwrap().path()).collect()
+    };
+    let old_files = files();
+    node.client().write("d", "m v=3 3");
+    let narrow = "backup -portable -db d -rp r -start 2020-01-01T00:00:00Z -skip-errors nightly";
+    let output = influxd(&sandbox, &node, narrow).output().unwrap();
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr}");
+    assert!(stderr.contains("-start is ignored: this is a full backup"));
+    for file in old_files {
+        fs::remove_file(file).unwrap();
+    }
+    assert!(files().iter().all(|path| path.is_file()));
+    tools::run(&mut sandbox.command(&["backup", "verify", "nightly"]));
+    run("restore -portable -db d -newdb e nightly");
+    assert_eq!(values(&node, "e"), json!([[1, 1], [2, 2], [3, 3]]));
+
+    run("restore -portable -db d -newdb f earlier");
+    assert_eq!(values(&node, "f"), json!([[1, 1]]));
+    run("backup -portable earlier");
+    run("restore -portable -db d -newdb g earlier");
+    assert_eq!(values(&node, "g"), values(&node, "d"));
+}
+
+#[test]
+fn restore_of_influxdb_accepts_an_emptied_shard_and_a_missing_one_only_on_request() {
+    let influxdb = InfluxDb::start().unwrap();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let source = influxdb.client();
+    source.run(
+        "CREATE DATABASE d; CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) INTO o FROM m GROUP BY time(1h) END",
+    );
+    source.write("d", "typo v=1 1500000000000000000");
+    source.write("d", "m v=2 1700000000000000000");
+    let _response = source.query("d", "DROP MEASUREMENT typo");
+    influxdb.back_up(&sandbox.path().join("b"), Some("d"));
+    let restore = |flags: &str, status: i32, text: &str| {
+        let mut command = influxd(&sandbox, &node, &format!("restore -online {flags}b"));
+        let output = command.output().unwrap();
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        assert_eq!(output.status.code(), Some(status), "{printed}");
+        assert!(printed.contains(text), "{printed}");
+        assert_eq!(node.client().rows("", "SHOW CONTINUOUS QUERIES").len(), 1);
+        assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
+        node.client().run("DROP DATABASE d");
+    };
+    restore("", 0, "are empty or lack their first file");
+    fs::remove_file(sandbox.path().join("b/d.autogen.00001.00")).unwrap();
+    restore("", 3, "add --missing-shards-are-empty");
+    restore("--missing-shards-are-empty ", 0, "restored d");
 }
 
 #[test]

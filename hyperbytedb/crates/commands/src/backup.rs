@@ -1,18 +1,15 @@
 //! `hyperbytedb backup`.
-//!
-//! A backup location contains `files/` and `manifests/`. `files/` has a directory for each node. All backups of a node
-//! share that directory, which is safe because a node never reuses a file name. `manifests/` has a manifest for each
-//! backup. The manifest is written last, so a backup only exists once its manifest does.
+
+mod layout;
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
-use chrono::DateTime;
 use clap::{Args, Subcommand};
 use client::connection::{Connection, HttpSession, encode_parameter};
 use client::output::{
@@ -26,6 +23,7 @@ use serde::Deserialize;
 use storage::FileEntry;
 use storage::backup::{ChecksumWriter, Manifest, verify_copy};
 
+pub(crate) use self::layout::{BackupLayout, StoredBackup, list_backup_names};
 use super::rate_limit::RateLimit;
 use super::store::{FileStore, open_store};
 use crate::synced_file::SyncingFile;
@@ -97,9 +95,6 @@ struct StartedBackup {
     manifest: Manifest,
 }
 
-pub const FILES_DIR: &str = "files";
-const MANIFESTS_DIR: &str = "manifests";
-
 #[must_use]
 pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
     report_outcome(match (&command.subcommand, &command.to) {
@@ -109,9 +104,8 @@ pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
         (Some(BackupSubcommand::List { place: location }), _) => {
             open_store(location, config).and_then(|store| print_backups(&store))
         }
-        (None, Some(location)) => {
-            open_store(location, config).and_then(|store| create_backup(command, &store))
-        }
+        (None, Some(location)) => open_store(location, config)
+            .and_then(|store| create_backup(command, &store, BackupLayout::Shared)),
         (None, None) => Err("--to is required".into()),
     })
 }
@@ -119,6 +113,7 @@ pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
 pub(crate) fn create_backup(
     command: &BackupCommand,
     store: &FileStore,
+    layout: BackupLayout,
 ) -> Result<(), CommandError> {
     let mut session = command.connection.session()?;
     let database = command.database.as_deref().map(encode_parameter);
@@ -128,16 +123,21 @@ pub(crate) fn create_backup(
     };
     let response = session.send(Method::POST, &path, "", Bytes::new(), START_TIMEOUT)?;
     let body = session.check_status(response)?;
-    let backup: StartedBackup = serde_json::from_slice(&session.read_to_end(body)?)?;
-    backup.manifest.validate()?;
+    let StartedBackup { id, manifest } = serde_json::from_slice(&session.read_to_end(body)?)?;
+    manifest.validate()?;
+    let backup = StoredBackup::new(manifest, layout);
     // If this fails, copying gets its normal share of CPU time, which is harmless.
     let _ignored = rustix::process::nice(NICENESS);
-    let result = copy_missing_files(command, &backup, store)
-        .and_then(|copied| Ok((copied, write_manifest(store, &backup.manifest)?)));
-    let path = format!("/api/v1/backup?id={}&copied={}", backup.id, result.is_ok());
+    let result = copy_missing_files(command, &id, &backup, store)
+        .and_then(|copied| backup.write_manifest(store).map(|()| copied));
+    if result.is_err() && layout == BackupLayout::Flat {
+        // No later backup can use these files, and they may be what has filled the disk.
+        let _ignored = backup.file_keys().try_for_each(|key| store.remove(&key));
+    }
+    let path = format!("/api/v1/backup?id={id}&copied={}", result.is_ok());
     // If this fails, the node ends the backup by itself after a while.
     let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
-    let ((files_copied, bytes_copied), name) = result?;
+    let ((files_copied, bytes_copied), name) = (result?, &backup.name);
     if let Some(keep) = command.keep {
         prune_backups(store, &backup.manifest, keep.max(1))?;
     }
@@ -158,30 +158,20 @@ pub(crate) fn create_backup(
     Ok(())
 }
 
-/// The directory that holds a backup's files. Each node has its own, because nodes number their files independently.
-pub fn files_dir(manifest: &Manifest) -> String {
-    match manifest.db_id {
-        0 => FILES_DIR.to_string(),
-        node => format!("{FILES_DIR}/{node:016x}"),
-    }
-}
-
-/// The key of a file in a manifest.
-pub fn file_key(manifest: &Manifest, file: &FileEntry) -> String {
-    format!("{}/{}", files_dir(manifest), file.path)
-}
-
 /// Copies the missing files, several at a time. Returns their number and total size.
 fn copy_missing_files(
     command: &BackupCommand,
-    backup: &StartedBackup,
+    id: &str,
+    backup: &StoredBackup,
     store: &FileStore,
 ) -> Result<(u64, u64), CommandError> {
-    let existing = store.list(&files_dir(&backup.manifest))?;
-    let key_for = |file: &FileEntry| file_key(&backup.manifest, file);
+    let existing = match backup.shared_dir() {
+        Some(directory) => store.list(&directory)?,
+        None => BTreeMap::new(),
+    };
     let files = backup.manifest.files();
     let missing: Vec<_> = files
-        .filter(|file| existing.get(&key_for(file)) != Some(&file.bytes))
+        .filter(|file| existing.get(&backup.file_key(file)) != Some(&file.bytes))
         .collect();
     let bytes_missing = missing.iter().map(|file| file.bytes).sum();
     let (file_sender, file_receiver) = crossbeam_channel::unbounded();
@@ -195,8 +185,8 @@ fn copy_missing_files(
         let mut session = command.connection.session()?;
         for file in &file_receiver {
             let download =
-                &mut |path: &Path| download_file(&mut session, &backup.id, file, path, &rate_limit);
-            if let Err(error) = store.put(&key_for(file), download) {
+                &mut |path: &Path| download_file(&mut session, id, file, path, &rate_limit);
+            if let Err(error) = store.put(&backup.file_key(file), download) {
                 // The other workers finish their current file and then stop.
                 while file_receiver.try_recv().is_ok() {}
                 return Err(error);
@@ -271,44 +261,6 @@ pub fn find_corruption(
     Ok(verify_copy(directory, &copy)?)
 }
 
-fn write_manifest(store: &FileStore, manifest: &Manifest) -> Result<String, CommandError> {
-    let backup_time = DateTime::from_timestamp_nanos(manifest.taken_ns);
-    let name = format!(
-        "{}-{}",
-        backup_time.format("%Y%m%dT%H%M%S%.3fZ"),
-        manifest.version
-    );
-    store.put(&manifest_key(&name), &mut |path| {
-        serde_json::to_writer(File::create(path)?, manifest)?;
-        Ok(true)
-    })?;
-    Ok(name)
-}
-
-fn manifest_key(name: &str) -> String {
-    format!("{MANIFESTS_DIR}/{name}.json")
-}
-
-/// The names of all backups in a location, oldest first.
-pub fn list_backup_names(store: &FileStore) -> Result<Vec<String>, CommandError> {
-    let listing: BTreeMap<String, u64> = store.list(MANIFESTS_DIR)?;
-    let names = listing.keys().filter_map(|key| {
-        let name = key.strip_prefix(MANIFESTS_DIR)?.strip_prefix('/')?;
-        name.strip_suffix(".json").map(str::to_string)
-    });
-    Ok(names.collect())
-}
-
-/// Reads the manifest of a backup.
-pub fn read_manifest(store: &FileStore, name: &str) -> Result<Manifest, CommandError> {
-    let text = store.read(&manifest_key(name))?;
-    let text = text.ok_or_else(|| format!("{name}: no such backup"))?;
-    let manifest: Manifest =
-        serde_json::from_slice(&text).map_err(|error| format!("{name}: {error}"))?;
-    manifest.validate()?;
-    Ok(manifest)
-}
-
 /// Keeps the `keep` newest backups that cover the same node and databases as `newest`, and removes the older ones.
 /// Also removes the files that no remaining backup refers to.
 fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<(), CommandError> {
@@ -316,27 +268,23 @@ fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<()
     let has_same_scope = |other: &Manifest| {
         [newest.db_id, 0].contains(&other.db_id) && other.database == newest.database
     };
-    let (mut expired, mut retained) = (Vec::new(), Vec::new());
+    let (mut expired, mut retained) = (Vec::new(), Vec::<StoredBackup>::new());
     for name in list_backup_names(store)?.into_iter().rev() {
-        let manifest = read_manifest(store, &name)?;
+        let backup = StoredBackup::read(store, &name)?;
         let newer_count = retained
             .iter()
-            .filter(|(_, other)| has_same_scope(other))
+            .filter(|other| has_same_scope(&other.manifest))
             .count();
-        if has_same_scope(&manifest) && newer_count >= keep {
-            expired.push((name, manifest));
+        if has_same_scope(&backup.manifest) && newer_count >= keep {
+            expired.push(backup);
         } else {
-            retained.push((name, manifest));
+            retained.push(backup);
         }
     }
-    let keys = |manifest: &Manifest| -> Vec<String> {
-        let files = manifest.files();
-        files.map(|file| file_key(manifest, file)).collect()
-    };
-    let referenced: HashSet<String> = retained.iter().flat_map(|(_, other)| keys(other)).collect();
-    for (name, manifest) in expired {
-        store.remove(&manifest_key(&name))?;
-        for key in keys(&manifest) {
+    let referenced: HashSet<String> = retained.iter().flat_map(StoredBackup::file_keys).collect();
+    for backup in expired {
+        store.remove(&backup.manifest_key())?;
+        for key in backup.file_keys() {
             if !referenced.contains(&key) {
                 store.remove(&key)?;
             }
@@ -352,9 +300,9 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     }
     let (mut seen, mut corrupt_count, mut read_bytes) = (HashSet::new(), 0_u64, 0);
     for name in names {
-        let manifest = read_manifest(store, &name)?;
-        for file in manifest.files() {
-            let key = file_key(&manifest, file);
+        let backup = StoredBackup::read(store, &name)?;
+        for file in backup.manifest.files() {
+            let key = backup.file_key(file);
             if seen.contains(&key) {
                 continue;
             }
@@ -406,7 +354,7 @@ fn is_environment_failure(error: &CommandError) -> bool {
 
 fn print_backups(store: &FileStore) -> Result<(), CommandError> {
     for name in list_backup_names(store)? {
-        let manifest = read_manifest(store, &name)?;
+        let manifest = StoredBackup::read(store, &name)?.manifest;
         let databases = manifest.databases.iter();
         let databases: Vec<&str> = databases.map(|database| database.name.as_str()).collect();
         print(&format!(

@@ -13,13 +13,13 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 use std::{env, fs};
 
-use client::output::{CommandError, print, report_outcome};
+use client::output::{CommandError, print, report_outcome, warn};
 use config::{Config, ConfigError};
 use daemon::private_files::set_private_umask;
 
 use self::restore::RestoreRequest;
 use self::target::{ConfigFiles, NodeTarget};
-use crate::backup::{BackupCommand, create_backup};
+use crate::backup::{BackupCommand, BackupLayout, create_backup};
 use crate::go_flags::{FlagError, FlagKind, GoFlags};
 use crate::store::FileStore;
 
@@ -37,37 +37,36 @@ const RUN_FLAGS: [(&str, FlagKind); 5] = [
     ("memprofile", NO_PROFILER),
 ];
 
-const WHOLE_DATABASES: FlagKind = FlagKind::Unsupported(
-    "backups and restores cover whole databases; `hyperbytedb export` and `hyperbytedb migrate run` can select a part",
-);
 /// The flags of both `backup` and `restore`.
-const TRANSFER_FLAGS: [(&str, FlagKind); 8] = [
+const TRANSFER_FLAGS: [(&str, FlagKind); 5] = [
     ("portable", FlagKind::Switch),
     ("host", FlagKind::Value),
     ("config", FlagKind::Value),
     ("db", FlagKind::Value),
     ("database", FlagKind::Alias("db")),
-    ("rp", WHOLE_DATABASES),
-    ("retention", WHOLE_DATABASES),
-    ("shard", WHOLE_DATABASES),
 ];
-const INCREMENTAL: FlagKind = FlagKind::Unsupported(
-    "every backup is complete, and copies only the files that its directory lacks; remove the flag",
+/// The flags that let InfluxDB leave something out. Refusing them would leave a nightly job without any backup.
+const BACKUP_FLAGS: [(&str, FlagKind); 7] = [
+    ("rp", FlagKind::Value),
+    ("retention", FlagKind::Alias("rp")),
+    ("shard", FlagKind::Value),
+    ("since", FlagKind::Value),
+    ("start", FlagKind::Value),
+    ("end", FlagKind::Value),
+    ("skip-errors", FlagKind::Switch),
+];
+const WHOLE_DATABASES: FlagKind = FlagKind::Unsupported(
+    "a restore covers whole databases; `hyperbytedb migrate run` can select a part of a backup of InfluxDB",
 );
-const BACKUP_FLAGS: [(&str, FlagKind); 4] = [
-    ("since", INCREMENTAL),
-    ("start", INCREMENTAL),
-    ("end", INCREMENTAL),
-    (
-        "skip-errors",
-        FlagKind::Unsupported("a backup is complete or fails; remove the flag"),
-    ),
-];
 const OFFLINE: FlagKind = FlagKind::Unsupported(
     "use -portable to restore to a running node, or `hyperbytedb restore` for a stopped one",
 );
-const RESTORE_FLAGS: [(&str, FlagKind); 5] = [
+const RESTORE_FLAGS: [(&str, FlagKind); 9] = [
     ("online", FlagKind::Switch),
+    ("missing-shards-are-empty", FlagKind::Switch),
+    ("rp", WHOLE_DATABASES),
+    ("retention", WHOLE_DATABASES),
+    ("shard", WHOLE_DATABASES),
     ("newdb", FlagKind::Value),
     (
         "newrp",
@@ -83,9 +82,10 @@ const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd init [-config FILE]
         Create the database and users of a new node, run its init scripts, and exit.
   influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
-        Back up a running node, in HyperbyteDB's format. A directory may hold many backups.
+        Back up a running node, in HyperbyteDB's format. A directory may hold many backups, each one complete.
   influxd restore -portable [-db NAME [-newdb NAME]] [-host HOST:8088] [-config FILE] DIRECTORY
         Restore databases to a running node, from a backup of HyperbyteDB or of InfluxDB.
+        -missing-shards-are-empty accepts a backup of InfluxDB that lacks the archive of a shard.
   influxd config [-config FILE]
         Print the configuration in effect, in HyperbyteDB's format.
   influxd version
@@ -253,7 +253,13 @@ fn back_up(flags: &GoFlags) -> Result<(), CommandError> {
     set_private_umask();
     let directory = &flags.operands[0];
     let command = BackupCommand::new(node.connection()?, flags.get("db").map(str::to_string));
-    create_backup(&command, &FileStore::Directory(directory.into()))?;
+    for (name, _) in BACKUP_FLAGS.iter().filter(|(name, _)| flags.is_set(name)) {
+        warn(&format!(
+            "-{name} is ignored: this is a full backup, with every retention policy and all times"
+        ));
+    }
+    let store = FileStore::Directory(directory.into());
+    create_backup(&command, &store, BackupLayout::Flat)?;
     print(&format!(
         "backup complete: {directory} has HyperbyteDB's format, which InfluxDB cannot restore\n"
     ));
@@ -268,6 +274,7 @@ fn restore(flags: &GoFlags) -> Result<ExitCode, CommandError> {
         directory: Path::new(&flags.operands[0]),
         database: flags.get("db"),
         new_name: flags.get("newdb"),
+        missing_shards_are_empty: flags.is_set("missing-shards-are-empty"),
     };
     restore::run(&request)
 }

@@ -25,7 +25,7 @@ use storage::{DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, Stor
 use storage_settings::{MirrorSettings, mirror_settings};
 use tempfile::TempDir;
 
-use super::backup::{file_key, list_backup_names, read_manifest};
+use super::backup::{StoredBackup, list_backup_names};
 use super::node_directories::{
     Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
     move_contents, remove_node,
@@ -108,18 +108,18 @@ fn select_backup(
     command: &RestoreCommand,
     store: &FileStore,
     is_candidate: impl Fn(&Manifest) -> bool,
-) -> Result<(String, Manifest), CommandError> {
+) -> Result<StoredBackup, CommandError> {
     if let Some(name) = &command.manifest {
-        return Ok((name.clone(), read_manifest(store, name)?));
+        return StoredBackup::read(store, name);
     }
-    let mut candidates: Vec<(String, Manifest)> = Vec::new();
+    let mut candidates = Vec::new();
     for name in list_backup_names(store)?.into_iter().rev() {
-        let manifest = read_manifest(store, &name)?;
-        if is_candidate(&manifest) {
-            candidates.push((name, manifest));
+        let candidate = StoredBackup::read(store, &name)?;
+        if is_candidate(&candidate.manifest) {
+            candidates.push(candidate);
         }
     }
-    let node_id = |index: usize| candidates.get(index).map(|(_, manifest)| manifest.db_id);
+    let node_id = |index: usize| candidates.get(index).map(|stored| stored.manifest.db_id);
     if (1..candidates.len()).any(|index| node_id(index) != node_id(0)) {
         let location = &command.from;
         let message = format!(
@@ -140,12 +140,13 @@ fn select_backup(
 
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
-    let (name, manifest) = select_backup(command, &store, |manifest| manifest.database.is_none())?;
+    let stored = select_backup(command, &store, |manifest| manifest.database.is_none())?;
+    let (name, manifest) = (&stored.name, &stored.manifest);
     print(&format!("{}\n", describe_directories(config)));
     let _lock = lock_for_replacement(config, command.force)?;
     let (bucket, config) = (mirror_settings(config), absolute_engine_config(config));
     let predecessors = match &bucket {
-        Some(bucket) => check_bucket(bucket, &config, &manifest, command.force)?,
+        Some(bucket) => check_bucket(bucket, &config, manifest, command.force)?,
         None => None,
     };
     // None of the node's data is removed until the whole backup has arrived intact.
@@ -154,10 +155,10 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
         fs::remove_dir_all(&staging_dir)?;
     }
     fs::create_dir_all(&staging_dir)?;
-    fetch_files(&store, &manifest, &staging_dir)?;
+    fetch_files(&store, &stored, &staging_dir)?;
     remove_node(&config)?;
     move_contents(&staging_dir, &config.data_dir)?;
-    backup::restore(&config, &manifest)?;
+    backup::restore(&config, manifest)?;
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
@@ -202,9 +203,10 @@ fn check_bucket(
 /// Copies the files of a backup into a directory.
 fn fetch_files(
     store: &FileStore,
-    manifest: &Manifest,
+    stored: &StoredBackup,
     directory: &Path,
 ) -> Result<(), CommandError> {
+    let manifest = &stored.manifest;
     let mut progress = ProgressDisplay::new(Some(manifest.files().map(|file| file.bytes).sum()));
     for file in manifest.files() {
         let destination = directory.join(&file.path);
@@ -213,7 +215,7 @@ fn fetch_files(
                 .parent()
                 .ok_or("file path has no parent directory")?,
         )?;
-        let result = store.fetch(&file_key(manifest, file), &destination);
+        let result = store.fetch(&stored.file_key(file), &destination);
         result.map_err(|error| format!("{}: {error}", file.path))?;
         if let Some(corruption) = verify_copy(directory, file)? {
             return Err(format!("{}: {corruption}", file.path).into());
@@ -236,29 +238,29 @@ fn restore_database(
             .iter()
             .any(|entry| entry.name == database)
     };
-    let (_, manifest) = select_backup(command, &store, has_database)?;
+    let stored = select_backup(command, &store, has_database)?;
     let (connection, new_name) = (&command.connection, command.name.as_deref());
     check_name_available(
         &mut connection.session()?,
         new_name.unwrap_or(database),
         "--as",
     )?;
-    write_database(&store, manifest, database, new_name, connection)
+    write_database(&store, stored, database, new_name, connection)
 }
 
 /// Writes one database of a backup to a node that does not have it. The points are sent as writes, so
 /// that they also reach the other nodes of a cluster.
 pub(crate) fn write_database(
     store: &FileStore,
-    mut manifest: Manifest,
+    mut stored: StoredBackup,
     database: &str,
     new_name: Option<&str>,
     connection: &Connection,
 ) -> Result<(), CommandError> {
     let name = new_name.unwrap_or(database);
-    let grants = grant_statements(&manifest, database, name);
-    retain_database(&mut manifest, database, name);
-    let Some(source_database) = manifest.databases.first().cloned() else {
+    let grants = grant_statements(&stored.manifest, database, name);
+    retain_database(&mut stored.manifest, database, name);
+    let Some(source_database) = stored.manifest.databases.first().cloned() else {
         return Err(format!("the backup has no database {database}").into());
     };
     // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
@@ -268,8 +270,8 @@ pub(crate) fn write_database(
     };
     let engine_config = EngineConfig::in_directory(scratch.path());
     fs::create_dir_all(&engine_config.data_dir)?;
-    fetch_files(store, &manifest, &engine_config.data_dir)?;
-    backup::restore(&engine_config, &manifest)?;
+    fetch_files(store, &stored, &engine_config.data_dir)?;
+    backup::restore(&engine_config, &stored.manifest)?;
     let engine = Engine::open(engine_config)?;
     let mut session = connection.session()?;
     for statement in create_statements(&source_database) {

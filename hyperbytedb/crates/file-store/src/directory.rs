@@ -96,6 +96,12 @@ fn read_entries(directory: &Path) -> Result<Vec<DirEntry>> {
     }
 }
 
+pub fn list_names(directory: &Path) -> Result<Vec<String>> {
+    let entries = read_entries(directory)?.into_iter();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    Ok(names.collect())
+}
+
 pub fn list_directories(directory: &Path) -> Result<Vec<String>> {
     let entries = read_entries(directory)?.into_iter();
     let directories = entries.filter(|entry| entry.path().is_dir());

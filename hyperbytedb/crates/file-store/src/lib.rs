@@ -132,6 +132,22 @@ impl FileStore {
         }
     }
 
+    /// The keys without a `/` that begin with `start`.
+    ///
+    /// # Errors
+    /// When they cannot be listed.
+    pub fn list_top(&self, start: &str) -> Result<Vec<String>> {
+        let mut keys = match self {
+            Self::Directory(root) => directory::list_names(root)?,
+            Self::Bucket(remote) => {
+                let objects = remote.wait(remote.bucket.list(start))?;
+                objects.into_iter().map(|object| object.key).collect()
+            }
+        };
+        keys.retain(|key| key.starts_with(start) && !key.contains('/'));
+        Ok(keys)
+    }
+
     /// The names of the directories directly below a prefix, which may be empty.
     ///
     /// # Errors

@@ -34,7 +34,7 @@ use points::line_protocol::EXPORT_MEDIA_TYPE;
 use clock::PrecisionCheck;
 use csv::{CsvArguments, CsvRecords};
 use input::{InputFile, InputText};
-use lines::{LineRecords, Record, RecordSource};
+use lines::{LineRecords, Record, RecordSource, starts_with_statement};
 use ordering::CompletionTracker;
 use progress::{Checkpoint, ProgressFile};
 use read::{ReadFailures, read_all};
@@ -110,6 +110,8 @@ pub struct ImportCommand {
 enum DirectiveMode {
     #[default]
     Apply,
+    /// Statements need no `# DDL`, as in InfluxDB's client.
+    ApplyPlain,
     Ignore,
 }
 
@@ -175,6 +177,7 @@ impl From<InfluxImport> for ImportCommand {
             precision: import.precision.map(str::to_string),
             consistency: import.consistency,
             pps: import.lines_per_second,
+            directives: DirectiveMode::ApplyPlain,
             ..Self::with_connection(import.connection)
         }
     }
@@ -268,9 +271,13 @@ impl ImportCommand {
         consume: &mut dyn FnMut(DetectedInput<'_>) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
         let mut text = input.open()?;
-        if !self.is_csv(input, &text)? {
+        let is_plain = self.directives == DirectiveMode::ApplyPlain;
+        if is_plain && starts_with_statement(text.reader.fill_buf()?)
+            || !self.is_csv(input, &text)?
+        {
             return consume(DetectedInput {
-                records: &mut LineRecords::new(&mut text.reader, text.is_own_export),
+                records: &mut LineRecords::new(&mut text.reader, text.is_own_export)
+                    .with_plain_statements(is_plain),
                 is_own_export: text.is_own_export,
                 length: text.length,
                 precision: self.precision(),

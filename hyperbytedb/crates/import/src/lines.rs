@@ -59,6 +59,8 @@ pub struct LineRecords<'a> {
     position: FilePosition,
     /// True within a `# DDL` section, where each line is a statement.
     is_ddl: bool,
+    /// True until `# DML`, if statements need no `# DDL` before them.
+    may_have_statements: bool,
     max_point_bytes: usize,
 }
 
@@ -69,11 +71,20 @@ impl<'a> LineRecords<'a> {
             pushed_back: Cursor::default(),
             position: FilePosition::default(),
             is_ddl: false,
+            may_have_statements: false,
             max_point_bytes: if is_own_export {
                 MAX_EXPORTED_POINT_BYTES
             } else {
                 MAX_POINT_BYTES
             },
+        }
+    }
+
+    /// InfluxDB's client runs every line before `# DML` as a statement. Points there stay points.
+    pub fn with_plain_statements(self, may_have_statements: bool) -> Self {
+        Self {
+            may_have_statements,
+            ..self
         }
     }
 
@@ -83,6 +94,10 @@ impl<'a> LineRecords<'a> {
             0 => self.text.read_until(b'\n', out),
             length => Ok(length),
         }
+    }
+
+    fn is_statement(&self, line: &[u8]) -> bool {
+        self.is_ddl || self.may_have_statements && looks_like_statement(line)
     }
 
     /// Appends the lines of a point, which can be several if a string contains line breaks. Returns whether the point
@@ -98,7 +113,7 @@ impl<'a> LineRecords<'a> {
         if !points.ends_with(b"\n") {
             points.push(b'\n');
         }
-        if is_complete_line(&points[start..]) {
+        if self.is_statement(&points[start..]) || is_complete_line(&points[start..]) {
             return Ok(true);
         }
         let (first_line_end, mut extra_lines) = (points.len(), 0);
@@ -121,6 +136,33 @@ impl<'a> LineRecords<'a> {
         self.pushed_back = Cursor::new(lookahead);
         Ok(false)
     }
+}
+
+/// Returns true if a line begins with a keyword and cannot be a point, whose second word has a field and its value. A
+/// misspelt statement counts too, so that the node reports its error.
+fn looks_like_statement(line: &[u8]) -> bool {
+    const KEYWORDS: [&str; 11] = [
+        "ALTER", "CREATE", "DELETE", "DROP", "EXPLAIN", "GRANT", "KILL", "REVOKE", "SELECT", "SET",
+        "SHOW",
+    ];
+    let words = line.split(u8::is_ascii_whitespace);
+    let mut words = words.filter(|word| !word.is_empty());
+    let is_keyword = |word: &[u8]| {
+        let mut keywords = KEYWORDS.iter();
+        keywords.any(|keyword| word.eq_ignore_ascii_case(keyword.as_bytes()))
+    };
+    words.next().is_some_and(is_keyword)
+        && words
+            .next()
+            .is_some_and(|word| !word.contains(&b'=') && !word.ends_with(b"\\"))
+}
+
+/// Returns true if the first line that is no comment is valid InfluxQL. Its semicolons and commas would pass for CSV.
+pub fn starts_with_statement(head: &[u8]) -> bool {
+    let head = String::from_utf8_lossy(head);
+    let mut lines = head.lines().map(str::trim);
+    let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
+    first.is_some_and(|line| influxql::parse_query(line).is_ok())
 }
 
 fn has_unescaped_quote(line: &[u8]) -> bool {
@@ -151,9 +193,10 @@ impl RecordSource for LineRecords<'_> {
                 Some(b'#') => {
                     let text = text().trim_start_matches('#').trim().to_string();
                     self.is_ddl = text == "DDL" || (self.is_ddl && text != "DML");
+                    self.may_have_statements &= text != "DML";
                     Some(Record::Comment(text))
                 }
-                Some(_) if self.is_ddl => Some(Record::Statement(text())),
+                Some(_) if self.is_statement(line) => Some(Record::Statement(text())),
                 Some(_) if is_complete => return Ok(Some((line_number, Record::Point))),
                 Some(_) => {
                     let reason = "unbalanced quotes".to_string();

@@ -255,7 +255,7 @@ impl BatchReader<'_> {
         );
         // An import writes old points. If the target was renamed, forwarding them could overwrite the renamed data.
         // The `write` command acts as an ordinary client, so it leaves forwarding on.
-        if self.import.directives == DirectiveMode::Apply {
+        if self.import.directives != DirectiveMode::Ignore {
             path.push_str("&forward=false");
         }
         if let Some(policy) = &self.checkpoint.policy {

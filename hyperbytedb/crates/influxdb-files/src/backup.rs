@@ -51,11 +51,7 @@ pub(crate) fn is_backup(path: &Path) -> Result<bool, Error> {
 }
 
 /// Reads the schema and finds the shards of a backup.
-pub(crate) fn open(
-    path: &Path,
-    scratch_dir: &Path,
-    skips_superseded: bool,
-) -> Result<Dataset, Error> {
+pub(crate) fn open(path: &Path, scratch_dir: &Path, is_restore: bool) -> Result<Dataset, Error> {
     let names = file_names(path)?;
     let mut contents = if portable::has_manifest(&names) {
         portable::open(path, &names)?
@@ -69,8 +65,9 @@ pub(crate) fn open(
     }
     let newest_times = archives.filter_map(|archives| Some(archives.last()?.taken_at));
     let taken_at = newest_times.fold(contents.meta_taken_at, i64::min);
-    let assessment = base::assess(&live_shards(&contents.meta), &contents.archives);
-    if skips_superseded {
+    let mut assessment = base::assess(&live_shards(&contents.meta), &contents.archives);
+    if is_restore {
+        contents.warnings.extend(assessment.accept_gaps());
         contents.discard_superseded_archives();
     }
     let (shards, incomplete_policies) = contents.list_shards(path, scratch_dir, &assessment);

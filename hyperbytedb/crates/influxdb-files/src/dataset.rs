@@ -100,7 +100,8 @@ pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
 }
 
 /// Like [`open`], but where a later backup may be full or incremental and appears to be full, reads only the newest
-/// archive of a shard, as InfluxDB's restore does. The older ones are listed as [`UnreadReason::Superseded`].
+/// archive of a shard, as InfluxDB's restore does. The older ones are listed as [`UnreadReason::Superseded`]. An
+/// archive that deletes may have emptied is accepted with a warning.
 ///
 /// # Errors
 /// As for [`open`].

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Args, FromArgMatches};
-use client::output::{CommandError, PartialFailure, print, warn};
+use client::output::{CommandError, EXIT_PARTIAL, PartialFailure, print, warn};
 use hyper::Method;
 use influxdb_files::{Database, Dataset, FindOptions, InfluxSource, UnreadReason};
 use migrate::MigrateCommand;
@@ -52,16 +52,20 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
         Some(new_name) => format!("--db={name}:{new_name}"),
         None => format!("--db={name}"),
     }));
+    if request.missing_shards_are_empty {
+        arguments.push("--missing-shards-are-empty".to_string());
+    }
     let status = run_migrate(&request.node, arguments)?;
-    if status != ExitCode::SUCCESS {
+    if status != ExitCode::SUCCESS && status != ExitCode::from(EXIT_PARTIAL) {
         run_migrate(&request.node, vec!["cancel".to_string()])?;
         return Ok(status);
     }
     // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
+    let is_finished = status == ExitCode::SUCCESS;
     request.node.connection()?.request_json(
         Method::POST,
         "/api/v1/migration/close",
-        Some(&serde_json::to_value(CloseRequest { is_finished: true })?),
+        Some(&serde_json::to_value(CloseRequest { is_finished })?),
         import::STATEMENT_TIMEOUT,
     )?;
     for database in &databases {
@@ -71,6 +75,14 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
                 warn_of_subscription(&subscription.name, &database.name, &policy.name);
             }
         }
+    }
+    if !is_finished {
+        let names = names.iter().map(|name| request.new_name.unwrap_or(name));
+        warn(&format!(
+            "the rest was restored; drop {} before you repeat the command",
+            names.collect::<Vec<_>>().join(", ")
+        ));
+        return Ok(status);
     }
     let mut unread = dataset.unread.iter();
     if unread.any(|unread| unread.reason == UnreadReason::Superseded) {

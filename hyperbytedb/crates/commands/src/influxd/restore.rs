@@ -13,7 +13,7 @@ use client::output::{CommandError, PartialFailure, print, warn};
 
 use super::influxdb_backup;
 use super::target::NodeTarget;
-use crate::backup::{list_backup_names, read_manifest};
+use crate::backup::{StoredBackup, list_backup_names};
 use crate::restore::{check_name_available, write_database};
 use crate::store::FileStore;
 
@@ -27,6 +27,8 @@ pub(super) struct RestoreRequest<'a> {
     pub(super) directory: &'a Path,
     pub(super) database: Option<&'a str>,
     pub(super) new_name: Option<&'a str>,
+    /// Applies to InfluxDB's backups, as in `hyperbytedb migrate`.
+    pub(super) missing_shards_are_empty: bool,
 }
 
 impl RestoreRequest<'_> {
@@ -75,8 +77,8 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
     let mut partial_failure = None;
     for (database, name) in backups {
         print(&format!("restoring {database} from the backup {name}\n"));
-        let manifest = read_manifest(&store, name)?;
-        match write_database(&store, manifest, &database, request.new_name, &connection) {
+        let stored = StoredBackup::read(&store, name)?;
+        match write_database(&store, stored, &database, request.new_name, &connection) {
             Err(error) if error.is::<PartialFailure>() => {
                 warn(&format!("{database}: {error}"));
                 partial_failure = Some(PartialFailure("some points were not restored".into()));
@@ -95,7 +97,7 @@ fn select_backups<'a>(
 ) -> Result<BTreeMap<String, &'a String>, CommandError> {
     let mut backups = BTreeMap::new();
     for name in names.iter().rev() {
-        let manifest = read_manifest(store, name)?;
+        let manifest = StoredBackup::read(store, name)?.manifest;
         for database in &manifest.databases {
             if request.includes(&database.name) {
                 backups.entry(database.name.clone()).or_insert(name);

@@ -23,6 +23,23 @@ pub(super) struct GapAssessment {
     pub lacks_base: HashSet<u64>,
     /// All shards of a backup with such a gap.
     pub partial: HashSet<u64>,
+    /// Whether such an archive has tombstones without their file, which no delete can explain.
+    is_incremental: bool,
+}
+
+impl GapAssessment {
+    /// Takes the gaps for deletes if they can be, and returns a warning then. That is safe for a restore, whose
+    /// destination has no points to lose.
+    pub fn accept_gaps(&mut self) -> Option<String> {
+        if self.is_incremental || self.lacks_base.is_empty() {
+            return None;
+        }
+        let mut ids = Vec::from_iter(std::mem::take(self).lacks_base);
+        ids.sort_unstable();
+        Some(format!(
+            "the archives of the shards {ids:?} are empty or lack their first file: either those points had been deleted, or the backup was made with -since, -start or -end and leaves them out"
+        ))
+    }
 }
 
 pub(super) fn assess(
@@ -51,6 +68,9 @@ pub(super) fn assess(
             .clone()
             .all(|(shard, head)| is_deletion(shard, *head, backup))
         {
+            assessment.is_incremental |= gaps
+                .clone()
+                .any(|(_, head)| *head == ArchiveHead::Tombstones);
             assessment
                 .lacks_base
                 .extend(gaps.map(|(shard, _)| shard.id));

@@ -210,7 +210,7 @@ fn increment_without_predecessor_is_reported() {
 }
 
 #[test]
-fn empty_archive_is_read_as_an_empty_shard_only_in_a_full_backup() {
+fn empty_archive_is_read_as_an_empty_shard_only_in_a_full_backup_or_for_a_restore() {
     for (empty_id, is_deletion) in [(1, false), (2, true), (3, false)] {
         let members = |id| Vec::from_iter((id != empty_id).then(|| file(id, "1-1", &[1])));
         let shards = [1, 2, 3].map(|id| (id, members(id)));
@@ -221,6 +221,11 @@ fn empty_archive_is_read_as_an_empty_shard_only_in_a_full_backup() {
             Ok(batches) => assert!(is_deletion && batches.count() == 0),
             Err(error) => assert!(!is_deletion && matches!(error, Error::ShardMissing { .. })),
         }
+        let path = directory.path("");
+        let restored = super::open(&path, &path, true).unwrap();
+        assert!(restored.is_complete("my.db", "autogen"));
+        assert_eq!(read(&restored, empty_id as usize - 1), (vec![], vec![]));
+        assert_eq!(restored.warnings.is_empty(), is_deletion);
     }
 }
 
