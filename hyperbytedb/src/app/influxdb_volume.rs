@@ -11,6 +11,7 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use client::output::format_time;
 use config::Config;
 use rustix::process::{getegid, geteuid};
 
@@ -120,16 +121,21 @@ fn migration_advice(found: &InfluxDbDirectories) -> String {
             meta.display()
         )
     };
-    let first_step = if target.join("meta/CURRENT").exists() {
-        format!("They have been migrated into {} already.", target.display())
-    } else {
-        format!(
-            "Stop InfluxDB and migrate them, as a user who can read them. This does not change them.{missing_meta}\n\n\
-             \x20   hyperbytedb {arguments}\n\n\
-             With Compose, that is:\n\n\
-             \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}"
-        )
+    let reason = match copy_time(&target) {
+        Some(time) => format!(
+            "A copy of them was made in {} at {time}. If InfluxDB has not run since, only the variables below are \
+             missing. If its files have changed, the copy is outdated: move that directory away, stop InfluxDB and \
+             migrate them again",
+            target.display()
+        ),
+        None => "Stop InfluxDB and migrate them".to_string(),
     };
+    let first_step = format!(
+        "{reason}, as a user who can read them. This does not change them.{missing_meta}\n\n\
+         \x20   hyperbytedb {arguments}\n\n\
+         With Compose, that is:\n\n\
+         \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}"
+    );
     format!(
         "found the files of an InfluxDB in {}, and will not start empty beside them. {first_step}\n\n\
          Then start this node with these variables:\n\n{}\n\
@@ -138,6 +144,14 @@ fn migration_advice(found: &InfluxDbDirectories) -> String {
         found.with_files().join(", "),
         storage_variables(&target)
     )
+}
+
+/// When `migrate-volume` completed `target`, if it has. A node changes only the directories inside it. Whether
+/// InfluxDB's files are newer cannot be told, since they are often private.
+fn copy_time(target: &Path) -> Option<String> {
+    let metadata = fs::metadata(target).ok()?;
+    let time = format_time(metadata.mtime().saturating_mul(1_000_000_000));
+    target.join("meta/CURRENT").exists().then_some(time)
 }
 
 /// The variables that make a node use the directories under `root`, one on each line.

@@ -12,7 +12,7 @@ use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
 use clap::Args;
-use client::output::{EXIT_PARTIAL, fail, print};
+use client::output::{EXIT_DATA_MISMATCH, EXIT_PARTIAL, fail, print};
 use config::Config;
 use rustix::process::{Pid, Signal, kill_process};
 use services::bootstrap::SCRIPTS_VARIABLE;
@@ -44,7 +44,7 @@ pub struct MigrateVolumeCommand {
     /// Treat shards without files as empty instead of lost
     #[arg(long)]
     missing_shards_are_empty: bool,
-    /// Keep the result even if some of InfluxDB's files cannot be read; the exit status is then 3
+    /// Keep the result even if some of InfluxDB's files cannot be read, or values differ; the exit status is then 3 or 5
     #[arg(long)]
     force: bool,
 }
@@ -57,7 +57,7 @@ fn parse_owner(text: &str) -> Result<(u32, u32), &'static str> {
 
 #[derive(Debug, thiserror::Error)]
 enum MigrateVolumeError {
-    #[error("{} exists already: remove it, or give --into a new directory", .0.display())]
+    #[error("{} exists already: move it away, or give --into a new directory", .0.display())]
     TargetExists(PathBuf),
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
@@ -167,7 +167,8 @@ impl MigrateVolumeCommand {
             command.current_dir(staging).status()
         });
         let status = status.map_err(io_error(staging))?;
-        let is_accepted = self.force && status.code() == Some(EXIT_PARTIAL.into());
+        let forced_codes = [EXIT_PARTIAL, EXIT_DATA_MISMATCH].map(|code| Some(i32::from(code)));
+        let is_accepted = self.force && forced_codes.contains(&status.code());
         if status.success() || is_accepted {
             Ok(status)
         } else {

@@ -129,7 +129,7 @@ fn command_in_the_refusal_migrates_every_layout() {
         let migrated = std::mem::replace(&mut sandbox.launcher, original);
         tools::run(&mut run_quoted_command(&sandbox, &message));
         assert!(
-            refusal(&sandbox).contains("already"),
+            refusal(&sandbox).contains("If its files have changed, the copy is outdated"),
             "the command alone is not enough"
         );
 
@@ -149,6 +149,27 @@ fn command_in_the_refusal_migrates_every_layout() {
         assert_eq!(rows("SHOW+DATABASES"), json!([["d"]]));
         assert_eq!(rows("SHOW+CONTINUOUS+QUERIES")[0][0], "q");
         assert_eq!(listing(&sandbox, places), before);
+    }
+}
+
+#[test]
+fn volume_with_a_point_in_two_shards_is_migrated_with_force() {
+    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let (client, day_ns) = (influxdb.client(), 86_400_000_000_000_i64);
+    client.run("CREATE DATABASE d WITH SHARD DURATION 1d");
+    client.write("d", &format!("m v=1 {day_ns}"));
+    client.run("ALTER RETENTION POLICY autogen ON d SHARD DURATION 30d");
+    client.write("d", &format!("m v=2 0\nm v=3 {day_ns}"));
+    let files = influxdb.stop();
+    let places = ["volume/meta", "volume/data", "volume/wal"];
+    let sandbox = container(files.path(), places, &[], "");
+    let message = refusal(&sandbox);
+    for (flag, is_kept) in [("", false), (" --force", true)] {
+        let message = message.replace("migrate-volume", &format!("migrate-volume{flag}"));
+        let output = run_quoted_command(&sandbox, &message).output().unwrap();
+        assert_eq!(output.status.code(), Some(5), "{output:?}");
+        assert!(String::from_utf8_lossy(&output.stdout).contains("overlap"));
+        assert_eq!(sandbox.path().join("volume/migrated").exists(), is_kept);
     }
 }
 
