@@ -185,8 +185,12 @@ pub const RULES: &[HarmlessRule] = &[
                 let mut fields = select.fields.iter();
                 merges_series(select) && fields.any(|field| field.expr.any(is_order_dependent))
             };
+            // The key is the time that the reordered rows share. There is none if the times are out of order.
+            let reorders_ties =
+                difference.kind == DifferenceKind::RowOrder && !difference.row_key.is_null();
             is_row_difference(difference)
-                && (any_select(exchange, difference, truncates_rows)
+                && (reorders_ties && any_select(exchange, difference, merges_series)
+                    || any_select(exchange, difference, truncates_rows)
                     || any_select(exchange, difference, depends_on_order))
         },
     },

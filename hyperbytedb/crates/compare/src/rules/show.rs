@@ -28,6 +28,17 @@ pub const RULES: &[HarmlessRule] = &[
         },
     },
     HarmlessRule {
+        id: "order-of-policies",
+        description: "Both servers list retention policies in the order of creation, and a migration creates the default one first.",
+        explains: |exchange, difference| {
+            let is_show_policies = matches!(
+                statement(exchange, difference),
+                Some(Statement::ShowRetentionPolicies { .. })
+            );
+            is_show_policies && difference.kind == DifferenceKind::RowOrder
+        },
+    },
+    HarmlessRule {
         id: "retention-policy-columns",
         description: "The write limit columns, new in 1.12, come after the other columns.",
         explains: |exchange, difference| {

@@ -113,7 +113,7 @@ fn each_difference_has_kind_and_path() {
 }
 
 #[test]
-fn order_of_rows_with_equal_timestamps_matters_only_if_strings_differ() {
+fn order_of_rows_with_equal_timestamps_matters_only_within_a_series() {
     let old = points_reply(&["time", "v"], json!([[1, 1], [1, 2], [2, 3]]));
     let new = points_reply(&["time", "v"], json!([[1, 2], [1, 1], [2, 3]]));
     assert_eq!(compare_query("SELECT v FROM m", &old, &new), Verdict::Same);
@@ -121,8 +121,12 @@ fn order_of_rows_with_equal_timestamps_matters_only_if_strings_differ() {
     assert_eq!(differences("SELECT v FROM m", &old, &changed).len(), 1);
     let old = points_reply(&["time", "h", "v"], json!([[1, "a", 1], [1, "b", 2]]));
     let new = points_reply(&["time", "h", "v"], json!([[1, "b", 2], [1, "a", 1]]));
+    assert!(matches!(
+        compare_query("SELECT h, v FROM m", &old, &new),
+        Verdict::Harmless(_)
+    ));
     assert_eq!(
-        differences("SELECT h, v FROM m", &old, &new)[0].0,
+        differences("SELECT h, v FROM m GROUP BY *", &old, &new)[0].0,
         DifferenceKind::RowOrder
     );
     // The row order of SHOW results matters.
@@ -132,6 +136,10 @@ fn order_of_rows_with_equal_timestamps_matters_only_if_strings_differ() {
         differences("SHOW MEASUREMENTS", &old, &new)[0].0,
         DifferenceKind::RowOrder
     );
+    assert!(matches!(
+        compare_query("SHOW RETENTION POLICIES", &old, &new),
+        Verdict::Harmless(_)
+    ));
 }
 
 #[test]
