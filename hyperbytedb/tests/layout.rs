@@ -51,6 +51,7 @@ const MODULES: &[(&str, Levels)] = &[
             &["subscriber"],
             &["write"],
             &["statements"],
+            &["organization"],
             &["bootstrap", "memory", "migration", "prometheus"],
         ],
     ),

@@ -15,7 +15,9 @@ pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
-pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 1);
+pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 2);
+/// The first version of the protocol whose nodes know tokens, bucket ids, mappings and tasks.
+pub const ORGANIZATION_PROTOCOL: u32 = 2;
 
 /// The package `hyperbytedb.v1`, generated from the files in `proto/`.
 #[allow(clippy::all, clippy::too_many_lines)]

@@ -1,8 +1,9 @@
 //! Decides whether to accept the sender of a heartbeat.
 
 use proto::v1::{Introduction, Sender};
-use proto::{ClusterError, ErrorCode, PROTOCOL_VERSIONS};
+use proto::{ClusterError, ErrorCode};
 
+use super::introduction::local_protocol;
 use crate::node::Node;
 
 /// The steps by which a node outside a cluster brings its points in. Joining discards what a node has.
@@ -21,11 +22,11 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     };
     let local = node.sender();
     let address = &sender.cluster_addr;
-    let protocol = peer.protocol.unwrap_or_default();
-    if protocol.max < PROTOCOL_VERSIONS.0 || protocol.min > PROTOCOL_VERSIONS.1 {
+    let (protocol, own) = (peer.protocol.unwrap_or_default(), local_protocol(node));
+    if protocol.max < own.min || protocol.min > own.max {
         let message = format!(
             "{address} supports protocol versions {} to {}, this node {} to {}: upgrade the older one",
-            protocol.min, protocol.max, PROTOCOL_VERSIONS.0, PROTOCOL_VERSIONS.1
+            protocol.min, protocol.max, own.min, own.max
         );
         return reject(ErrorCode::Protocol, message);
     }

@@ -1,9 +1,25 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
-use proto::PROTOCOL_VERSIONS;
 use proto::v1::{FenceKind, Introduction, Protocol, RaftPhase};
+use proto::{ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS};
 
 use crate::node::Node;
+
+/// The protocol versions that this node accepts now. Once its schema uses the organization, it rejects older nodes,
+/// which would skip those changes for good and so keep a revoked token or discard the points of a bucket.
+#[must_use]
+pub fn local_protocol(node: &Node) -> Protocol {
+    let state = node.database_status.state.borrow();
+    let uses_organization = state.as_ref().is_some_and(|state| state.uses_organization);
+    Protocol {
+        min: if uses_organization {
+            ORGANIZATION_PROTOCOL
+        } else {
+            PROTOCOL_VERSIONS.0
+        },
+        max: PROTOCOL_VERSIONS.1,
+    }
+}
 
 /// This node's state, as reported in heartbeats.
 #[must_use]
@@ -19,10 +35,7 @@ pub fn local_introduction(node: &Node) -> Introduction {
     let state = state.unwrap_or_default();
     let is_complete = has_database && !state.syncing && state.gaps.is_empty();
     Introduction {
-        protocol: Some(Protocol {
-            min: PROTOCOL_VERSIONS.0,
-            max: PROTOCOL_VERSIONS.1,
-        }),
+        protocol: Some(local_protocol(node)),
         sender: Some(sender),
         replicator_addr: node.config.cluster.replicator_address(),
         phase: phase.into(),

@@ -17,13 +17,13 @@ use proto::v1::{
     ApplyResult, Change, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
     WaitAppliedRequest,
 };
-use proto::{ClusterError, ErrorCode};
+use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL};
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_message;
 use crate::boxed::BoxFuture;
 use crate::database_monitor::refresh_state;
-use crate::heartbeat::introduction::sender_address;
+use crate::heartbeat::introduction::{local_protocol, sender_address};
 use crate::node::Node;
 use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 
@@ -215,6 +215,29 @@ fn check_version(
     }
 }
 
+/// Rejects the first change of the organization unless every member is known to understand it. After that change,
+/// older nodes are no longer admitted, so a member that is down cannot keep a token from being revoked.
+fn check_members_know_organization(node: &Node) -> Result<(), ClusterError> {
+    if local_protocol(node).min >= ORGANIZATION_PROTOCOL {
+        return Ok(());
+    }
+    let members = node.raft.view.borrow().members.clone();
+    let addresses = members.iter().map(|member| &member.cluster_addr);
+    for address in addresses.filter(|address| *address != node.address()) {
+        let heartbeat = node.directory.last_heartbeat(address);
+        let cause = match heartbeat.and_then(|heartbeat| heartbeat.introduction.protocol) {
+            Some(protocol) if protocol.max >= ORGANIZATION_PROTOCOL => continue,
+            Some(_) => "runs an older version: upgrade it",
+            None => "has not reported its version: start it, or remove it",
+        };
+        let message = format!(
+            "all nodes must support tokens and 2.x buckets before the first is created, but {address} {cause}"
+        );
+        return Err(ClusterError::new(ErrorCode::Protocol, message));
+    }
+    Ok(())
+}
+
 /// Commits a change that the node `origin` has proposed. This node must be the leader.
 ///
 /// # Errors
@@ -248,6 +271,9 @@ pub async fn commit_as_leader(
         // A cluster without an id cannot be distinguished from another one.
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NotReady, message));
+    }
+    if matches!(kind, Some(Kind::Organization(_))) {
+        check_members_know_organization(node)?;
     }
     let change = request.change.as_ref().map(Message::encode_to_vec);
     let proposal = Proposal {

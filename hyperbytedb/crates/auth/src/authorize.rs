@@ -68,7 +68,12 @@ pub fn authorize_statement(
     statement: &Statement,
     database: &str,
 ) -> Result<(), Forbidden> {
-    for requirement in required_privileges(statement, database) {
+    let mut requirements = required_privileges(statement, database);
+    if identity.token_id().is_some() && matches!(statement, Statement::CreateContinuousQuery(_)) {
+        // The query would run with the rights of the token's user, and outlive the token.
+        requirements.insert(0, RequiredPrivilege::Admin);
+    }
+    for requirement in requirements {
         let (is_granted, privilege) = match &requirement {
             RequiredPrivilege::Admin => (identity.is_admin(), "admin privilege".to_string()),
             RequiredPrivilege::Read(name) => (identity.can_read(name), format!("READ on {name}")),
@@ -82,7 +87,7 @@ pub fn authorize_statement(
         };
         if !is_granted {
             return Err(Forbidden::Statement {
-                user: identity.name().unwrap_or_default().to_string(),
+                user: identity.display_name(),
                 statement: redact_urls_in(&statement.to_string()),
                 privilege,
             });
@@ -132,8 +137,8 @@ fn check_access(
     }
     let database = database.to_string();
     match identity {
-        Identity::User(user) => Err(Forbidden::Database {
-            user: user.name.clone(),
+        Identity::User(_) => Err(Forbidden::Database {
+            user: identity.display_name(),
             verb,
             database,
         }),

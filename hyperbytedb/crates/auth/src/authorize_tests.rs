@@ -15,10 +15,9 @@ fn user_identity(admin: bool, privileges: &[(&str, Privilege)]) -> Identity {
         .iter()
         .map(|(name, privilege)| ((*name).to_string(), *privilege));
     Identity::User(Arc::new(AuthenticatedUser {
-        created: storage::Version::ZERO,
-        name: "me".into(),
         admin,
         privileges: privileges.collect(),
+        ..AuthenticatedUser::unprivileged("me")
     }))
 }
 
@@ -227,10 +226,8 @@ proptest! {
         let privileges: BTreeMap<String, Privilege> =
             grants.iter().map(|(db, n)| (format!("d{db}"), privilege(n))).collect();
         let identity = Identity::User(Arc::new(AuthenticatedUser {
-created: storage::Version::ZERO,
-            name: "me".into(),
-            admin: false,
             privileges,
+            ..AuthenticatedUser::unprivileged("me")
         }));
         let is_granted = |db: &u8, sufficient: [u8; 2]| grants.get(db).is_some_and(|n| sufficient.contains(n));
         let is_allowed = statements.iter().all(|generated| {

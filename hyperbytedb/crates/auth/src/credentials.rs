@@ -2,10 +2,14 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use hyper::header::AUTHORIZATION;
+use hyper::HeaderMap;
+use hyper::header::{AUTHORIZATION, COOKIE};
 use hyper::http::request::Parts;
 
 use super::AuthError;
+
+/// The cookie that holds the key of a session, as InfluxDB names it.
+pub const SESSION_COOKIE: &str = "influxdb-oss-session";
 
 /// The credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
@@ -14,8 +18,9 @@ pub enum Credentials {
         user: String,
         password: String,
     },
-    /// A JSON Web Token.
+    /// A token or a JSON Web Token.
     Bearer(String),
+    Token(String),
 }
 
 impl std::fmt::Debug for Credentials {
@@ -23,6 +28,7 @@ impl std::fmt::Debug for Credentials {
         match self {
             Credentials::Password { user, .. } => write!(f, "Password({user:?}, …)"),
             Credentials::Bearer(_) => write!(f, "Bearer(…)"),
+            Credentials::Token(_) => write!(f, "Token(…)"),
         }
     }
 }
@@ -40,9 +46,33 @@ impl Credentials {
             return Ok(credentials.clone());
         }
         parse_query_string(query)
-            .or_else(|| parse_header(request.headers.get(AUTHORIZATION)?.to_str().ok()?))
+            .or_else(|| parse_header(authorization(&request.headers)?))
             .ok_or(AuthError::Missing)
     }
+}
+
+fn authorization(headers: &HeaderMap) -> Option<&str> {
+    std::str::from_utf8(headers.get(AUTHORIZATION)?.as_bytes()).ok()
+}
+
+/// The text after `Token` or `Bearer` in the header `Authorization`. It may also be `user:password`.
+#[must_use]
+pub fn header_token(headers: &HeaderMap) -> Option<&str> {
+    let (scheme, rest) = authorization(headers)?.split_once(' ')?;
+    (scheme.eq_ignore_ascii_case("token") || scheme.eq_ignore_ascii_case("bearer")).then_some(rest)
+}
+
+/// The key in the cookie of a session.
+#[must_use]
+pub fn session_key(headers: &HeaderMap) -> Option<&str> {
+    let lines = headers.get_all(COOKIE).into_iter();
+    let mut cookies = lines.flat_map(|line| line.to_str().unwrap_or_default().split(';'));
+    cookies.find_map(|cookie| {
+        cookie
+            .trim()
+            .strip_prefix(SESSION_COOKIE)?
+            .strip_prefix('=')
+    })
 }
 
 fn parse_query_string(query: &str) -> Option<Credentials> {
@@ -74,12 +104,12 @@ fn parse_header(header: &str) -> Option<Credentials> {
         let text = BASE64_STANDARD.decode(rest.trim()).ok()?;
         return parse_pair(&String::from_utf8(text).ok()?);
     }
-    match scheme {
-        // InfluxDB 3's clients send any token this way. A JSON Web Token never contains a colon.
-        "Bearer" => parse_pair(rest).or_else(|| Some(Credentials::Bearer(rest.to_string()))),
-        "Token" => parse_pair(rest),
-        _ => None,
+    // InfluxDB 3's clients send any token this way. A JSON Web Token never contains a colon.
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return parse_pair(rest).or_else(|| Some(Credentials::Bearer(rest.to_string())));
     }
+    let token = || parse_pair(rest).unwrap_or_else(|| Credentials::Token(rest.to_string()));
+    scheme.eq_ignore_ascii_case("token").then(token)
 }
 
 #[cfg(test)]
@@ -129,7 +159,11 @@ mod tests {
             credentials("/", Some("Bearer a.b.c")),
             Ok(Credentials::Bearer("a.b.c".into()))
         );
-        for header in ["Basic !!!", "Digest x", "Token me", "Basic", ""] {
+        assert_eq!(
+            credentials("/", Some("token me")),
+            Ok(Credentials::Token("me".into()))
+        );
+        for header in ["Basic !!!", "Digest x", "Basic", ""] {
             assert_eq!(
                 credentials("/", Some(header)),
                 Err(AuthError::Missing),

@@ -16,6 +16,11 @@ pub enum AuthError {
     /// The token is invalid, with the reason.
     #[error("{0}")]
     Token(String),
+    /// The token or session is unknown.
+    #[error("unauthorized access")]
+    UnknownToken,
+    #[error("unauthorized access: token is inactive")]
+    InactiveToken,
     #[error("user not found")]
     UserNotFound,
     /// Any client may normally create the first admin. This is refused while an admin might already exist elsewhere.

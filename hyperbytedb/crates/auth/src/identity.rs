@@ -4,16 +4,36 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use query::context::DatabaseAccess;
-use storage::{Privilege, Schema, User, Version};
+use storage::{
+    Action, Bucket, Permission, PermissionScope, Privilege, ResourceId, ResourceType, Schema,
+    TaskOwner, Token, User, Version,
+};
 
-/// A user, with the privileges that they had when the request arrived.
+use super::rights::{Rights, privilege_allows};
+
+/// How a user was authenticated.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Login {
+    /// By a password or a JSON Web Token, or by the server on the user's behalf.
+    #[default]
+    Password,
+    /// By the cookie of a session.
+    Session,
+    /// By a token, whose rights apply instead of the user's.
+    Token { id: ResourceId, hash: String },
+}
+
+/// A user or a token, with the rights that it had when the request arrived.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuthenticatedUser {
+    /// For a token, the user that it belongs to.
     pub name: String,
     pub admin: bool,
     pub privileges: BTreeMap<String, Privilege>,
     /// Distinguishes the user from a later one with the same name.
     pub created: Version,
+    pub login: Login,
+    pub rights: Rights,
 }
 
 impl AuthenticatedUser {
@@ -25,18 +45,59 @@ impl AuthenticatedUser {
             admin: false,
             privileges: BTreeMap::new(),
             created: Version::ZERO,
+            login: Login::Password,
+            rights: Rights::default(),
         }
     }
-}
 
-impl From<&User> for AuthenticatedUser {
-    fn from(user: &User) -> Self {
+    pub(crate) fn of_user(user: &User, login: Login, schema: &Schema) -> Self {
         Self {
             name: user.name.clone(),
             admin: user.admin,
             privileges: user.privileges.clone(),
             created: user.created,
+            login,
+            rights: Rights::of_user(user, schema),
         }
+    }
+
+    /// Returns `None` if the token is inactive. Only an admin's operator token counts as an admin.
+    pub(crate) fn of_token(token: &Token, schema: &Schema) -> Option<Self> {
+        let user = schema.user(&token.user).ok().filter(|_| token.is_active)?;
+        let rights = Rights::of_token(token, user, schema);
+        Some(Self {
+            name: user.name.clone(),
+            admin: user.admin && Permission::operator().all(|wanted| rights.covers(&wanted)),
+            privileges: BTreeMap::new(),
+            created: user.created,
+            login: Login::Token {
+                id: token.id,
+                hash: token.hash.clone(),
+            },
+            rights,
+        })
+    }
+
+    /// The same user or token with its current rights, or `None` if it has been dropped or deactivated.
+    fn current(&self, schema: &Schema) -> Option<Self> {
+        let current = match &self.login {
+            Login::Token { hash, .. } => {
+                Self::of_token(schema.organization.tokens.get(hash)?, schema)?
+            }
+            login => Self::of_user(schema.user(&self.name).ok()?, login.clone(), schema),
+        };
+        (current.created == self.created).then_some(current)
+    }
+
+    /// A shortcut for the usual case, which copies nothing.
+    fn is_unchanged_user(&self, schema: &Schema) -> bool {
+        !matches!(self.login, Login::Token { .. })
+            && self.rights.is_empty()
+            && schema.user(&self.name).is_ok_and(|user| {
+                (user.created, user.admin, &user.privileges)
+                    == (self.created, self.admin, &self.privileges)
+                    && user.permissions.is_empty()
+            })
     }
 }
 
@@ -56,30 +117,24 @@ impl Identity {
     /// request is executed, the privileges captured on its arrival may refer to different databases.
     #[must_use]
     pub fn refreshed(&self, schema: &Schema) -> Self {
-        let Identity::User(previous) = self else {
-            return self.clone();
+        let previous = match self {
+            Identity::User(previous) if !previous.is_unchanged_user(schema) => previous,
+            _ => return self.clone(),
         };
-        let user = schema.user(&previous.name).ok();
-        Identity::User(match user.filter(|user| user.created == previous.created) {
-            Some(user)
-                if (user.admin, &user.privileges) == (previous.admin, &previous.privileges) =>
-            {
-                previous.clone()
-            }
-            Some(user) => Arc::new(AuthenticatedUser::from(user)),
-            None => Arc::new(AuthenticatedUser {
-                admin: false,
-                privileges: BTreeMap::new(),
-                ..AuthenticatedUser::clone(previous)
-            }),
-        })
+        let current = previous.current(schema);
+        Identity::User(Arc::new(current.unwrap_or_else(|| AuthenticatedUser {
+            created: previous.created,
+            login: previous.login.clone(),
+            ..AuthenticatedUser::unprivileged(&previous.name)
+        })))
     }
 
-    /// Returns true if both are the same user, and not merely users with the same name.
+    /// Returns true if both are the same user or the same token, and not merely users with the same name.
     #[must_use]
     pub fn is_same_user(&self, other: &Self) -> bool {
-        matches!((self, other), (Identity::User(a), Identity::User(b))
-            if a.name == b.name && a.created == b.created)
+        self.token_id() == other.token_id()
+            && matches!((self, other), (Identity::User(a), Identity::User(b))
+                if a.name == b.name && a.created == b.created)
     }
 
     #[must_use]
@@ -91,23 +146,84 @@ impl Identity {
         }
     }
 
+    /// Returns true if all policies of the database may be read, including future ones.
     #[must_use]
     pub fn can_read(&self, database: &str) -> bool {
-        self.has_privilege(database, &[Privilege::Read, Privilege::All])
+        self.can_use_database(Action::Read, database)
     }
 
+    /// Returns true if all policies of the database may be written, including future ones.
     #[must_use]
     pub fn can_write(&self, database: &str) -> bool {
-        self.has_privilege(database, &[Privilege::Write, Privilege::All])
+        self.can_use_database(Action::Write, database)
+    }
+
+    /// Returns true if the points of a policy may be read or written; for `None`, those of at least one policy.
+    #[must_use]
+    pub fn can_use_policy(&self, action: Action, database: &str, policy: Option<&str>) -> bool {
+        self.can_use_database(action, database)
+            || matches!(self, Identity::User(user) if user.rights.has_policy(action, database, policy))
+    }
+
+    /// Returns true if the points of a bucket may be read or written. The identity must have been refreshed under the
+    /// same lock as the bucket was found.
+    #[must_use]
+    pub fn can_use_bucket(&self, action: Action, bucket: &Bucket<'_>) -> bool {
+        self.can_use_policy(action, &bucket.database.name, Some(&bucket.policy.name))
+    }
+
+    /// Finds a bucket by its id or name, provided that the current rights allow the action on its points.
+    #[must_use]
+    pub fn find_bucket<'a>(
+        &self,
+        action: Action,
+        id_or_name: &str,
+        schema: &'a Schema,
+    ) -> Option<Bucket<'a>> {
+        let bucket = schema.bucket(id_or_name);
+        bucket.filter(|bucket| self.refreshed(schema).can_use_bucket(action, bucket))
+    }
+
+    /// The buckets that the current rights allow to read.
+    #[must_use]
+    pub fn readable_buckets<'a>(&self, schema: &'a Schema) -> Vec<Bucket<'a>> {
+        let (current, buckets) = (self.refreshed(schema), schema.buckets());
+        buckets
+            .filter(|bucket| current.can_use_bucket(Action::Read, bucket))
+            .collect()
     }
 
     /// Returns true if the database may appear in listings such as `SHOW DATABASES`.
     #[must_use]
     pub fn can_see(&self, database: &str) -> bool {
-        self.can_read(database) || self.can_write(database)
+        [Action::Read, Action::Write]
+            .into_iter()
+            .any(|action| self.can_use_policy(action, database, None))
     }
 
-    /// The username, for continuous queries that run with the privileges of their creator.
+    /// Returns true if a resource may be read or changed on the management routes; without an id, if one may be created.
+    #[must_use]
+    pub fn can_manage(
+        &self,
+        action: Action,
+        resource: ResourceType,
+        id: Option<ResourceId>,
+    ) -> bool {
+        self.has_permission(&Permission {
+            action,
+            resource,
+            scope: id.map_or(PermissionScope::Organization, PermissionScope::One),
+        })
+    }
+
+    /// Returns true if the identity may do all that a permission allows, and so may pass it on.
+    #[must_use]
+    pub fn has_permission(&self, permission: &Permission) -> bool {
+        self.is_admin() || matches!(self, Identity::User(user) if user.rights.covers(permission))
+    }
+
+    /// The username, for continuous queries that run with the privileges of their creator. For a token it is the name
+    /// of its user, who may have more rights.
     #[must_use]
     pub fn name(&self) -> Option<&str> {
         match self {
@@ -116,12 +232,62 @@ impl Identity {
         }
     }
 
-    fn has_privilege(&self, database: &str, sufficient: &[Privilege]) -> bool {
+    /// The user or token, for messages about missing rights.
+    #[must_use]
+    pub fn display_name(&self) -> String {
+        match self.token_id() {
+            Some(id) => format!("token {id}"),
+            None => self.name().unwrap_or_default().to_string(),
+        }
+    }
+
+    /// The id of the token that authenticated the request.
+    #[must_use]
+    pub fn token_id(&self) -> Option<ResourceId> {
+        match self.login()? {
+            Login::Token { id, .. } => Some(*id),
+            Login::Password | Login::Session => None,
+        }
+    }
+
+    /// Returns true if the credential was one of InfluxDB 2.x: a token or a session.
+    #[must_use]
+    pub fn has_v2_login(&self) -> bool {
+        self.login().is_some_and(|login| *login != Login::Password)
+    }
+
+    /// What a task stores to run with the rights of this identity; `None` for an anonymous client.
+    #[must_use]
+    pub fn task_owner(&self) -> Option<TaskOwner> {
+        match (self, self.token_id()) {
+            (_, Some(id)) => Some(TaskOwner::Token(id.0)),
+            (Identity::User(user), None) => Some(TaskOwner::User {
+                name: user.name.clone(),
+                created: user.created,
+            }),
+            (Identity::Server, None) => Some(TaskOwner::Server),
+            (Identity::Anonymous, None) => None,
+        }
+    }
+
+    /// Returns true if rights must be checked for each policy instead of each database.
+    pub(crate) fn has_bucket_rights(&self) -> bool {
+        matches!(self, Identity::User(user) if !user.admin && !user.rights.is_empty())
+    }
+
+    fn login(&self) -> Option<&Login> {
         match self {
-            Identity::User(user) if !user.admin => user
-                .privileges
-                .get(database)
-                .is_some_and(|privilege| sufficient.contains(privilege)),
+            Identity::User(user) => Some(&user.login),
+            Identity::Server | Identity::Anonymous => None,
+        }
+    }
+
+    fn can_use_database(&self, action: Action, database: &str) -> bool {
+        match self {
+            Identity::User(user) if !user.admin => {
+                privilege_allows(user.privileges.get(database), action)
+                    || user.rights.has_all_buckets(action)
+            }
             other => other.is_admin(),
         }
     }

@@ -17,17 +17,22 @@ mod password;
 mod permit;
 pub mod privileges;
 mod public_routes;
+mod rights;
+mod sessions;
 mod slots;
+mod token;
 mod users;
 
 pub use authorize::{
     Forbidden, authorize, authorize_statement, may_read, may_see_query, may_write,
 };
-pub use credentials::Credentials;
+pub use credentials::{Credentials, SESSION_COOKIE, header_token, session_key};
 pub use error::AuthError;
-pub use identity::{AuthenticatedUser, Identity};
+pub use identity::{AuthenticatedUser, Identity, Login};
 pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
+pub use rights::Rights;
 pub use slots::{FairSlots, Slot, SlotShare};
+pub use token::{generate_id, generate_token, hash_token, is_token_hash};
 pub use users::{AuthSettings, Authenticator, RehashedPassword};

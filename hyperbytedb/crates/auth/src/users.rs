@@ -2,17 +2,22 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Instant;
 
+use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
-use storage::Engine;
+use storage::{Engine, ResourceId, TaskOwner};
 
-use super::{AuthError, AuthenticatedUser, Credentials, Identity, PasswordChecker, jwt};
+use super::credentials::{header_token, session_key};
+use super::sessions::Sessions;
+use super::token::find_token;
+use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
 /// The settings of the `[auth]` section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthSettings {
     pub enabled: bool,
-    /// If empty, tokens are refused.
+    /// If empty, JSON Web Tokens are refused.
     pub jwt_secret: String,
     /// The number of passwords that may be checked concurrently.
     pub password_checks_max: usize,
@@ -35,6 +40,7 @@ pub struct Authenticator {
     store_hash: StoreHashFn,
     settings: AuthSettings,
     passwords: PasswordChecker,
+    sessions: Arc<Sessions>,
     /// True while the server itself is about to create the first admin, so clients must not.
     expects_admin: AtomicBool,
 }
@@ -51,6 +57,7 @@ impl Authenticator {
             engine,
             store_hash: Arc::new(store_hash),
             passwords: PasswordChecker::new(settings.password_checks_max),
+            sessions: Arc::default(),
             settings,
             expects_admin: AtomicBool::new(false),
         }
@@ -85,13 +92,55 @@ impl Authenticator {
             }
             return Ok(Identity::Anonymous);
         }
-        match Credentials::from_request(request, query)? {
+        let credentials = match Credentials::from_request(request, query) {
+            Err(missing) => return self.resume_session(request).unwrap_or(Err(missing)),
+            Ok(credentials) => credentials,
+        };
+        if let Some(identity) = self.log_in_with_token(&credentials, request) {
+            return identity;
+        }
+        match credentials {
             // Boxed, because this future is part of every request, even if authentication is off.
             Credentials::Password { user, password } => {
-                Box::pin(self.log_in(&user, &password)).await
+                let (_, user) = Box::pin(self.log_in(&user, &password)).await?;
+                Ok(Identity::User(Arc::new(user)))
             }
-            Credentials::Bearer(token) => self.log_in_with_token(&token),
+            Credentials::Bearer(token) => self.log_in_with_jwt(&token),
+            Credentials::Token(_) => Err(AuthError::UnknownToken),
         }
+    }
+
+    /// Returns true if a request carries a stored token or the cookie of a session. This tells a client of InfluxDB 2.x
+    /// from others while authentication is off.
+    #[must_use]
+    pub fn has_v2_login(&self, request: &Parts, query: &str) -> bool {
+        match Credentials::from_request(request, query) {
+            Ok(credentials) => self.log_in_with_token(&credentials, request).is_some(),
+            Err(_) => matches!(self.resume_session(request), Some(Ok(_))),
+        }
+    }
+
+    /// Checks the password of a request and returns the key of a new session. A token opens none, since the session
+    /// would have all rights of its user.
+    ///
+    /// # Errors
+    /// When the password is missing or wrong.
+    pub async fn sign_in(&self, credentials: &Credentials) -> Result<String, AuthError> {
+        let Credentials::Password { user, password } = credentials else {
+            return Err(AuthError::Missing);
+        };
+        let (hash, user) = self.log_in(user, password).await?;
+        let sessions = &self.sessions;
+        Ok(sessions.open(&user.name, user.created, hash, Instant::now()))
+    }
+
+    /// Ends a session.
+    ///
+    /// # Errors
+    /// When there is none with this key.
+    pub fn sign_out(&self, key: &str) -> Result<(), AuthError> {
+        let was_open = self.sessions.close(key);
+        was_open.then_some(()).ok_or(AuthError::UnknownToken)
     }
 
     /// The identity of a user by name, for work done later on behalf of that user.
@@ -108,7 +157,33 @@ impl Authenticator {
         }
     }
 
-    async fn log_in(&self, user: &str, password: &str) -> Result<Identity, AuthError> {
+    /// The identity with which a task runs now.
+    ///
+    /// # Errors
+    /// When its user has been dropped, or its token has been deleted or is inactive.
+    pub fn identity_of_owner(&self, owner: &TaskOwner) -> Result<Identity, AuthError> {
+        let user = match owner {
+            TaskOwner::User { name, created } if self.settings.enabled => {
+                let user = self.find_user(name).map(|(_, user)| user);
+                let user = user.filter(|user| user.created == *created);
+                user.ok_or(AuthError::UserNotFound)
+            }
+            TaskOwner::Token(id) if self.settings.enabled => self.engine.with_schema(|schema| {
+                let token = schema.organization.token(ResourceId(*id));
+                AuthenticatedUser::of_token(token.ok_or(AuthError::UnknownToken)?, schema)
+                    .ok_or(AuthError::InactiveToken)
+            }),
+            _ => return Ok(Identity::Server),
+        };
+        Ok(Identity::User(Arc::new(user?)))
+    }
+
+    /// Returns the hash that the password matched, and the user.
+    async fn log_in(
+        &self,
+        user: &str,
+        password: &str,
+    ) -> Result<(String, AuthenticatedUser), AuthError> {
         if user.is_empty() {
             return Err(AuthError::UsernameRequired);
         }
@@ -119,11 +194,11 @@ impl Authenticator {
             return Err(AuthError::Failed);
         };
         if self.passwords.try_begin_rehash(user, password, &hash) {
-            let (name, password) = (user.to_string(), password.to_string());
-            let store_hash = self.store_hash.clone();
+            let (name, password, old_hash) = (user.to_string(), password.to_string(), hash.clone());
+            let (store_hash, sessions) = (self.store_hash.clone(), self.sessions.clone());
             tokio::task::spawn_blocking(move || {
                 if let Ok(new_hash) = super::hash_password(&password) {
-                    let old_hash = hash;
+                    sessions.record_rehash(&old_hash, &new_hash);
                     store_hash(RehashedPassword {
                         name,
                         old_hash,
@@ -132,10 +207,57 @@ impl Authenticator {
                 }
             });
         }
-        Ok(Identity::User(Arc::new(authenticated)))
+        Ok((hash, authenticated))
     }
 
-    fn log_in_with_token(&self, token: &str) -> Result<Identity, AuthError> {
+    /// Returns `None` unless the credentials hold a stored token, which may also be the password of any user name.
+    fn log_in_with_token(
+        &self,
+        credentials: &Credentials,
+        request: &Parts,
+    ) -> Option<Result<Identity, AuthError>> {
+        let texts = match credentials {
+            Credentials::Bearer(text) | Credentials::Token(text) => [Some(text.as_str()), None],
+            // A token with a colon looks like a user and a password.
+            Credentials::Password { user, password } => {
+                let pair = Some((user.as_str(), password.as_str()));
+                let whole = header_token(&request.headers);
+                let whole = whole.filter(|text| text.split_once(':') == pair);
+                [Some(password.as_str()), whole]
+            }
+        };
+        self.engine.with_schema(|schema| {
+            let mut texts = texts.into_iter().flatten();
+            let token = texts.find_map(|text| find_token(&schema.organization, text))?;
+            let user = AuthenticatedUser::of_token(token, schema).ok_or(AuthError::InactiveToken);
+            Some(user.map(|user| Identity::User(Arc::new(user))))
+        })
+    }
+
+    /// Returns `None` if the request has no cookie that counts. Browsers send a cookie also for pages on other ports of
+    /// the same host, so it does not count if a page made the request.
+    fn resume_session(&self, request: &Parts) -> Option<Result<Identity, AuthError>> {
+        let key = session_key(&request.headers)?;
+        let headers = &request.headers;
+        let is_from_page = headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site");
+        if is_from_page || !request.uri.path().starts_with("/api/v2/") {
+            return None;
+        }
+        let user = self
+            .sessions
+            .renew(key, Instant::now())
+            .and_then(|session| {
+                self.engine.with_schema(|schema| {
+                    let user = schema.user(&session.user).ok();
+                    let user = user.filter(|user| self.sessions.belongs_to(&session, user))?;
+                    Some(AuthenticatedUser::of_user(user, Login::Session, schema))
+                })
+            });
+        let identity = user.map(|user| Identity::User(Arc::new(user)));
+        Some(identity.ok_or(AuthError::UnknownToken))
+    }
+
+    fn log_in_with_jwt(&self, token: &str) -> Result<Identity, AuthError> {
         if self.settings.jwt_secret.is_empty() {
             return Err(AuthError::BearerDisabled);
         }
@@ -147,7 +269,8 @@ impl Authenticator {
     fn find_user(&self, name: &str) -> Option<(String, AuthenticatedUser)> {
         self.engine.with_schema(|schema| {
             let user = schema.user(name).ok()?;
-            Some((user.hash.clone(), AuthenticatedUser::from(user)))
+            let authenticated = AuthenticatedUser::of_user(user, Login::Password, schema);
+            Some((user.hash.clone(), authenticated))
         })
     }
 }

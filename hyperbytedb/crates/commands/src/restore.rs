@@ -383,6 +383,7 @@ fn grant_statements(manifest: &Manifest, database: &str, name: &str) -> Vec<Stri
 /// Reduces a manifest to one database and renames it.
 fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
     manifest.users.clear();
+    manifest.organization = storage::Organization::default();
     manifest.last_runs.clear();
     manifest.databases.retain(|entry| entry.name == database);
     for retained in &mut manifest.databases {

@@ -179,6 +179,7 @@ mod tests {
             tombstones: Vec::new(),
             last_runs: Vec::new(),
             migration: None,
+            organization: storage::Organization::default(),
             tables: vec![ManifestTable {
                 name: TableName {
                     database: "d".into(),

@@ -317,6 +317,7 @@ fn hash_manifest(manifest: &Manifest) -> u64 {
     let hashed_parts = (
         &manifest.databases,
         &manifest.users,
+        &manifest.organization,
         &manifest.tombstones,
         &manifest.tables,
     );

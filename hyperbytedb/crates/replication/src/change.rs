@@ -246,6 +246,11 @@ impl Cluster {
         next.max(Version(newest.0.saturating_add(Version::STEP)))
     }
 
+    pub(super) fn uses_organization(&self) -> bool {
+        self.engine
+            .with_schema(|schema| !schema.organization.is_unused())
+    }
+
     /// Returns true if the response must wait until all reachable nodes have applied the change. Suppose a client drops
     /// and recreates a database through one node and then writes through another. Without the wait, the other node
     /// could drop that write together with the old data.
@@ -261,6 +266,10 @@ impl Cluster {
             | SchemaChange::Delete { .. } => true,
             // Each node delivers the writes that it accepts, according to its own schema.
             SchemaChange::CreateSubscription { .. } | SchemaChange::DropSubscription { .. } => true,
+            // Each node checks tokens and resolves bucket ids and mappings by itself.
+            SchemaChange::Organization(_) => true,
+            // The user's tokens end with it.
+            SchemaChange::DropUser { .. } => self.uses_organization(),
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }

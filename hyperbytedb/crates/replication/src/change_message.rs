@@ -13,6 +13,12 @@ use super::{alter_message, backfill};
 /// Converts a change to its message.
 pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, ReplicationError> {
     let kind = match change.clone() {
+        SchemaChange::Migration(step) if !change.concerns_organization() => {
+            encode_migration(&step)?
+        }
+        SchemaChange::Migration(_) | SchemaChange::Organization(_) | SchemaChange::Task { .. } => {
+            encode_organization(change)?
+        }
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
         SchemaChange::CreatePolicy {
@@ -94,7 +100,6 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             policy,
             name,
         } => encode_drop_subscription(database, policy, name),
-        SchemaChange::Migration(step) => encode_migration(&step)?,
     };
     Ok(v1::Change {
         pins: Vec::new(),
@@ -123,6 +128,17 @@ fn encode_migration(step: &MigrationStep) -> Result<Kind, ReplicationError> {
         ReplicationError::Rejected(format!("cannot serialize the migration step: {error}"))
     })?;
     Ok(Kind::Migration(json.into()))
+}
+
+fn encode_organization(change: &SchemaChange) -> Result<Kind, ReplicationError> {
+    let json = serde_json::to_vec(change).map_err(|error| {
+        ReplicationError::Rejected(format!("cannot serialize the change: {error}"))
+    })?;
+    Ok(Kind::Organization(json.into()))
+}
+
+fn decode_organization(json: &[u8]) -> Result<SchemaChange, ChangeDecodeError> {
+    serde_json::from_slice(json).map_err(ChangeDecodeError::InvalidOrganizationChange)
 }
 
 fn decode_migration(json: &[u8]) -> Result<SchemaChange, ChangeDecodeError> {
@@ -294,6 +310,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
                 .map(|policy| (policy.name, decode_policy(policy.change))),
         },
         Kind::Migration(json) => decode_migration(&json)?,
+        Kind::Organization(json) => decode_organization(&json)?,
         Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
         Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
             database: create.database,

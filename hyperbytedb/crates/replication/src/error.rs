@@ -26,6 +26,8 @@ pub enum ChangeDecodeError {
     MissingNames,
     #[error("invalid migration step: {0}")]
     InvalidMigrationStep(serde_json::Error),
+    #[error("invalid change of the organization: {0}")]
+    InvalidOrganizationChange(serde_json::Error),
     #[error("the condition of a delete is corrupt: {0}")]
     CorruptDeleteCondition(serde_json::Error),
 }

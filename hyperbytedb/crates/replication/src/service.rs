@@ -117,6 +117,7 @@ impl DatabaseService {
             syncing_round,
             schema_since_ms: oldest_creation.map_or(0, |version| version.millis().max(1)),
             runs_settled_ns: engine.runs_settled_ns(),
+            uses_organization: self.cluster.uses_organization(),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
         })
     }

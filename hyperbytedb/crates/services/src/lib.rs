@@ -7,6 +7,7 @@ pub mod huge_pages;
 pub mod memory;
 pub mod migration;
 pub mod monitor;
+pub mod organization;
 pub mod prometheus;
 pub mod statement_summary;
 pub mod statements;

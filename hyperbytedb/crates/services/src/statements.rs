@@ -35,6 +35,7 @@ pub use influxql_read::QueryRequest;
 pub use names::check_name;
 pub use query_thread::spawn as spawn_query;
 pub(crate) use query_thread::spawn_in_span;
+pub use renames::rename_database;
 pub(crate) use response::panic_error;
 pub use response::{ReadResponse, ResponseChunks};
 pub(crate) use running::{RunningQueries, RunningText};

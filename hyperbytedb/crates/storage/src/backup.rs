@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
 use crate::catalog::migration::Migration;
+use crate::catalog::organization::Organization;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
 use crate::engine::Engine;
@@ -29,7 +30,9 @@ pub const MANIFEST_FORMAT: u32 = 1;
 /// The manifest format used if a database has been altered. Older releases would misread such a manifest.
 const MANIFEST_FORMAT_ALTERED: u32 = 2;
 /// The manifest format used if there is a migration. Older releases would misread its tombstones.
-pub(crate) const MANIFEST_FORMAT_MIGRATION: u32 = 3;
+const MANIFEST_FORMAT_MIGRATION: u32 = 3;
+/// The manifest format used if the organization is in use. Older releases would drop its tokens, mappings and tasks.
+pub(crate) const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +57,8 @@ pub struct Manifest {
     pub tables: Vec<ManifestTable>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
+    #[serde(default, skip_serializing_if = "Organization::is_unused")]
+    pub organization: Organization,
 }
 
 /// A measurement in a policy.
@@ -87,12 +92,12 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        if self.format <= MANIFEST_FORMAT_MIGRATION {
+        if self.format <= MANIFEST_FORMAT_ORGANIZATION {
             Ok(())
         } else {
             Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                supported: MANIFEST_FORMAT_MIGRATION.into(),
+                supported: MANIFEST_FORMAT_ORGANIZATION.into(),
             })
         }
     }
@@ -144,7 +149,7 @@ impl Backup {
 }
 
 impl Engine {
-    /// Backs up everything, or only `database`; only a full backup includes users. The backup
+    /// Backs up everything, or only `database`; only a full backup includes users and tokens. The backup
     /// contains every write that was acknowledged before the call.
     ///
     /// # Errors
@@ -183,8 +188,14 @@ impl Engine {
         let tables = tables.filter(|table| !table.files.is_empty()).collect();
         let is_selected = |name: &str| database.is_none_or(|selected| selected == name);
         let databases = selected_databases(&schema, is_selected);
+        let organization = match database {
+            None => schema.organization.clone(),
+            Some(_) => Organization::default(),
+        };
         let manifest = Manifest {
-            format: if schema.migration.is_some() {
+            format: if !organization.is_unused() {
+                MANIFEST_FORMAT_ORGANIZATION
+            } else if schema.migration.is_some() {
                 MANIFEST_FORMAT_MIGRATION
             } else if databases.iter().any(Database::is_altered) {
                 MANIFEST_FORMAT_ALTERED
@@ -192,6 +203,7 @@ impl Engine {
                 MANIFEST_FORMAT
             },
             migration: migration(&schema, database),
+            organization,
             db_id: state.identity.read().db_id,
             database: database.map(str::to_string),
             taken_ns: state.clock.now_ns(),

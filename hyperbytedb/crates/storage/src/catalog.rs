@@ -24,6 +24,7 @@ use crate::wal::{Wal, WalWatermark, Watermarks};
 
 pub mod applied;
 mod backfills;
+pub mod bucket;
 pub mod change;
 mod commits;
 pub mod corruption;
@@ -34,9 +35,12 @@ pub mod membership;
 pub mod migration;
 pub mod names;
 pub mod offline;
+pub mod organization;
+pub mod permission;
 pub mod pin;
 pub mod record;
 pub mod snapshot;
+pub mod task;
 mod transaction;
 mod upgrade;
 
@@ -69,6 +73,10 @@ const VERIFIED: u8 = b'e';
 const CORRUPTION: u8 = b'j';
 const FENCE: u8 = b'z';
 const RUNS_SETTLED: u8 = b'l';
+const ORGANIZATION: u8 = b'O';
+const TOKEN: u8 = b'T';
+const MAPPING: u8 = b'M';
+const TASK: u8 = b'K';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_BASE: u64 = 2;
@@ -84,7 +92,10 @@ const FORMAT_RENAME_RECORDS: u64 = 5;
 /// Version 5 plus migrations, whose versions, tombstones and WAL entries an older release would misread. Set when the
 /// first migration is opened.
 const FORMAT_MIGRATION: u64 = 6;
-pub(crate) const FORMAT_LATEST: u64 = FORMAT_MIGRATION;
+/// Version 6 plus the organization, whose tokens and bucket ids an older release would ignore or lose. Set by its first
+/// change.
+const FORMAT_ORGANIZATION: u64 = 7;
+pub(crate) const FORMAT_LATEST: u64 = FORMAT_ORGANIZATION;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

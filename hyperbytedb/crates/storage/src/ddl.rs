@@ -10,6 +10,7 @@ pub(crate) mod field;
 pub(crate) mod index_cleanup;
 pub(crate) mod measurement;
 pub(crate) mod migration;
+pub(crate) mod organization;
 pub(crate) mod policy;
 pub(crate) mod rename;
 pub(crate) mod snapshot;

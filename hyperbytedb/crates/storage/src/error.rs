@@ -157,6 +157,52 @@ pub enum StorageError {
     PointTooLarge { bytes: usize, limit: usize },
     #[error("{0}")]
     Migration(#[from] MigrationError),
+    #[error("{0}")]
+    Organization(#[from] OrganizationError),
+    #[error("{0}")]
+    Task(TaskRefusal),
+}
+
+/// A change that conflicts with the buckets, tokens or mappings. The messages follow InfluxDB 2.x.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OrganizationError {
+    #[error("onboarding has already been completed")]
+    AlreadySetUp,
+    #[error("bucket with name {0} already exists")]
+    BucketExists(String),
+    #[error("bucket not found")]
+    BucketNotFound,
+    #[error("another bucket has the id {0}")]
+    IdTaken(String),
+    #[error(
+        "{0:?} is the old name of a renamed database, which still receives writes to it: free the name with DROP DATABASE"
+    )]
+    NameForwarded(String),
+    #[error("token already exists")]
+    TokenExists,
+    #[error("authorization not found")]
+    TokenNotFound,
+    #[error("another DBRP mapping with same orgID, db, and rp exists")]
+    MappingExists,
+    #[error("unable to find DBRP")]
+    MappingNotFound,
+    #[error("the limit of {1} {0} is reached: delete some")]
+    TooMany(&'static str, usize),
+}
+
+/// Why a task cannot be changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum TaskRefusal {
+    #[error("task not found")]
+    NotFound,
+    #[error("a task with this id already exists")]
+    Exists,
+    #[error("another request has changed the task meanwhile: read it again")]
+    ChangedMeanwhile,
+    #[error("the limit of {0} tasks is reached: delete some")]
+    TooMany(usize),
+    #[error("{0} runs of the task are already waiting: try again when they have ended")]
+    TooManyRuns(usize),
 }
 
 /// A request that conflicts with the state of the migration.
@@ -211,6 +257,8 @@ impl StorageError {
             StorageError::TooManyRenames { .. } => Some("too_many_renames"),
             StorageError::Regex { .. } => Some("invalid_regex"),
             StorageError::Migration(_) => Some("migration"),
+            StorageError::Organization(_) => Some("organization"),
+            StorageError::Task(_) => Some("task"),
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::Io { .. }

@@ -54,13 +54,20 @@ mod write;
 pub use anti_entropy::{DigestCell, DigestQuery};
 pub use catalog::CatalogIdentity;
 pub use catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
+pub use catalog::bucket::{Bucket, BucketLabel, NewBucket};
 pub use catalog::change::{
     BackfillStep, FieldChange, MeasurementRename, NameChange, QueryEdit, SchemaChange,
 };
-pub use catalog::database::{Database, Policy, PolicyChange, shard_duration_for, shard_group};
+pub use catalog::database::{
+    DEFAULT_POLICY, Database, Policy, PolicyChange, shard_duration_for, shard_group,
+};
 pub use catalog::file::{FileEntry, tag_column};
 pub use catalog::names::{MeasurementNames, Rename};
 pub use catalog::offline::set_password_offline;
+pub use catalog::organization::{
+    Mapping, Organization, OrganizationChange, OrganizationProfile, Token,
+};
+pub use catalog::permission::{Action, Permission, PermissionScope, ResourceId, ResourceType};
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,
@@ -68,6 +75,10 @@ pub use catalog::record::{
     Tombstone, User,
 };
 pub use catalog::snapshot::SchemaSnapshot;
+pub use catalog::task::{
+    FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestedRun, Task, TaskChange,
+    TaskDefinition, TaskOwner, TaskSchedule,
+};
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
 pub use config::{
     CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
@@ -80,7 +91,7 @@ pub use engine::{
     LocalEntries, MemberFacts, ReplicateRequest, ReplicateResult, ReplicationPosition,
     WriteOptions, WriteRequest,
 };
-pub use error::{MigrationError, Result, StorageError};
+pub use error::{MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore};
 pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};

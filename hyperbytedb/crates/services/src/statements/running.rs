@@ -305,10 +305,9 @@ mod tests {
         ];
         let user = |admin| {
             Identity::User(Arc::new(AuthenticatedUser {
-                created: storage::Version::ZERO,
-                name: "p".into(),
                 admin,
                 privileges: [("db".to_string(), Privilege::All)].into(),
+                ..AuthenticatedUser::unprivileged("p")
             }))
         };
         assert_eq!(queries.show(&user(false))[0].rows(), 1);

@@ -11,6 +11,7 @@ use serde::Deserialize;
 use super::{MANIFEST_FORMAT, Manifest, ManifestTable};
 use crate::catalog::database::{DEFAULT_POLICY, Database, Policy};
 use crate::catalog::file::{FileEntry, VERSION_COLUMN, tag_column};
+use crate::catalog::organization::Organization;
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::clock::Version;
 use crate::config::EngineConfig;
@@ -68,6 +69,7 @@ impl Manifest {
         policies.extend(table_names.map(|name| (name.database.clone(), name.policy.clone())));
         let manifest = Self {
             format: MANIFEST_FORMAT,
+            organization: Organization::default(),
             db_id: 0,
             database: None,
             taken_ns: 0,

@@ -9,6 +9,7 @@ use crate::catalog::database::{Database, Policy};
 use crate::catalog::file::FileEntry;
 use crate::catalog::migration::Migration;
 use crate::catalog::names::unused_name;
+use crate::catalog::organization::Organization;
 use crate::catalog::record::{LastRun, TableName, Tombstone, User};
 use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::config::EngineConfig;
@@ -83,6 +84,7 @@ fn check_catalog(config: &EngineConfig) -> Result<bool> {
     let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?;
     catalog.visit(&mut SalvagedCatalog::default())?;
     catalog.users()?;
+    catalog.organization()?;
     Ok(!catalog.databases()?.is_empty())
 }
 
@@ -122,6 +124,7 @@ fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
 struct SalvagedCatalog {
     databases: Vec<Database>,
     users: Vec<User>,
+    organization: Organization,
     last_runs: Vec<LastRun>,
     migration: Option<Migration>,
     tombstones: Vec<(String, Tombstone)>,
@@ -162,7 +165,9 @@ impl SalvagedCatalog {
             salvaged.users = catalog.users()?;
             salvaged.last_runs = catalog.last_runs()?;
             salvaged.migration = catalog.migration()?;
-            catalog.visit(&mut salvaged)
+            catalog.visit(&mut salvaged)?;
+            salvaged.organization = catalog.organization()?;
+            Ok(())
         });
         if let Err(error) = result {
             tracing::warn!(%error, "the corrupt catalog is only partly readable");
@@ -193,6 +198,10 @@ impl SalvagedCatalog {
                 }
             }
         }
+        manifest.organization = self.organization;
+        // Otherwise a later user with the name of a lost one would get its tokens.
+        let tokens = &mut manifest.organization.tokens;
+        tokens.retain(|_, token| self.users.iter().any(|user| user.name == token.user));
         manifest.users = self.users;
         manifest.migration = self.migration;
         manifest.last_runs = self.last_runs;

@@ -108,6 +108,7 @@ pub fn restore_from(
         transaction.put_tombstone(database, &tombstone);
     }
     transaction.put_migration(manifest.migration.as_ref());
+    transaction.put_organization(&manifest.organization);
     for user in &manifest.users {
         transaction.put_user(user);
     }

@@ -4,10 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::MigrationStep;
+use crate::catalog::organization::OrganizationChange;
 use crate::catalog::record::{
     BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
     SeriesPredicate, Subscription,
 };
+use crate::catalog::task::TaskChange;
 use crate::clock::Version;
 
 /// A schema change, or a delete of points.
@@ -119,13 +121,33 @@ pub enum SchemaChange {
         name: String,
     },
     Migration(MigrationStep),
+    Organization(OrganizationChange),
+    Task {
+        id: u64,
+        change: TaskChange,
+    },
 }
 
 impl SchemaChange {
     /// Returns true if the change can affect writes, or the comparison of data between nodes.
     #[must_use]
     pub fn affects_points(&self) -> bool {
-        !matches!(self, SchemaChange::Backfill { .. })
+        !matches!(
+            self,
+            SchemaChange::Backfill { .. } | SchemaChange::Task { .. }
+        )
+    }
+
+    /// Returns true for a change that releases without the organization cannot apply.
+    #[must_use]
+    pub fn concerns_organization(&self) -> bool {
+        match self {
+            SchemaChange::Organization(_) | SchemaChange::Task { .. } => true,
+            SchemaChange::Migration(MigrationStep::Apply { change, .. }) => {
+                change.concerns_organization()
+            }
+            _ => false,
+        }
     }
 }
 

@@ -6,6 +6,7 @@ use points::TimeSpan;
 use points::calendar::{DAY_NS, HOUR_NS};
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::bucket::BucketLabel;
 use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{Backfill, ContinuousQuery, DeclaredType, Subscription, TableName};
 use crate::clock::Version;
@@ -35,6 +36,8 @@ pub struct Policy {
     pub expired_before_ns: Option<i64>,
     /// The version at which the policy was created. Older WAL entries belong to a dropped policy of the same name.
     pub created: Version,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<BucketLabel>,
 }
 
 /// A database.
@@ -136,6 +139,7 @@ impl Policy {
             replication: 1,
             expired_before_ns: None,
             created,
+            bucket: None,
         }
     }
 
@@ -158,6 +162,7 @@ impl Policy {
             replication: change.replication.unwrap_or(1),
             expired_before_ns: None,
             created,
+            bucket: None,
         })
     }
 

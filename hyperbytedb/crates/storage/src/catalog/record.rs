@@ -7,6 +7,7 @@ use points::{FieldType, TimeSpan};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::permission::{Permission, ResourceId};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::series::filter::{SeriesFilter, ValuePattern};
@@ -299,6 +300,34 @@ pub struct User {
     /// By database.
     pub privileges: BTreeMap<String, Privilege>,
     pub created: Version,
+    /// The id that the user had in InfluxDB 2.x.
+    #[serde(default, rename = "id", skip_serializing_if = "Option::is_none")]
+    pub given_id: Option<ResourceId>,
+    /// What the user may do in addition to its privileges, as migrated from InfluxDB 2.x.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub permissions: Vec<Permission>,
+}
+
+impl User {
+    /// A user without privileges on databases.
+    pub(crate) fn new(name: &str, hash: String, admin: bool, created: Version) -> Self {
+        Self {
+            name: name.to_string(),
+            hash,
+            admin,
+            privileges: BTreeMap::new(),
+            created,
+            given_id: None,
+            permissions: Vec::new(),
+        }
+    }
+
+    /// The id by which clients of InfluxDB 2.x know the user.
+    #[must_use]
+    pub fn id(&self) -> ResourceId {
+        self.given_id
+            .unwrap_or_else(|| ResourceId::derive(&[&self.name], self.created.0))
+    }
 }
 
 impl Privilege {

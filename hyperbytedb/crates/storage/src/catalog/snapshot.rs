@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::applied::{AppliedResult, LastApplied};
 use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
+use crate::catalog::organization::Organization;
 use crate::catalog::record::{Tombstone, User};
 
 /// All state that is derived from the Raft log. It is identical on all nodes at the same Raft index.
@@ -22,4 +23,6 @@ pub struct SchemaSnapshot {
     pub results: Vec<AppliedResult>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
+    #[serde(default, skip_serializing_if = "Organization::is_unused")]
+    pub organization: Organization,
 }

@@ -17,8 +17,8 @@ use crate::clock::Version;
 use crate::ddl::delete::DeleteRequest;
 use crate::ddl::measurement::drop_measurement;
 use crate::ddl::{
-    ChangeContext, backfill, continuous_query, database, delete, field, migration, policy, rename,
-    subscription, user,
+    ChangeContext, backfill, continuous_query, database, delete, field, migration, organization,
+    policy, rename, subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -51,6 +51,8 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
 
     match change {
         Migration(step) => migration::apply_step(state, context, step),
+        Organization(change) => organization::change_organization(state, context, change),
+        Task { id, change } => organization::change_task(state, context, *id, change),
         CreateDatabase { name, policy } => {
             let policy = policy.as_ref().map(|(name, change)| (&**name, change));
             database::create_database(state, context, name, policy)

@@ -4,9 +4,11 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Database, Policy, PolicyChange};
 use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
+use crate::clock::Version;
 use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::Result;
 use crate::state::EngineState;
+use crate::table::schema::Schema;
 
 /// Creates a database. An existing one stays as it is, unless `policy` describes another default policy.
 ///
@@ -32,16 +34,23 @@ pub(crate) fn create_database(
         None => Policy::autogen(created),
         Some((policy_name, change)) => Policy::new(policy_name, change, created)?,
     };
-    let is_stored_name_taken = state.schema.read().stored_database(name).is_some();
     let database = Database {
-        name: name.to_string(),
-        created,
         default_policy: policy.name.clone(),
         policies: vec![policy],
-        stored_as: is_stored_name_taken.then(|| unused_name(name, created)),
-        ..Database::default()
+        ..empty_database(&state.schema.read(), name, created)
     };
     save_database(state, context, database)
+}
+
+/// The record of a new database, still without a policy.
+pub(super) fn empty_database(schema: &Schema, name: &str, created: Version) -> Database {
+    let is_stored_name_taken = schema.stored_database(name).is_some();
+    Database {
+        name: name.to_string(),
+        created,
+        stored_as: is_stored_name_taken.then(|| unused_name(name, created)),
+        ..Database::default()
+    }
 }
 
 /// Drops a database with all its points. It is not an error if the database does not exist. If `name` is the old name

@@ -41,6 +41,7 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
         tombstones,
         results: state.applied.results(),
         migration: schema.migration.clone(),
+        organization: schema.organization.clone(),
     }
 }
 
@@ -204,6 +205,7 @@ impl InstallPlan {
             transaction.put_tombstone(database, &tombstone.tombstone);
         }
         transaction.put_migration(snapshot.migration.as_ref());
+        transaction.put_organization(&snapshot.organization);
         transaction.remove_verified_ranges();
         transaction.put_last_applied(&snapshot.applied);
         for result in &snapshot.results {
@@ -237,6 +239,7 @@ impl InstallPlan {
         }
         schema.users.clone_from(&snapshot.users);
         schema.migration.clone_from(&snapshot.migration);
+        schema.organization.clone_from(&snapshot.organization);
         schema.prune_last_runs();
         let mut pending_deletes = Vec::with_capacity(self.added_tombstones.len());
         for (database, tombstone) in &self.added_tombstones {

@@ -1,7 +1,5 @@
 //! CREATE and DROP USER, and changes of passwords and privileges.
 
-use std::collections::BTreeMap;
-
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{Privilege, User};
 use crate::ddl::ChangeContext;
@@ -20,13 +18,7 @@ pub(crate) fn create_user(
     if state.schema.read().user(name).is_ok() {
         return Err(StorageError::UserExists);
     }
-    let user = User {
-        name: name.to_string(),
-        hash,
-        admin,
-        privileges: BTreeMap::new(),
-        created: state.assign_version(context.version),
-    };
+    let user = User::new(name, hash, admin, state.assign_version(context.version));
     let mut transaction = CatalogTransaction::default();
     transaction.put_user(&user);
     context.commit(state, transaction)?;
@@ -34,6 +26,7 @@ pub(crate) fn create_user(
     Ok(())
 }
 
+/// Drops a user and its tokens.
 pub(crate) fn drop_user(
     state: &EngineState,
     context: &ChangeContext<'_>,
@@ -47,8 +40,16 @@ pub(crate) fn drop_user(
     }
     let mut transaction = CatalogTransaction::default();
     transaction.remove_user(name);
+    for token in state.schema.read().organization.tokens.values() {
+        if token.user == name {
+            transaction.remove_token(token.id);
+        }
+    }
     context.commit(state, transaction)?;
-    state.schema.write().users.retain(|user| user.name != name);
+    let mut schema = state.schema.write();
+    schema.users.retain(|user| user.name != name);
+    let tokens = &mut schema.organization.tokens;
+    tokens.retain(|_, token| token.user != name);
     Ok(())
 }
 

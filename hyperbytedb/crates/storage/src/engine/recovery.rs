@@ -143,12 +143,10 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
         let queries = database.continuous_queries.iter();
         let created = policies.chain(queries.map(|query| query.created));
         loader.max_version = created.fold(loader.max_version.max(database.created), Version::max);
-        loader
-            .schema
-            .databases
-            .insert(database.name.clone(), database);
+        loader.schema.set_database(database);
     }
     loader.schema.users = state.catalog.users()?;
+    loader.schema.organization = state.catalog.organization()?;
     loader.schema.migration = state.catalog.migration()?;
     if let Some(migration) = &loader.schema.migration {
         loader.max_version = loader

@@ -2,6 +2,7 @@
 
 use crate::catalog::applied::{ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
+use crate::catalog::organization::OrganizationChange;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::LastRun;
 use crate::catalog::snapshot::SchemaSnapshot;
@@ -55,6 +56,14 @@ impl Engine {
             ..ChangeContext::default()
         };
         ddl::apply::perform(&self.state, &context, change)
+    }
+
+    /// Checks that a change could be applied now. This gives a typed error, whereas a cluster reports only its text.
+    ///
+    /// # Errors
+    /// The reason why the change would be rejected.
+    pub fn check_change(&self, change: &OrganizationChange) -> Result<()> {
+        ddl::organization::check(&self.state, change)
     }
 
     /// Applies a schema change with a version that another node assigned. [`Engine::apply`] receives changes in version

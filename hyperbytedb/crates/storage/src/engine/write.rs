@@ -5,6 +5,7 @@ use tokio::sync::oneshot;
 use tracing::Instrument;
 
 use crate::catalog::pin::DatabasePin;
+use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::wal::WriteOrigin;
@@ -32,6 +33,8 @@ pub struct WriteRequest {
 pub struct WriteOptions {
     /// The write fails unless the name still refers to this database.
     pub pin: Option<DatabasePin>,
+    /// The write fails unless the policy is still the one that this version created.
+    pub policy_created: Option<Version>,
     /// How writes to the old names of renamed measurements are handled.
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
@@ -95,6 +98,12 @@ impl Engine {
             Some(write) => WriteTarget::for_migration(&self.state, names, write)?,
             None => WriteTarget::for_request(&self.state, names, origin, options.pin.as_ref())?,
         };
+        if options
+            .policy_created
+            .is_some_and(|created| created != target.policy.created)
+        {
+            return Err(StorageError::DatabaseReplaced(database));
+        }
         target.widen_integers |= options.widen_integers;
         if options.ignores_write_window {
             (target.policy.past_limit_ns, target.policy.future_limit_ns) = (0, 0);

@@ -3,12 +3,16 @@
 //! Public methods take user-visible names. The tombstone methods, and those documented as such, take stored names (see
 //! `catalog::names`).
 
+mod buckets;
+
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use self::buckets::BucketIndex;
 use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
+use crate::catalog::organization::Organization;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
 use crate::error::{MigrationError, Result, StorageError};
@@ -26,6 +30,8 @@ pub struct Schema {
     pub users: Vec<User>,
     /// The open migration, or the last one.
     pub migration: Option<Migration>,
+    pub organization: Organization,
+    bucket_index: BucketIndex,
     /// The last runs of continuous queries, in nanoseconds since 1970, by database and name.
     pub last_runs: BTreeMap<(String, String), i64>,
     /// Keyed by the stored names of the database, the measurement and the policy, in that order.
@@ -120,6 +126,7 @@ impl Schema {
                 .retain(|_, renamed_at| now - *renamed_at < RENAME_RETENTION);
             self.len_after_prune = self.renamed_at.len();
         }
+        self.index_buckets(&database);
         self.databases.insert(database.name.clone(), database);
     }
 

@@ -1,0 +1,256 @@
+//! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings and tasks.
+//!
+//! The first change of any of it stores the organization's profile. That raises the formats of the catalog and of
+//! backups, and the lowest protocol version of the cluster. Until then, an older release can take over.
+
+use std::collections::BTreeMap;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::bucket::{BucketLabel, NewBucket};
+use super::permission::{Permission, ResourceId};
+use super::task::Task;
+use super::transaction::{encode, with_number};
+use super::{
+    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, MAPPING, ORGANIZATION, TASK, TOKEN, decode,
+};
+use crate::error::Result;
+
+/// The id of an organization that has not been given one.
+const DEFAULT_ID: ResourceId = ResourceId(0x4879_7065_7262_7974);
+/// The name under which an organization without a name is listed.
+const DEFAULT_NAME: &str = "hyperbytedb";
+
+/// The organization's id and name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OrganizationProfile {
+    pub id: ResourceId,
+    /// An organization without a name answers to every name.
+    pub name: Option<String>,
+}
+
+impl Default for OrganizationProfile {
+    fn default() -> Self {
+        Self {
+            id: DEFAULT_ID,
+            name: None,
+        }
+    }
+}
+
+/// A credential with permissions of its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    pub id: ResourceId,
+    /// In InfluxDB's format: `$influxdb2-sha256$` or `$influxdb2-sha512$`, and the digest in padded URL-safe base64. The
+    /// token itself is never stored.
+    pub hash: String,
+    /// The user that it belongs to. Dropping the user drops the token.
+    pub user: String,
+    /// If set, it never allows more than its user may do at that moment.
+    pub is_limited_by_user: bool,
+    pub is_active: bool,
+    pub description: String,
+    pub permissions: Vec<Permission>,
+    /// Nanoseconds since 1970.
+    pub created_ns: i64,
+    /// Nanoseconds since 1970.
+    pub updated_ns: i64,
+}
+
+/// A further database and policy name for a bucket, for clients of 1.x. It ends with its bucket.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mapping {
+    pub id: ResourceId,
+    pub database: String,
+    pub policy: String,
+    /// Whether it applies to requests that name no policy.
+    pub is_default: bool,
+    pub bucket: ResourceId,
+}
+
+/// The organization and what belongs to it, except for the buckets.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Organization {
+    /// `None` until the first change.
+    pub profile: Option<OrganizationProfile>,
+    /// By hash.
+    pub tokens: BTreeMap<String, Token>,
+    /// By the name of the database. May contain mappings of dropped buckets, which the schema's methods leave out.
+    pub(crate) mappings: BTreeMap<String, Vec<Mapping>>,
+    /// By id.
+    pub tasks: BTreeMap<u64, Task>,
+}
+
+/// A change of the organization. The caller supplies all ids, hashes and times.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum OrganizationChange {
+    /// Names the organization and creates the first admin, who is the token's user. Rejected if there is an admin.
+    SetUp {
+        name: String,
+        password_hash: String,
+        token: Token,
+        bucket: Option<NewBucket>,
+    },
+    SetProfile(OrganizationProfile),
+    /// Rejected if the name or the id is taken.
+    CreateBucket(NewBucket),
+    /// Gives an existing policy a label, or another one.
+    LabelBucket {
+        database: String,
+        policy: String,
+        label: BucketLabel,
+    },
+    /// Creates a token, or replaces the one with its id. Its user must exist; its buckets need not.
+    PutToken(Token),
+    UpdateToken {
+        id: ResourceId,
+        is_active: Option<bool>,
+        description: Option<String>,
+        updated_ns: i64,
+    },
+    DropToken(ResourceId),
+    /// Creates a mapping, or replaces the one with its id. If it is the default, the others of its database no longer
+    /// are.
+    PutMapping(Mapping),
+    DropMapping(ResourceId),
+    /// Replaces a user's id and the permissions that it has in addition to its privileges.
+    SetUserPermissions {
+        user: String,
+        id: Option<ResourceId>,
+        permissions: Vec<Permission>,
+    },
+}
+
+impl Organization {
+    /// Returns true if nothing of InfluxDB 2.x was ever stored.
+    #[must_use]
+    pub fn is_unused(&self) -> bool {
+        self.profile.is_none()
+    }
+
+    #[must_use]
+    pub fn id(&self) -> ResourceId {
+        let profile = self.profile.as_ref();
+        profile.map_or(DEFAULT_ID, |profile| profile.id)
+    }
+
+    #[must_use]
+    pub fn name(&self) -> &str {
+        self.given_name().unwrap_or(DEFAULT_NAME)
+    }
+
+    /// Returns true if a client that asks for the organization `name` means this one.
+    #[must_use]
+    pub fn answers_to(&self, name: &str) -> bool {
+        self.given_name().is_none_or(|given| given == name)
+    }
+
+    fn given_name(&self) -> Option<&str> {
+        self.profile.as_ref()?.name.as_deref()
+    }
+
+    #[must_use]
+    pub fn token(&self, id: ResourceId) -> Option<&Token> {
+        self.tokens.values().find(|token| token.id == id)
+    }
+
+    /// Adds a mapping, in the order of the ids, which is the same on all nodes.
+    pub(crate) fn insert_mapping(&mut self, mapping: Mapping) {
+        let mappings = self.mappings.entry(mapping.database.clone()).or_default();
+        let index = mappings.partition_point(|other| other.id < mapping.id);
+        mappings.insert(index, mapping);
+    }
+
+    pub(crate) fn remove_mapping(&mut self, id: ResourceId) {
+        self.mappings.retain(|_, mappings| {
+            mappings.retain(|mapping| mapping.id != id);
+            !mappings.is_empty()
+        });
+    }
+}
+
+impl Catalog {
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn organization(&self) -> Result<Organization> {
+        let mut organization = Organization {
+            profile: self.records(ORGANIZATION, "the organization")?.pop(),
+            ..Organization::default()
+        };
+        for token in self.records::<Token>(TOKEN, "a token")? {
+            organization.tokens.insert(token.hash.clone(), token);
+        }
+        for mapping in self.records(MAPPING, "a mapping")? {
+            organization.insert_mapping(mapping);
+        }
+        for task in self.records::<Task>(TASK, "a task")? {
+            organization.tasks.insert(task.id, task);
+        }
+        Ok(organization)
+    }
+
+    fn records<T: DeserializeOwned>(&self, kind: u8, description: &str) -> Result<Vec<T>> {
+        let mut records = Vec::new();
+        self.kv.scan_prefix(&[kind], |_, value| {
+            records.push(decode(description, value)?);
+            Ok(())
+        })?;
+        Ok(records)
+    }
+}
+
+impl CatalogTransaction {
+    /// Replaces all records of the organization.
+    pub fn put_organization(&mut self, organization: &Organization) {
+        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK] {
+            self.remove_prefix(&[kind]);
+        }
+        if let Some(profile) = &organization.profile {
+            self.put_profile(profile);
+        }
+        for token in organization.tokens.values() {
+            self.put_token(token);
+        }
+        for mapping in organization.mappings.values().flatten() {
+            self.put_mapping(mapping);
+        }
+        for task in organization.tasks.values() {
+            self.put_task(task);
+        }
+    }
+
+    pub fn put_profile(&mut self, profile: &OrganizationProfile) {
+        self.batch.put([ORGANIZATION], encode(profile));
+        self.format = self.format.max(FORMAT_ORGANIZATION);
+    }
+
+    pub fn put_token(&mut self, token: &Token) {
+        self.batch
+            .put(with_number(vec![TOKEN], token.id.0), encode(token));
+    }
+
+    pub fn remove_token(&mut self, id: ResourceId) {
+        self.batch.delete(with_number(vec![TOKEN], id.0));
+    }
+
+    pub fn put_mapping(&mut self, mapping: &Mapping) {
+        self.batch
+            .put(with_number(vec![MAPPING], mapping.id.0), encode(mapping));
+    }
+
+    pub fn remove_mapping(&mut self, id: ResourceId) {
+        self.batch.delete(with_number(vec![MAPPING], id.0));
+    }
+
+    pub fn put_task(&mut self, task: &Task) {
+        self.batch
+            .put(with_number(vec![TASK], task.id), encode(task));
+    }
+
+    pub fn remove_task(&mut self, id: u64) {
+        self.batch.delete(with_number(vec![TASK], id));
+    }
+}

@@ -1,0 +1,199 @@
+//! The records of Flux tasks and their changes. The engine only stores them; a higher layer runs them.
+//!
+//! The end of every run is a change too. All nodes of a cluster can therefore list the runs, and the next leader
+//! continues exactly where the previous one stopped.
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::Version;
+use crate::error::{Result, StorageError, TaskRefusal};
+
+/// The maximum number of tasks.
+pub const MAX_TASKS: usize = 1000;
+/// The number of finished runs that a task keeps.
+pub const MAX_FINISHED_RUNS: usize = 20;
+/// The maximum number of runs of a task that were requested and have not finished.
+pub const MAX_REQUESTED_RUNS: usize = 100;
+
+/// A Flux script that the server runs periodically. Times are in nanoseconds since 1970.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Task {
+    pub id: u64,
+    pub definition: TaskDefinition,
+    pub created_ns: i64,
+    pub updated_ns: Option<i64>,
+    /// The number of updates.
+    pub revision: u64,
+    /// Only runs that are scheduled for a later time remain to be done.
+    pub latest_completed_ns: i64,
+    /// The runs that clients have requested, oldest first.
+    pub requested: Vec<RequestedRun>,
+    /// The latest runs, in the order in which they ended.
+    pub finished: Vec<FinishedRun>,
+}
+
+/// The part of a task that clients set.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskDefinition {
+    /// The script. `name`, `schedule` and `offset_ns` repeat what its `option task` says.
+    pub flux: String,
+    pub name: String,
+    pub schedule: TaskSchedule,
+    /// The delay of each run.
+    pub offset_ns: i64,
+    pub description: String,
+    pub is_active: bool,
+    pub owner: TaskOwner,
+}
+
+/// When a task runs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskSchedule {
+    /// A duration of Flux, such as `1h30m`.
+    Every(String),
+    Cron(String),
+}
+
+/// Whoever created or last changed a task. Each run has the rights that the owner has at that time.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskOwner {
+    /// Authentication was off.
+    Server,
+    /// `created` distinguishes the user from a later one with the same name.
+    User { name: String, created: Version },
+    /// The id of a token.
+    Token(u64),
+}
+
+/// A run outside the schedule that has not finished.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RequestedRun {
+    pub id: u64,
+    pub scheduled_for_ns: i64,
+    pub requested_ns: i64,
+}
+
+/// A run that has ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FinishedRun {
+    pub id: u64,
+    /// The value of `now()`.
+    pub scheduled_for_ns: i64,
+    /// `None` for a run of the schedule.
+    pub requested_ns: Option<i64>,
+    pub started_ns: i64,
+    pub finished_ns: i64,
+    /// The earlier runs that were left out because they were too old.
+    pub skipped: u64,
+    /// `None` after a success.
+    pub error: Option<String>,
+}
+
+/// A change of the task with a given id.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum TaskChange {
+    Create {
+        definition: TaskDefinition,
+        created_ns: i64,
+        latest_completed_ns: i64,
+    },
+    /// Rejected if the task has been updated since the client read `revision`.
+    Update {
+        definition: TaskDefinition,
+        revision: u64,
+        updated_ns: i64,
+    },
+    Drop,
+    RequestRun(RequestedRun),
+    /// Ignored if the task was dropped.
+    FinishRuns {
+        runs: Vec<FinishedRun>,
+        /// The new `latest_completed_ns`, unless that is already later and does not lie in the future.
+        completed_ns: Option<i64>,
+    },
+}
+
+impl TaskChange {
+    /// Returns the task with the id `id` after the change, or `None` if there is none. `task_count` is the number of
+    /// tasks before the change.
+    ///
+    /// # Errors
+    /// When the task is missing, exists already or was updated meanwhile, or a limit is reached.
+    pub fn apply(&self, id: u64, current: Option<Task>, task_count: usize) -> Result<Option<Task>> {
+        let refused = |refusal| Err(StorageError::Task(refusal));
+        let Some(mut task) = current else {
+            return match self {
+                Self::Create { .. } if task_count >= MAX_TASKS => {
+                    refused(TaskRefusal::TooMany(MAX_TASKS))
+                }
+                Self::Create {
+                    definition,
+                    created_ns,
+                    latest_completed_ns,
+                } => Ok(Some(Task {
+                    id,
+                    definition: definition.clone(),
+                    created_ns: *created_ns,
+                    updated_ns: None,
+                    revision: 0,
+                    latest_completed_ns: *latest_completed_ns,
+                    requested: Vec::new(),
+                    finished: Vec::new(),
+                })),
+                Self::FinishRuns { .. } => Ok(None),
+                _ => refused(TaskRefusal::NotFound),
+            };
+        };
+        match self {
+            Self::Create { .. } => return refused(TaskRefusal::Exists),
+            Self::Update { revision, .. } if *revision != task.revision => {
+                return refused(TaskRefusal::ChangedMeanwhile);
+            }
+            Self::Update {
+                definition,
+                updated_ns,
+                ..
+            } => task.update(definition, *updated_ns),
+            Self::Drop => return Ok(None),
+            Self::RequestRun(_) if task.requested.len() >= MAX_REQUESTED_RUNS => {
+                return refused(TaskRefusal::TooManyRuns(MAX_REQUESTED_RUNS));
+            }
+            Self::RequestRun(run) => task.requested.push(*run),
+            Self::FinishRuns { runs, completed_ns } => task.finish_runs(runs, *completed_ns),
+        }
+        Ok(Some(task))
+    }
+}
+
+impl Task {
+    fn update(&mut self, definition: &TaskDefinition, updated_ns: i64) {
+        // The runs that an inactive task or another schedule left out were not missed.
+        if !self.definition.is_active || definition.schedule != self.definition.schedule {
+            self.latest_completed_ns = self.latest_completed_ns.max(updated_ns);
+        }
+        self.definition = definition.clone();
+        self.updated_ns = Some(updated_ns);
+        self.revision += 1;
+    }
+
+    fn finish_runs(&mut self, runs: &[FinishedRun], completed_ns: Option<i64>) {
+        for run in runs {
+            self.requested.retain(|requested| requested.id != run.id);
+            self.finished.retain(|finished| finished.id != run.id);
+            self.finished.push(run.clone());
+        }
+        let excess = self.finished.len().saturating_sub(MAX_FINISHED_RUNS);
+        self.finished.drain(..excess);
+        if let Some(completed_ns) = completed_ns {
+            // A time in the future comes from a wrong clock, and would stop the task until then.
+            let due_ns = (self.latest_completed_ns).saturating_add(self.definition.offset_ns);
+            let is_future = runs.iter().any(|run| run.finished_ns < due_ns);
+            if is_future || self.latest_completed_ns < completed_ns {
+                self.latest_completed_ns = completed_ns;
+            }
+        }
+    }
+}
