@@ -238,6 +238,7 @@ fn migration(schema: &Schema, database: Option<&str>) -> Option<Migration> {
     let mut migration = schema.migration.clone()?;
     if let Some(database) = database {
         migration.users.clear();
+        migration.resources.clear();
         migration.databases.retain(|name, _| name == database);
     }
     Some(migration)

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::change::SchemaChange;
 use super::database::PolicyChange;
+use super::permission::ResourceId;
 use super::record::Privilege;
 use super::transaction::encode;
 use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, decode};
@@ -48,6 +49,10 @@ pub struct Migration {
     pub users_as_of_ns: i64,
     /// The databases of all finished migrations. Copying into one again would resurrect points deleted since.
     pub finished_databases: BTreeSet<String>,
+    /// The buckets, tokens, mappings and tasks of InfluxDB 2.x that a migration has brought. Here, `Client` means that a
+    /// client has changed one since. Like the users, they outlast the migration.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub resources: BTreeMap<ResourceId, Ownership>,
 }
 
 /// Who controls a schema object during a migration.
@@ -218,6 +223,12 @@ impl Migration {
     /// missing data from before it was closed.
     pub(crate) fn needs_tombstones(&self, purged_below: Version) -> bool {
         self.closed.is_none_or(|closed| closed >= purged_below)
+    }
+
+    /// Who controls a bucket's label, a token, a mapping or a task.
+    #[must_use]
+    pub fn resource_ownership(&self, id: ResourceId) -> Ownership {
+        self.resources.get(&id).copied().unwrap_or_default()
     }
 
     /// The link of a database, unless a client has dropped the database.

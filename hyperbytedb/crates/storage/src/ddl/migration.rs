@@ -30,8 +30,13 @@ pub(crate) fn apply_step(
             source_fingerprints,
             reset_users,
             is_same_server,
-        } => open(state, context, source_fingerprints, |user| {
-            inherit_user(user, *is_same_server, *reset_users)
+        } => open(state, context, source_fingerprints, |previous| {
+            let users = &mut previous.users;
+            users.retain(|_, user| inherit_user(user, *is_same_server, *reset_users));
+            previous.resources.retain(|_, ownership| match ownership {
+                Ownership::Dropped => !reset_users,
+                _ => *is_same_server,
+            });
         }),
         MigrationStep::BeginRun { as_of_ns } => update_migration(state, context, |migration| {
             let versions = migration.versions();
@@ -135,7 +140,7 @@ fn open(
     state: &EngineState,
     context: &ChangeContext<'_>,
     source_fingerprints: &BTreeSet<String>,
-    inherit: impl Fn(&mut MigratedUser) -> bool,
+    prepare_inherited: impl FnOnce(&mut Migration),
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut previous = state.schema.read().migration.clone();
@@ -149,7 +154,7 @@ fn open(
     if previous.number >= MigrationVersions::MAX_MIGRATIONS {
         return Err(MigrationError::TooManyMigrations(previous.number).into());
     }
-    previous.users.retain(|_, user| inherit(user));
+    prepare_inherited(&mut previous);
     // Keep client versions above the migrated ones. This only matters if the wall clock was never set.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
@@ -157,6 +162,7 @@ fn open(
         opened: state.assign_version(context.version),
         source_fingerprints: source_fingerprints.clone(),
         users: previous.users,
+        resources: previous.resources,
         finished_databases: previous.finished_databases,
         ..Migration::default()
     };

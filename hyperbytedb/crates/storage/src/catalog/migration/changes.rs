@@ -3,7 +3,10 @@
 use super::{MigratedDatabase, MigratedPolicy, MigratedUser, Migration, Ownership, PrivilegeEdit};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::database::{DEFAULT_POLICY, PolicyChange};
+use crate::catalog::organization::OrganizationChange;
+use crate::catalog::permission::ResourceId;
 use crate::catalog::record::Privilege;
+use crate::catalog::task::TaskChange;
 use crate::error::{MigrationError, Result};
 
 /// Who makes a change.
@@ -68,6 +71,10 @@ impl Migration {
         change: &SchemaChange,
         author: ChangeAuthor,
     ) -> Result<Option<Migration>> {
+        // Each run of a task ends with a change, which must not copy the record.
+        if matches!(change, SchemaChange::Task { .. }) && changed_resource(change).is_none() {
+            return Ok(None);
+        }
         let mut next = self.clone();
         match author {
             ChangeAuthor::Client => next.record_client_change(change)?,
@@ -83,7 +90,8 @@ impl Migration {
         Ok(Some(next))
     }
 
-    /// Like [`Migration::after_change`], for a client's change after the migration was closed. Only its users matter then.
+    /// Like [`Migration::after_change`], for a client's change after the migration was closed. Only its users and
+    /// resources matter then.
     pub(crate) fn after_later_change(&self, change: &SchemaChange) -> Option<Migration> {
         let user = match change {
             SchemaChange::CreateUser { name, .. }
@@ -92,7 +100,7 @@ impl Migration {
             | SchemaChange::Grant { user: name, .. }
             | SchemaChange::Revoke { user: name, .. } => Some(name),
             SchemaChange::DropDatabase { .. } | SchemaChange::RenameDatabase(_) => None,
-            _ => return None,
+            _ => changed_resource(change).map(|_| None)?,
         };
         if user.is_some_and(|name| {
             self.users.get(name).map(|user| user.ownership) != Some(Ownership::Migration)
@@ -101,6 +109,7 @@ impl Migration {
         }
         let mut next = self.clone();
         next.record_client_user_change(change);
+        next.record_client_resource_change(change);
         if let Some(name) = user.filter(|name| next.user(name).is_forgotten_on_cancel()) {
             next.users.remove(name);
         }
@@ -169,6 +178,20 @@ impl Migration {
             } => {
                 *self.subscription(database, policy, name) = Ownership::Dropped;
             }
+            SchemaChange::Organization(
+                OrganizationChange::CreateBucket(bucket)
+                | OrganizationChange::SetUp {
+                    bucket: Some(bucket),
+                    ..
+                },
+            ) => {
+                // The database may exist already. If not, it stays unclaimed, which protects it just as well.
+                self.policy(&bucket.database, &bucket.policy)
+                    .ownership
+                    .mark_created_by_client();
+                self.database(&bucket.database).follows_default_policy &=
+                    !bucket.label.has_plain_name;
+            }
             SchemaChange::RenameDatabase(name) => {
                 self.check_rename(&name.from)?;
                 self.check_rename(&name.to)?;
@@ -177,7 +200,20 @@ impl Migration {
             _ => {}
         }
         self.record_client_user_change(change);
+        self.record_client_resource_change(change);
         Ok(())
+    }
+
+    fn record_client_resource_change(&mut self, change: &SchemaChange) {
+        if let Some((id, is_drop)) = changed_resource(change)
+            && let Some(ownership) = self.resources.get_mut(&id)
+        {
+            *ownership = if is_drop {
+                Ownership::Dropped
+            } else {
+                Ownership::Client
+            };
+        }
     }
 
     /// Rejects renames in a linked database: the source server keeps using the old name for points and deletes.
@@ -203,6 +239,9 @@ impl Migration {
                 }
             }
             SchemaChange::CreateUser { name, .. } => self.user(name).reset(Ownership::Client),
+            SchemaChange::Organization(OrganizationChange::SetUp { token, .. }) => {
+                self.user(&token.user).reset(Ownership::Client);
+            }
             SchemaChange::DropUser { name, .. } => self.user(name).reset(Ownership::Dropped),
             // If `expected_hash` is set, a login is only rehashing the same password, which is not a client change.
             SchemaChange::SetPassword {
@@ -247,6 +286,15 @@ impl Migration {
     }
 
     fn record_planned_change(&mut self, change: &SchemaChange) {
+        // InfluxDB never uses an id again, so only an outdated source can have one that it has deleted.
+        if let Some((id, is_drop)) = changed_resource(change) {
+            let ownership = if is_drop {
+                Ownership::Dropped
+            } else {
+                Ownership::Migration
+            };
+            self.resources.insert(id, ownership);
+        }
         match change {
             SchemaChange::CreateDatabase { name, policy } => {
                 let database = self.database(name);
@@ -287,5 +335,27 @@ impl Migration {
             }
             _ => {}
         }
+    }
+}
+
+/// The bucket label, token, mapping or task that a change defines or drops, and whether it drops it.
+fn changed_resource(change: &SchemaChange) -> Option<(ResourceId, bool)> {
+    match change {
+        SchemaChange::Organization(change) => match change {
+            OrganizationChange::LabelBucket { label, .. } => Some((label.id, false)),
+            OrganizationChange::PutToken(token) => Some((token.id, false)),
+            OrganizationChange::UpdateToken { id, .. } => Some((*id, false)),
+            OrganizationChange::PutMapping(mapping) => Some((mapping.id, false)),
+            OrganizationChange::DropToken(id) | OrganizationChange::DropMapping(id) => {
+                Some((*id, true))
+            }
+            _ => None,
+        },
+        SchemaChange::Task { id, change } => match change {
+            TaskChange::Create { .. } => Some((ResourceId(*id), false)),
+            TaskChange::Drop => Some((ResourceId(*id), true)),
+            _ => None,
+        },
+        _ => None,
     }
 }
