@@ -2,6 +2,7 @@
 
 mod cgroup;
 mod load;
+mod queries;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;

@@ -29,9 +29,9 @@ const SMALL_MACHINE_MB: usize = 2048;
 
 /// The budget for each query that runs concurrently.
 const MB_PER_QUERY: usize = 96;
-/// The budget for each thread of a query. A thread can take twice `query.memory_max_mb` before it notices the limit.
+/// The budget for each thread of a query. The pages that a thread decodes do not count towards `query.memory_max_mb`.
 const MB_PER_QUERY_THREAD: usize = 128;
-/// The footers and rows that queries read do not count towards `query.memory_max_mb`, so its share leaves room for them.
+/// The footers and pages that queries read do not count towards `query.memory_max_mb`, so its share leaves room for them.
 const UNCOUNTED_QUERY_MB: usize = 11;
 /// The cache of the summaries' indexes comes on top of `query.footer_cache_mb`, and is this many times smaller.
 const FOOTER_BYTES_PER_SUMMARY_BYTE: usize = 4;

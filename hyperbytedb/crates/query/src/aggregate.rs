@@ -2,6 +2,7 @@
 
 mod collect;
 mod element;
+mod fold;
 mod reduce;
 mod selector;
 mod top;
@@ -15,9 +16,11 @@ use crate::blocks::GroupSeries;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
-use crate::memory_budget::MemoryBudget;
+use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::scan::Percent;
 use crate::window::TimeBuckets;
+
+pub(crate) use fold::BucketFolder;
 
 /// A function that reduces the rows of a bucket.
 #[derive(Debug, Clone, PartialEq)]
@@ -70,6 +73,18 @@ impl ReduceFunction {
             ReduceFunction::Top { bottom: true, .. } => "bottom",
             ReduceFunction::Sample(_) => "sample",
             ReduceFunction::Rows => "rows",
+        }
+    }
+
+    /// The type of the results for values of the type `input`.
+    #[must_use]
+    pub fn result_type(&self, input: Option<DataType>) -> Option<DataType> {
+        match self {
+            ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
+            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
+                Some(DataType::Float)
+            }
+            _ => input,
         }
     }
 
@@ -147,6 +162,7 @@ pub(crate) struct SeriesBuilder {
     times: Vec<i64>,
     values: ColumnBuilder,
     aux: Vec<ColumnBuilder>,
+    text_bytes: usize,
 }
 
 impl SeriesBuilder {
@@ -155,6 +171,7 @@ impl SeriesBuilder {
             times: Vec::new(),
             values: ColumnBuilder::new(data_type),
             aux: (0..aux_count).map(|_| ColumnBuilder::new(None)).collect(),
+            text_bytes: 0,
         }
     }
 
@@ -164,6 +181,12 @@ impl SeriesBuilder {
         for (index, builder) in self.aux.iter_mut().enumerate() {
             builder.push(aux.get(index).unwrap_or(&Value::Null));
         }
+        self.text_bytes += value.heap_bytes() + aux.iter().map(Value::heap_bytes).sum::<usize>();
+    }
+
+    /// The memory of the rows in bytes. The times count twice, because later steps copy them.
+    fn bytes(&self) -> usize {
+        self.times.len() * (3 + self.aux.len()) * size_of::<i64>() + self.text_bytes
     }
 
     fn finish(self) -> GroupSeries {
@@ -180,6 +203,8 @@ pub(crate) struct GroupReducer {
     reducer: Box<dyn Reducer>,
     buckets: TimeBuckets,
     out: SeriesBuilder,
+    /// The memory of `out`.
+    memory: Reservation,
     /// Start and end of the current bucket.
     current_bucket: Option<(i64, i64)>,
     /// The indices of the value column and of the auxiliary columns in a block.
@@ -317,17 +342,11 @@ impl GroupReducer {
         budget: &MemoryBudget,
     ) -> GroupReducer {
         end_state.start_group();
-        let result_type = match function {
-            ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
-            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
-                Some(DataType::Float)
-            }
-            _ => data_type,
-        };
         GroupReducer {
             reducer: element::new_reducer(function, data_type, buckets.ascending, budget),
             buckets,
-            out: SeriesBuilder::new(result_type, aux_columns.len()),
+            out: SeriesBuilder::new(function.result_type(data_type), aux_columns.len()),
+            memory: budget.reservation(),
             current_bucket: None,
             value_column,
             aux_columns,
@@ -344,11 +363,7 @@ impl GroupReducer {
             return Ok(());
         }
         if column.null_count() > 0 {
-            let mask = (0..column.len())
-                .map(|row| Some(!column.is_null(row)))
-                .collect();
-            let non_null = block.filter(&mask)?;
-            return self.push(&non_null);
+            return self.push(&rows_with_value(block, column)?);
         }
         let aux: Vec<Column> = self
             .aux_columns
@@ -401,6 +416,7 @@ impl GroupReducer {
                 let lost_bucket = self.buckets.start_from_end(remaining_buckets);
                 self.out.push(lost_bucket, &Value::Null, &[]);
             }
+            self.memory.track(self.out.bytes())?;
         }
         Ok(())
     }
@@ -410,6 +426,12 @@ impl GroupReducer {
         self.close_bucket()?;
         Ok((self.out.finish(), self.end_state))
     }
+}
+
+/// The rows of a block in which `column` is not null.
+fn rows_with_value(block: &Block, column: &Column) -> Result<Block, QueryError> {
+    let mask = (0..column.len()).map(|row| Some(!column.is_null(row)));
+    block.filter(&mask.collect())
 }
 
 /// The values of the auxiliary columns at a row.

@@ -9,13 +9,27 @@ use influxql::ast::DataType;
 
 use crate::error::QueryError;
 use crate::expression::column::Column;
-use crate::memory_budget::MemoryBudget;
+use crate::memory_budget::{MemoryBudget, Reservation};
+
+/// In a block with fewer rows, the key and the headers of the columns take a large part of the memory.
+const SMALL_BLOCK_ROWS: usize = 256;
+/// The number of successive small blocks that a buffer joins.
+const JOINED_BLOCKS: usize = 64;
 
 /// Identifies a group: the measurement and the values of the dimensions, ordered by dimension key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct GroupKey {
     pub name: String,
     pub values: Vec<String>,
+}
+
+impl GroupKey {
+    /// The memory that the key occupies, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let values = self.values.iter().map(String::len).sum::<usize>();
+        size_of::<GroupKey>() + self.name.len() + size_of_val(&*self.values) + values
+    }
 }
 
 /// Rows of one group.
@@ -36,9 +50,12 @@ impl Block {
         self.times.len()
     }
 
+    /// The memory that the block occupies, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.len() * 8 + self.columns.iter().map(Column::bytes).sum::<usize>()
+        let values = self.columns.iter().map(Column::bytes).sum::<usize>();
+        let headers = size_of::<Block>() + size_of_val(&*self.columns);
+        self.key.bytes() + headers + self.len() * 8 + values
     }
 
     #[must_use]
@@ -75,16 +92,13 @@ impl Block {
     pub fn sort_by_time(self, ascending: bool) -> Result<Block, QueryError> {
         match time_sort_order(&self.times, ascending) {
             None => Ok(self),
-            Some(order) => self.take(&order),
+            Some(order) => self.take(order),
         }
     }
 
-    fn take(&self, rows: &[u64]) -> Result<Block, QueryError> {
-        let indices = UInt64Array::from(rows.to_vec());
-        let times: Vec<i64> = rows
-            .iter()
-            .filter_map(|row| self.times.get(usize::try_from(*row).ok()?).copied())
-            .collect();
+    fn take(&self, rows: Vec<u64>) -> Result<Block, QueryError> {
+        let times: Vec<i64> = rows.iter().map(|row| self.times[*row as usize]).collect();
+        let indices = UInt64Array::from(rows);
         Ok(Block {
             key: Arc::clone(&self.key),
             times: times.into(),
@@ -123,6 +137,68 @@ pub fn concat(blocks: &[Block]) -> Result<Option<Block>, QueryError> {
         times: times.into(),
         columns,
     }))
+}
+
+/// Collects the blocks of one group within the memory limit.
+pub struct BlockBuffer {
+    blocks: Vec<Block>,
+    /// The number of small blocks at the end.
+    small_blocks: usize,
+    memory: Reservation,
+}
+
+impl BlockBuffer {
+    #[must_use]
+    pub fn new(budget: &MemoryBudget) -> BlockBuffer {
+        BlockBuffer {
+            blocks: Vec::with_capacity(1),
+            small_blocks: 0,
+            memory: budget.reservation(),
+        }
+    }
+
+    pub fn push(&mut self, block: Block) -> Result<(), QueryError> {
+        self.memory.grow(block.bytes())?;
+        let is_small = block.len() < SMALL_BLOCK_ROWS;
+        self.small_blocks = if is_small { self.small_blocks + 1 } else { 0 };
+        self.blocks.push(block);
+        if self.small_blocks == JOINED_BLOCKS {
+            let small = self.blocks.split_off(self.blocks.len() - JOINED_BLOCKS);
+            let joined = concat(&small)?;
+            self.memory.shrink(small.iter().map(Block::bytes).sum());
+            self.memory.grow(joined.as_ref().map_or(0, Block::bytes))?;
+            self.blocks.extend(joined);
+            self.small_blocks = 0;
+        }
+        Ok(())
+    }
+
+    /// Concatenates the blocks.
+    pub fn join(&mut self) -> Result<Block, QueryError> {
+        concat(&std::mem::take(&mut self.blocks))?
+            .ok_or_else(|| QueryError::Internal("cannot join a group that has no rows".to_owned()))
+    }
+
+    /// Concatenates the blocks and sorts their rows by time. The sort is stable.
+    pub fn sort(mut self, ascending: bool) -> Result<Block, QueryError> {
+        let joined = self.join()?;
+        self.memory.grow(joined.len() * size_of::<u64>())?;
+        joined.sort_by_time(ascending)
+    }
+}
+
+/// Reads all blocks of a stream within the memory limit.
+pub fn read_all(
+    blocks: BlockStream<'_>,
+    budget: &MemoryBudget,
+) -> Result<(Vec<Block>, Reservation), QueryError> {
+    let (mut all, mut memory) = (Vec::new(), budget.reservation());
+    for block in blocks {
+        let block = block?;
+        memory.grow(block.bytes())?;
+        all.push(block);
+    }
+    Ok((all, memory))
 }
 
 /// Reverses an ordering for descending statements.
@@ -252,22 +328,13 @@ pub fn merge_group(
     ascending: bool,
     budget: &MemoryBudget,
 ) -> Result<Block, QueryError> {
-    let mut blocks = Vec::new();
+    let mut buffer = BlockBuffer::new(budget);
     for index in input_indices {
         while let Some(block) = inputs[*index].next_in_group(key)? {
-            budget.reserve(block.bytes())?;
-            blocks.push(block);
+            buffer.push(block)?;
         }
     }
-    let reserved_bytes = blocks.iter().map(Block::bytes).sum();
-    let joined = concat(&blocks)?;
-    budget.release(reserved_bytes);
-    let Some(joined) = joined else {
-        return Err(QueryError::Internal(
-            "cannot merge a group that has no rows".to_owned(),
-        ));
-    };
-    joined.sort_by_time(ascending)
+    buffer.sort(ascending)
 }
 
 /// The order that sorts the rows by time, or `None` if they are sorted already. The sort is stable.
@@ -284,7 +351,8 @@ fn time_sort_order(times: &[i64], ascending: bool) -> Option<Vec<u64>> {
     } else {
         rows.sort_by_key(|(time, _)| Reverse(*time));
     }
-    Some(rows.into_iter().map(|(_, row)| row).collect())
+    // `into_iter` would keep the larger allocation.
+    Some(rows.iter().map(|(_, row)| *row).collect())
 }
 
 impl Iterator for BlockMerger<'_> {
@@ -293,39 +361,6 @@ impl Iterator for BlockMerger<'_> {
     fn next(&mut self) -> Option<Self::Item> {
         self.next_block().transpose()
     }
-}
-
-/// Returns the groups of a stream in reverse and keeps the order of rows within each. Descending scans need this
-/// because readers return groups in ascending order. Buffers the whole stream.
-pub fn reverse_groups<'a>(blocks: BlockStream<'a>, budget: &MemoryBudget) -> BlockStream<'a> {
-    let budget = budget.clone();
-    let mut source = Some(blocks);
-    let mut groups: Vec<Vec<Block>> = Vec::new();
-    Box::new(std::iter::from_fn(move || {
-        if let Some(blocks) = source.take() {
-            for block in blocks {
-                let block = match block.and_then(|b| budget.reserve(b.bytes()).map(|()| b)) {
-                    Ok(block) => block,
-                    Err(error) => return Some(Err(error)),
-                };
-                match groups.last_mut() {
-                    Some(group) if group[0].key == block.key => group.push(block),
-                    _ => groups.push(vec![block]),
-                }
-            }
-            for group in &mut groups {
-                group.reverse();
-            }
-        }
-        let group = groups.last_mut()?;
-        let block = group.pop();
-        if group.is_empty() {
-            groups.pop();
-        }
-        let block = block?;
-        budget.release(block.bytes());
-        Some(Ok(block))
-    }))
 }
 
 /// The values of one function for one group, in the statement's order.

@@ -30,7 +30,7 @@ pub struct QueryContext {
     pub now_ns: i64,
     /// The deadline, not counting the time the statement waits for its client.
     pub deadline: Option<Instant>,
-    /// The maximum number of bytes that the statement's operators and the engine may hold.
+    /// The maximum number of bytes that the statement's scans and operators may hold together.
     pub max_memory_bytes: usize,
     /// The maximum number of `GROUP BY time` buckets over all groups; 0 means no limit.
     pub max_buckets: usize,

@@ -14,6 +14,7 @@ pub mod error;
 pub mod execute;
 pub mod expression;
 pub mod kind;
+pub mod memory_budget;
 pub mod output;
 pub mod plan;
 pub mod read;
@@ -30,7 +31,6 @@ pub mod zone;
 mod aggregate;
 mod blocks;
 mod exact_sum;
-mod memory_budget;
 mod select;
 mod transform;
 

@@ -1,24 +1,125 @@
-//! The remaining budget of a statement: its memory, and the time until its deadline.
+//! The memory of a statement. Its scans and its operators share one limit, [`QueryContext::max_memory_bytes`].
+//!
+//! Whatever holds data that grows with the input keeps a [`Reservation`] next to it. Dropping both together returns the
+//! memory, also after an error, so that a caller can try again in a way that needs less.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::scan_budget::ScanBudget;
 
-/// Counts the bytes that a statement's operators hold. Cheap to clone.
+/// [`Reservation::track`] reserves this fraction more than it needs, and [`SPARE_BYTES`].
+const SPARE_DIVISOR: usize = 16;
+const SPARE_BYTES: usize = 256;
+/// [`Reservation::track`] returns memory only if this much more than the spare part is unused.
+const UNUSED_BYTES: usize = 64 << 10;
+
+/// The bytes that a statement may still reserve.
+#[must_use]
+pub fn available_bytes(context: &QueryContext) -> usize {
+    let reserved_bytes = context.scan_budget.reserved_bytes.load(Ordering::Relaxed);
+    context.max_memory_bytes.saturating_sub(reserved_bytes)
+}
+
+/// Bytes that count towards a statement's memory limit until this is dropped.
+#[derive(Debug)]
+pub struct Reservation {
+    budget: Arc<ScanBudget>,
+    limit_bytes: usize,
+    bytes: usize,
+}
+
+impl Reservation {
+    /// Creates a reservation of no bytes.
+    #[must_use]
+    pub fn new(context: &QueryContext) -> Reservation {
+        Reservation {
+            budget: Arc::clone(&context.scan_budget),
+            limit_bytes: context.max_memory_bytes,
+            bytes: 0,
+        }
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Reserves `bytes` more.
+    ///
+    /// # Errors
+    /// [`QueryError::MemoryLimit`] if the statement would exceed its limit. Nothing is added then.
+    pub fn grow(&mut self, bytes: usize) -> Result<(), QueryError> {
+        let limit_bytes = self.limit_bytes;
+        let add = |total: usize| total.checked_add(bytes).filter(|sum| *sum <= limit_bytes);
+        let total = &self.budget.reserved_bytes;
+        total
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .map_err(|_| QueryError::MemoryLimit { limit_bytes })?;
+        self.bytes += bytes;
+        Ok(())
+    }
+
+    /// Returns up to `bytes`.
+    pub fn shrink(&mut self, bytes: usize) {
+        let bytes = bytes.min(self.bytes);
+        let total = &self.budget.reserved_bytes;
+        total.fetch_sub(bytes, Ordering::Relaxed);
+        self.bytes -= bytes;
+    }
+
+    /// Reserves exactly `bytes` in total.
+    ///
+    /// # Errors
+    /// As [`Reservation::grow`].
+    pub fn resize(&mut self, bytes: usize) -> Result<(), QueryError> {
+        if bytes > self.bytes {
+            return self.grow(bytes - self.bytes);
+        }
+        self.shrink(self.bytes - bytes);
+        Ok(())
+    }
+
+    /// Reserves at least `bytes` in total, and usually a little more. Most calls thus only compare numbers, and loops
+    /// can afford one for each row that they keep.
+    ///
+    /// # Errors
+    /// As [`Reservation::grow`].
+    #[inline]
+    pub fn track(&mut self, bytes: usize) -> Result<(), QueryError> {
+        let generous = bytes.saturating_add(bytes / SPARE_DIVISOR + SPARE_BYTES);
+        if bytes <= self.bytes && self.bytes <= generous.saturating_add(UNUSED_BYTES) {
+            return Ok(());
+        }
+        self.resize(generous).or_else(|_| self.resize(bytes))
+    }
+
+    /// Keeps the reservation for as long as `items` exists.
+    pub fn attach<I: Iterator>(self, items: I) -> impl Iterator<Item = I::Item> {
+        items.inspect(move |_| {
+            let _held = &self;
+        })
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.shrink(self.bytes);
+    }
+}
+
+/// What an operator may use: memory, and the time until the deadline. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct MemoryBudget {
-    context: QueryContext,
-    reserved_bytes: Arc<AtomicUsize>,
+pub(crate) struct MemoryBudget {
+    context: Arc<QueryContext>,
 }
 
 impl MemoryBudget {
-    #[must_use]
     pub fn new(context: &QueryContext) -> MemoryBudget {
         MemoryBudget {
-            context: context.clone(),
-            reserved_bytes: Arc::new(AtomicUsize::new(0)),
+            context: Arc::new(context.clone()),
         }
     }
 
@@ -27,23 +128,49 @@ impl MemoryBudget {
         self.context.check()
     }
 
-    /// Reserves `bytes`.
-    pub fn reserve(&self, bytes: usize) -> Result<(), QueryError> {
-        let reserved_bytes = self.reserved_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes;
-        if reserved_bytes > self.context.max_memory_bytes {
-            return Err(QueryError::MemoryLimit {
-                limit_bytes: self.context.max_memory_bytes,
-            });
-        }
-        Ok(())
+    /// Creates a reservation of no bytes.
+    pub fn reservation(&self) -> Reservation {
+        Reservation::new(&self.context)
     }
+}
 
-    /// Releases `bytes`.
-    pub fn release(&self, bytes: usize) {
-        let _ = self.reserved_bytes.fetch_update(
-            Ordering::Relaxed,
-            Ordering::Relaxed,
-            |reserved_bytes| Some(reserved_bytes.saturating_sub(bytes)),
-        );
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const LIMIT_BYTES: usize = 300_000;
+
+    proptest! {
+        #[test]
+        fn reservations_share_one_limit_and_a_refusal_reserves_nothing(
+            steps in prop::collection::vec((0_usize..3, 0_u8..5, 0..LIMIT_BYTES), 0..40),
+        ) {
+            let context = QueryContext { max_memory_bytes: LIMIT_BYTES, ..crate::tests::context() };
+            let mut all = [(); 3].map(|()| Reservation::new(&context));
+            for (index, operation, bytes) in steps {
+                let (free, one) = (available_bytes(&context), &mut all[index]);
+                let before = one.bytes();
+                let (result, needed) = match operation {
+                    0 => (one.grow(bytes), before + bytes),
+                    1 => (one.resize(bytes), bytes),
+                    2 => (one.track(bytes), bytes),
+                    3 => {
+                        one.shrink(bytes);
+                        (Ok(()), before.saturating_sub(bytes))
+                    }
+                    _ => {
+                        *one = Reservation::new(&context);
+                        (Ok(()), 0)
+                    }
+                };
+                prop_assert_eq!(result.is_ok(), needed <= before + free);
+                let expected = if result.is_ok() { needed } else { before };
+                prop_assert!(one.bytes() == expected || operation == 2 && result.is_ok() && one.bytes() > needed);
+                let total: usize = all.iter().map(Reservation::bytes).sum();
+                prop_assert_eq!(total + available_bytes(&context), LIMIT_BYTES);
+            }
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! The scan limits of a statement, and counters of the rows and bytes it has read.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::error::QueryError;
@@ -13,6 +13,8 @@ pub struct ScanBudget {
     rows: AtomicU64,
     bytes: AtomicU64,
     summarized_rows: AtomicU64,
+    /// The memory that the statement's scans and operators hold. Only `memory_budget` changes it.
+    pub(crate) reserved_bytes: AtomicUsize,
     /// The maximum number of rows of one scan.
     max_rows: Option<u64>,
     /// When an inline attempt must give up. Rows do not bound the time: `fill()` makes many rows of few.

@@ -1,5 +1,6 @@
 //! Executes a resolved `SELECT`: reads rows or evaluates functions, and returns result rows.
 
+mod batches;
 mod call;
 mod fill;
 mod first_buckets;
@@ -136,7 +137,7 @@ pub fn run<'a>(
     } else {
         run_functions(select, &scope, scan_context)?
     };
-    Ok(slimit::limit_groups(select, scope, blocks))
+    slimit::limit_groups(select, scope, blocks, &scan_context.budget)
 }
 
 /// Returns the select list, plus the extra columns of `top()` and `bottom()`. With `INTO`, the extra columns are

@@ -5,6 +5,7 @@ mod encode;
 mod explain;
 mod limits;
 mod memory;
+mod operators;
 mod pushdown;
 mod redundant_syntax;
 mod select;

@@ -29,7 +29,7 @@ const DASHBOARD_ROUNDS: u64 = 12;
 /// About 4 MB, near the largest body that a node with 256 MiB accepts.
 const BULK_LINES: u64 = 30_000;
 const BULK_CLIENTS: u64 = 4;
-/// Their buffered rows together take more than the whole limit.
+/// Each of them holds a range of rows and the buffers of its response.
 const STALLED_CLIENTS: usize = 16;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 const LOW_MEMORY: &str = "the node is low on memory";
@@ -210,8 +210,7 @@ impl Load {
 
     /// Sends queries that cannot fit, and expects each to be refused with the cause.
     pub fn send_oversized_queries(&self) {
-        let statement =
-            "SELECT mean(*), min(*), max(*) FROM cpu GROUP BY time(10s), host fill(none)";
+        let statement = "SELECT sample(f0, 1000000), * FROM cpu";
         thread::scope(|scope| {
             for _ in 0..4 {
                 scope.spawn(|| {

@@ -7,7 +7,7 @@ use super::element::Element;
 use super::{Reducer, ReducerInput, SeriesBuilder, aux_values};
 use crate::error::QueryError;
 use crate::expression::value::Value;
-use crate::memory_budget::MemoryBudget;
+use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::scan::Percent;
 
 /// The statistic to compute from the collected values.
@@ -32,7 +32,7 @@ struct CollectedRow<I> {
 pub(super) struct CollectReducer<E: Element> {
     statistic: Statistic,
     entries: Vec<CollectedRow<E::Item>>,
-    reserved_bytes: usize,
+    memory: Reservation,
     budget: MemoryBudget,
 }
 
@@ -41,7 +41,7 @@ impl<E: Element> CollectReducer<E> {
         CollectReducer {
             statistic,
             entries: Vec::new(),
-            reserved_bytes: 0,
+            memory: budget.reservation(),
             budget: budget.clone(),
         }
     }
@@ -53,11 +53,13 @@ impl<E: Element> Reducer for CollectReducer<E> {
             return Ok(());
         };
         self.budget.check()?;
-        let value_bytes = rows.values.slice(range.start, range.len()).bytes();
-        let bytes = range.len() * size_of::<CollectedRow<E::Item>>() + value_bytes;
-        self.budget.reserve(bytes)?;
-        self.reserved_bytes += bytes;
         let keeps_aux = matches!(self.statistic, Statistic::Percentile(_) | Statistic::All);
+        let aux = if keeps_aux { rows.aux } else { &[] };
+        let columns = std::iter::once(rows.values).chain(aux);
+        let value_bytes = columns.map(|column| column.slice(range.start, range.len()).bytes());
+        let row_bytes = size_of::<CollectedRow<E::Item>>() + aux.len() * size_of::<Value>();
+        self.memory
+            .grow(range.len() * row_bytes + value_bytes.sum::<usize>())?;
         self.entries.extend(range.map(|row| CollectedRow {
             time: rows.times[row],
             item: E::item(array, row),
@@ -72,8 +74,7 @@ impl<E: Element> Reducer for CollectReducer<E> {
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
         let mut entries = std::mem::take(&mut self.entries);
-        self.budget
-            .release(std::mem::take(&mut self.reserved_bytes));
+        self.memory.resize(0)?;
         if entries.is_empty() {
             return Ok(());
         }
@@ -85,22 +86,31 @@ impl<E: Element> Reducer for CollectReducer<E> {
             }
             Statistic::Stddev => out.push(start, &Value::Float(stddev::<E>(&entries)), &[]),
             Statistic::Median => {
-                entries.sort_by(|a, b| E::compare_items(&a.item, &b.item));
+                sort_values::<E>(&mut entries);
                 out.push(start, &Value::Float(median::<E>(&entries)), &[]);
             }
             Statistic::Mode => {
-                entries.sort_by(|a, b| E::compare_items(&a.item, &b.item));
+                sort_values::<E>(&mut entries);
                 out.push(start, &mode::<E>(&entries), &[]);
             }
             Statistic::Percentile(percent) => {
+                sort_values::<E>(&mut entries);
                 if let Some(rank) = percent.rank(entries.len()) {
-                    entries.sort_by(|a, b| E::compare_items(&a.item, &b.item));
                     let entry = &entries[rank];
                     out.push(entry.time, &E::value(&entry.item), &entry.aux);
                 }
             }
         }
         Ok(())
+    }
+}
+
+/// Sorts rows by value. Drops those with NaN, which clients see as null, unless there are no others.
+fn sort_values<E: Element>(entries: &mut Vec<CollectedRow<E::Item>>) {
+    entries.sort_by(|a, b| E::compare_items(&a.item, &b.item));
+    let numbers = entries.partition_point(|entry| !E::is_nan(&entry.item));
+    if numbers > 0 {
+        entries.truncate(numbers);
     }
 }
 
@@ -175,7 +185,7 @@ pub(super) struct DistinctReducer<E: Element> {
     /// `None` if only the count is needed.
     order: Option<TimeOrder>,
     seen: HashMap<E::Key, (i64, E::Item)>,
-    reserved_bytes: usize,
+    memory: Reservation,
     budget: MemoryBudget,
 }
 
@@ -184,7 +194,7 @@ impl<E: Element> DistinctReducer<E> {
         DistinctReducer {
             order,
             seen: HashMap::new(),
-            reserved_bytes: 0,
+            memory: budget.reservation(),
             budget: budget.clone(),
         }
     }
@@ -202,8 +212,7 @@ impl<E: Element> Reducer for DistinctReducer<E> {
             {
                 let item = E::item(array, row);
                 let bytes = 2 * (E::value(&item).bytes() + 16);
-                self.budget.reserve(bytes)?;
-                self.reserved_bytes += bytes;
+                self.memory.grow(bytes)?;
                 entry.insert((rows.times[row], item));
             }
         }
@@ -213,8 +222,7 @@ impl<E: Element> Reducer for DistinctReducer<E> {
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
         let mut values: Vec<(i64, E::Item)> =
             std::mem::take(&mut self.seen).into_values().collect();
-        self.budget
-            .release(std::mem::take(&mut self.reserved_bytes));
+        self.memory.resize(0)?;
         let Some(order) = self.order else {
             let count = i64::try_from(values.len()).unwrap_or(i64::MAX);
             out.push(start, &Value::Integer(count), &[]);

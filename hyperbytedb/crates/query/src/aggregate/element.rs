@@ -25,7 +25,10 @@ pub(super) trait Element: Send + 'static {
     fn item(array: &Self::Array, row: usize) -> Self::Item;
     fn compare(array: &Self::Array, row: usize, other: &Self::Item) -> Ordering;
     fn compare_rows(array: &Self::Array, a: usize, b: usize) -> Ordering;
+    /// A total order, as sorting requires: NaN is greater than every number.
     fn compare_items(a: &Self::Item, b: &Self::Item) -> Ordering;
+    /// No field holds NaN, but a subquery can return it, for example as the `stddev` of one value.
+    fn is_nan(item: &Self::Item) -> bool;
     fn value(item: &Self::Item) -> Value;
     fn key(array: &Self::Array, row: usize) -> Self::Key;
     /// The value as a float, to compute means. NaN for booleans and strings.
@@ -60,7 +63,11 @@ macro_rules! element {
                 PartialOrd::partial_cmp(&a, &b).unwrap_or(Ordering::Equal)
             }
             fn compare_items(a: &$item, b: &$item) -> Ordering {
-                a.partial_cmp(b).unwrap_or(Ordering::Equal)
+                a.partial_cmp(b)
+                    .unwrap_or_else(|| Self::is_nan(a).cmp(&Self::is_nan(b)))
+            }
+            fn is_nan(item: &$item) -> bool {
+                item.partial_cmp(item).is_none()
             }
             fn value(item: &$item) -> Value {
                 Value::$variant(item.clone())
@@ -150,7 +157,12 @@ fn typed_reducer<E: Element>(
             n,
             bottom,
             by_columns,
-        } => Box::new(TopReducer::<E>::new(*n, *bottom, by_columns.clone())),
-        ReduceFunction::Sample(n) => Box::new(SampleReducer::new(*n)),
+        } => Box::new(TopReducer::<E>::new(
+            *n,
+            *bottom,
+            by_columns.clone(),
+            budget,
+        )),
+        ReduceFunction::Sample(n) => Box::new(SampleReducer::new(*n, budget)),
     }
 }

@@ -39,12 +39,16 @@ impl Value {
     /// The memory that the value occupies, in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
+        size_of::<Value>() + self.heap_bytes()
+    }
+
+    /// The memory that the value's texts occupy, in bytes.
+    #[must_use]
+    pub fn heap_bytes(&self) -> usize {
         match self {
-            Value::String(text) => size_of::<Value>() + text.len(),
-            Value::StringList(texts) => {
-                size_of::<Value>() + texts.iter().map(|text| text.len() + 24).sum::<usize>()
-            }
-            _ => size_of::<Value>(),
+            Value::String(text) => text.len(),
+            Value::StringList(texts) => texts.iter().map(|text| text.len() + 24).sum(),
+            _ => 0,
         }
     }
 }

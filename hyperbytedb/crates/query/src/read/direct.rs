@@ -12,6 +12,7 @@ mod first_last;
 mod groups;
 mod limit;
 mod page_filter;
+mod pieces;
 mod ranges;
 mod rows;
 mod slots;
@@ -26,11 +27,7 @@ use std::sync::Arc;
 
 use storage::Engine;
 
-use self::aggregates::aggregate;
-use self::ranges::read_in_ranges;
-use self::rows::read_sorted_rows;
 use self::units::ScanUnits;
-use super::cost::RANGE_ROWS;
 use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -60,41 +57,6 @@ impl DirectReader {
         let budget = &context.scan_budget;
         ScanUnits::open(&self.engine, scan, None, self.max_threads, budget)
     }
-
-    /// Executes an open scan.
-    fn execute(
-        &self,
-        scan: &Scan,
-        units: &ScanUnits,
-        context: &QueryContext,
-    ) -> Result<BatchStream, QueryError> {
-        match &scan.output {
-            ScanOutput::Aggregates { window, calls } => {
-                let batch = aggregate(scan, *window, calls, units, context)?;
-                Ok(Box::new(batch.into_iter().map(Ok)))
-            }
-            ScanOutput::Rows {
-                fields,
-                tags,
-                limit,
-                top_n,
-            } => {
-                let read_in_ranges = || {
-                    let engine = Arc::clone(&self.engine);
-                    read_in_ranges(engine, scan, units, self.max_threads, context)
-                };
-                let is_large = units.rows > RANGE_ROWS;
-                if is_large && top_n.is_none() {
-                    return Ok(read_in_ranges());
-                }
-                match read_sorted_rows(scan, fields, tags, *limit, units, context) {
-                    // A top-N result is small, unless nearly every point is in a bucket of its own.
-                    Err(QueryError::MemoryLimit { .. }) if is_large => Ok(read_in_ranges()),
-                    result => result,
-                }
-            }
-        }
-    }
 }
 
 impl ScanReader for DirectReader {
@@ -110,7 +72,7 @@ impl ScanReader for DirectReader {
             let plan = base_plan(&units.view);
             stats.record_scan(plan.files, plan.series);
         }
-        self.execute(scan, &units, context)
+        ranges::read(&self.engine, scan, &units, self.max_threads, context)
     }
 
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError> {

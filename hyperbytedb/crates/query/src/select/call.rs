@@ -1,5 +1,6 @@
 //! Evaluates the functions of a select list, group by group.
 
+mod fold;
 mod from_rows;
 mod pushdown;
 mod top;
@@ -248,13 +249,7 @@ pub fn evaluate_leaves<'a>(
 
 impl LeafCall {
     fn result_type(&self) -> Option<DataType> {
-        match self.function {
-            ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
-            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
-                Some(DataType::Float)
-            }
-            _ => self.input.data_type,
-        }
+        self.function.result_type(self.input.data_type)
     }
 }
 

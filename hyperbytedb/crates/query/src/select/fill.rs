@@ -69,6 +69,11 @@ pub fn fill(
         return Ok(series);
     }
     let mut plan = FillPlan::default();
+    let mut memory = budget.reservation();
+    let repeated_text_bytes = match (fill, &series.values) {
+        (Fill::Previous, Column::String(_)) => series.values.bytes() / series.times.len(),
+        _ => 0,
+    };
     let mut next_row = 0;
     // No bucket follows the one at the latest possible time.
     let mut is_last_bucket = false;
@@ -94,14 +99,10 @@ pub fn fill(
         bucket = next_bucket;
         if plan.times.len().is_multiple_of(CHECK_INTERVAL_BUCKETS) {
             budget.check()?;
-            budget.reserve(CHECK_INTERVAL_BUCKETS * ROW_BYTES)?;
+            memory.grow(CHECK_INTERVAL_BUCKETS * (ROW_BYTES + repeated_text_bytes))?;
         }
     }
-    let reserved_bytes =
-        plan.times.len() / CHECK_INTERVAL_BUCKETS * CHECK_INTERVAL_BUCKETS * ROW_BYTES;
-    let filled = plan.build(series, fill, buckets);
-    budget.release(reserved_bytes);
-    filled
+    plan.build(series, fill, buckets)
 }
 
 /// The rows of the filled series.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use super::SelectScope;
 use super::source::{ScanContext, run_scan};
-use crate::blocks::{BlockStream, GroupKey};
+use crate::blocks::{BlockStream, GroupKey, read_all};
 use crate::error::QueryError;
+use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table, tag_condition};
 use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
@@ -28,6 +29,7 @@ pub(super) fn limited_groups(
     if slimit == 0 && soffset == 0 {
         return Ok(None);
     }
+    let to_usize = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     let mut groups_by_measurement: BTreeMap<String, BTreeSet<(Vec<u8>, GroupKey)>> =
         BTreeMap::new();
     for source in &select.sources {
@@ -37,11 +39,14 @@ pub(super) fn limited_groups(
         let groups = groups_by_measurement
             .entry(table.name.measurement.clone())
             .or_default();
-        for key in table_groups(table, select, scope, scans)? {
+        for block in table_groups(table, select, scope, scans)? {
+            let key = Arc::unwrap_or_clone(block?.key);
             groups.insert((group_sort_key(&scope.dimensions, &key.values), key));
+            if groups.len() > to_usize(soffset.saturating_add(slimit)) {
+                groups.pop_last();
+            }
         }
     }
-    let to_usize = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
     // `SOFFSET` without `SLIMIT` returns nothing, as in InfluxDB.
     let selected = groups_by_measurement
         .into_values()
@@ -60,25 +65,26 @@ pub(super) fn limit_groups<'a>(
     select: &SelectPlan,
     scope: SelectScope,
     blocks: BlockStream<'a>,
-) -> BlockStream<'a> {
+    budget: &MemoryBudget,
+) -> Result<BlockStream<'a>, QueryError> {
     match scope.groups {
-        None => limit_non_empty_groups(blocks, select.slimit, select.soffset, scope.ascending),
-        Some(selected) => Box::new(blocks.filter(move |block| match block {
+        None => limit_non_empty_groups(blocks, select, scope.ascending, budget),
+        Some(selected) => Ok(Box::new(blocks.filter(move |block| match block {
             Ok(block) => selected.contains(&*block.key),
             Err(_) => true,
-        })),
+        }))),
     }
 }
 
-/// The groups of a table that have a point in a shard group that overlaps the time range.
-fn table_groups(
+/// One block for each group of a table that has a point in a shard group that overlaps the time range.
+fn table_groups<'a>(
     table: &SourceTable,
     select: &SelectPlan,
     scope: &SelectScope,
-    scans: &ScanContext<'_>,
-) -> Result<Vec<GroupKey>, QueryError> {
+    scans: &ScanContext<'a>,
+) -> Result<BlockStream<'a>, QueryError> {
     let filter = match for_table(select.condition.as_ref(), table)? {
-        TableFilter::MatchNone => return Ok(Vec::new()),
+        TableFilter::MatchNone => return Ok(Box::new(std::iter::empty())),
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => tag_condition(&expr).map(predicate::translate).transpose()?,
     };
@@ -92,7 +98,7 @@ fn table_groups(
     };
     let calls: Vec<AggregateCall> = table.info.fields.iter().map(count_call).collect();
     if calls.is_empty() {
-        return Ok(Vec::new());
+        return Ok(Box::new(std::iter::empty()));
     }
     let scan = Scan {
         table: table.name.clone(),
@@ -105,9 +111,7 @@ fn table_groups(
             calls,
         },
     };
-    run_scan(&scan, scans)?
-        .map(|block| Ok((*block?.key).clone()))
-        .collect()
+    run_scan(&scan, scans)
 }
 
 /// The key by which InfluxDB sorts groups: the names of the group's tags, then their values.
@@ -124,31 +128,23 @@ fn group_sort_key(dimensions: &[String], values: &[String]) -> Vec<u8> {
 }
 
 /// Applies `SLIMIT` and `SOFFSET` to the groups with rows, counted in ascending order even if the result is descending.
-fn limit_non_empty_groups(
-    blocks: BlockStream<'_>,
-    slimit: u64,
-    soffset: u64,
+fn limit_non_empty_groups<'a>(
+    blocks: BlockStream<'a>,
+    select: &SelectPlan,
     ascending: bool,
-) -> BlockStream<'_> {
+    budget: &MemoryBudget,
+) -> Result<BlockStream<'a>, QueryError> {
+    let (slimit, soffset) = (select.slimit, select.soffset);
     if slimit == 0 && soffset == 0 {
-        return blocks;
+        return Ok(blocks);
     }
     if ascending {
-        return first_groups(blocks, slimit, soffset);
+        return Ok(first_groups(blocks, slimit, soffset));
     }
-    let mut source = Some(blocks);
-    let mut output = Vec::new().into_iter();
-    Box::new(std::iter::from_fn(move || {
-        if let Some(blocks) = source.take() {
-            let mut buffered: Vec<_> = blocks.collect();
-            buffered.reverse();
-            let mut selected: Vec<_> =
-                first_groups(Box::new(buffered.into_iter()), slimit, soffset).collect();
-            selected.reverse();
-            output = selected.into_iter();
-        }
-        output.next()
-    }))
+    let (buffered, memory) = read_all(blocks, budget)?;
+    let reversed = Box::new(buffered.into_iter().rev().map(Ok));
+    let selected: Vec<_> = first_groups(reversed, slimit, soffset).collect();
+    Ok(Box::new(memory.attach(selected.into_iter().rev())))
 }
 
 fn first_groups(blocks: BlockStream<'_>, slimit: u64, soffset: u64) -> BlockStream<'_> {

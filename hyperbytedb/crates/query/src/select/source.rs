@@ -1,15 +1,11 @@
 //! Reads the rows of a statement's sources.
 
-use std::sync::Arc;
-
-use arrow_array::cast::AsArray;
-use arrow_array::types::Int64Type;
-use arrow_array::{RecordBatch, StringArray};
 use influxql::Interval;
 use influxql::ast::{DataType, Expr};
 
+use super::batches::into_blocks;
 use super::subquery_rows;
-use crate::blocks::{Block, BlockMerger, BlockStream, GroupKey, reverse_groups};
+use crate::blocks::{Block, BlockMerger, BlockStream};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
@@ -20,7 +16,7 @@ use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{BatchStream, FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeSpan, TopN};
+use crate::scan::{FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeSpan, TopN};
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
@@ -345,89 +341,6 @@ pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<BlockStream<
     if scan.time.is_empty() {
         return Ok(Box::new(std::iter::empty()));
     }
-    let batches: BatchStream = scans.reader.scan(scan, scans.context)?;
-    let measurement = scan.table.measurement.clone();
-    let dimension_count = scan.dimensions.len();
-    let context = scans.context;
-    let blocks: BlockStream<'a> = Box::new(batches.flat_map(move |batch| {
-        let blocks = context
-            .check()
-            .and(batch)
-            .and_then(|batch| split_by_group(&batch, &measurement, dimension_count));
-        match blocks {
-            Ok(blocks) => blocks.into_iter().map(Ok).collect::<Vec<_>>(),
-            Err(error) => vec![Err(error)],
-        }
-    }));
-    if scan.descending && dimension_count > 0 {
-        return Ok(reverse_groups(blocks, &scans.budget));
-    }
-    Ok(blocks)
-}
-
-/// Splits a batch where its group changes.
-fn split_by_group(
-    batch: &RecordBatch,
-    measurement: &str,
-    dimension_count: usize,
-) -> Result<Vec<Block>, QueryError> {
-    let malformed = |problem: &str| QueryError::Internal(format!("scan reader returned {problem}"));
-    if batch.num_columns() <= dimension_count {
-        return Err(malformed("too few columns"));
-    }
-    let keys: Vec<&StringArray> = batch.columns()[..dimension_count]
-        .iter()
-        .map(|column| column.as_string_opt::<i32>())
-        .collect::<Option<_>>()
-        .ok_or_else(|| malformed("a non-string dimension column"))?;
-    let times = batch
-        .column(dimension_count)
-        .as_primitive_opt::<Int64Type>()
-        .ok_or_else(|| malformed("a non-integer time column"))?
-        .values()
-        .clone();
-    let columns: Vec<Column> = batch.columns()[dimension_count + 1..]
-        .iter()
-        .map(Column::from_array)
-        .collect::<Result<_, _>>()?;
-    let rows = batch.num_rows();
-    let is_same_group = |a: usize, b: usize| keys.iter().all(|key| key.value(a) == key.value(b));
-    let mut blocks = Vec::new();
-    let mut start = 0;
-    while start < rows {
-        let end = end_of_run(start, rows, &is_same_group);
-        let key = GroupKey {
-            name: measurement.to_owned(),
-            values: keys.iter().map(|key| key.value(start).to_owned()).collect(),
-        };
-        blocks.push(Block {
-            key: Arc::new(key),
-            times: times.slice(start, end - start),
-            columns: columns
-                .iter()
-                .map(|c| c.slice(start, end - start))
-                .collect(),
-        });
-        start = end;
-    }
-    Ok(blocks)
-}
-
-/// Finds the end of the group that begins at `start`. Its rows are adjacent, so an exponential search works.
-fn end_of_run(start: usize, rows: usize, is_same_group: &impl Fn(usize, usize) -> bool) -> usize {
-    let (mut low, mut step) = (start, 1);
-    while low + step < rows && is_same_group(start, low + step) {
-        low += step;
-        step *= 2;
-    }
-    let mut high = (low + step).min(rows);
-    while low + 1 < high {
-        let middle = low + (high - low) / 2;
-        if is_same_group(start, middle) {
-            low = middle;
-        } else {
-            high = middle;
-        }
-    }
-    low + 1
+    let batches = scans.reader.scan(scan, scans.context)?;
+    Ok(into_blocks(batches, scan, scans.context))
 }

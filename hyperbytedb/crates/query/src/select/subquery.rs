@@ -1,13 +1,13 @@
 //! Runs a subquery and returns its result as the rows of the outer `SELECT`.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
 
 use super::source::{ColumnRequest, RowRequest, ScanContext};
 use super::{SelectScope, intersect_time, run};
-use crate::blocks::{Block, BlockStream, GroupKey, apply_direction, concat};
+use crate::blocks::{Block, BlockBuffer, BlockStream, GroupKey};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
@@ -32,53 +32,74 @@ pub(crate) fn subquery_rows<'a>(
     request: &RowRequest,
     scans: &ScanContext<'a>,
 ) -> Result<BlockStream<'a>, QueryError> {
+    let dimensions = inner_dimensions(inner, request);
+    let rows = run_inner(inner, condition, request, scans)?;
+    if dimensions == request.dimensions {
+        return Ok(truncate_to_time_range(rows, request));
+    }
+    let has_buckets = !inner.is_raw() && inner.interval.or(request.interval).is_some();
+    // Filled results are returned series by series, others bucket by bucket.
+    if has_buckets && !matches!(inner_fill(inner), Fill::None) {
+        let rows = truncate_to_time_range(rows, request);
+        return regroup(rows, request.ascending, request.sorted_by_time, scans);
+    }
+    let rows = regroup(rows, request.ascending, true, scans)?;
+    Ok(truncate_to_time_range(rows, request))
+}
+
+/// The keys by which a subquery is grouped: its own and those of the outer statement, sorted.
+pub(super) fn inner_dimensions(inner: &SelectPlan, request: &RowRequest) -> Vec<String> {
     let mut dimensions = inner.dimensions.clone();
     dimensions.extend(request.dimensions.iter().cloned());
     let hidden = request.columns.iter().filter(|column| column.hidden);
     dimensions.extend(hidden.map(|column| column.name.clone()));
     dimensions.sort();
     dimensions.dedup();
-    let is_raw = inner.is_raw();
+    dimensions
+}
+
+fn inner_fill(inner: &SelectPlan) -> Fill {
+    match inner.fill {
+        // The outer statement ignores missing values.
+        Fill::Null if !inner.is_raw() => Fill::None,
+        fill => fill,
+    }
+}
+
+/// Returns the requested columns of the rows that match the outer condition. The blocks have the keys of the outer
+/// groups, but come in the subquery's order, so those of a group need not be adjacent.
+pub(super) fn run_inner<'a>(
+    inner: &SelectPlan,
+    condition: Option<&Expr>,
+    request: &RowRequest,
+    scans: &ScanContext<'a>,
+) -> Result<BlockStream<'a>, QueryError> {
+    let dimensions = inner_dimensions(inner, request);
     let scope = SelectScope {
         time: intersect_time(inner, request.time, scans.context),
         dimensions: dimensions.clone(),
         interval: inner.interval.or(request.interval),
         ascending: request.ascending,
-        fill: match inner.fill {
-            // The outer statement ignores missing values.
-            Fill::Null if !is_raw => Fill::None,
-            fill => fill,
-        },
+        fill: inner_fill(inner),
         groups: None,
     };
-    let blocks = remove_fill_numbers(run(inner, scope.clone(), scans)?);
+    let blocks = remove_fill_numbers(run(inner, scope, scans)?);
     let blocks = filter_blocks(blocks, inner, condition, &dimensions)?;
-    let projected = project_blocks(blocks, inner, request, &dimensions);
+    let blocks = project_blocks(blocks, inner, request, &dimensions);
     if dimensions == request.dimensions {
-        return Ok(truncate_to_time_range(projected, request));
+        return Ok(blocks);
     }
-    let is_filled = !is_raw && scope.interval.is_some() && !matches!(scope.fill, Fill::None);
-    // Filled results are returned series by series, others bucket by bucket.
-    let projected = if is_filled {
-        truncate_to_time_range(projected, request)
-    } else {
-        projected
-    };
-    let rows = regroup(
-        projected,
-        &Regrouping {
-            inner: dimensions,
-            outer: request.dimensions.clone(),
-            ascending: request.ascending,
-            by_series: is_filled && !request.sorted_by_time,
-        },
-        scans,
-    )?;
-    Ok(if is_filled {
-        rows
-    } else {
-        truncate_to_time_range(rows, request)
-    })
+    let position = |key: &String| dimensions.iter().position(|inner| inner == key);
+    let outer_indices: Vec<usize> = request.dimensions.iter().filter_map(position).collect();
+    Ok(Box::new(blocks.map(move |block| {
+        let block = block?;
+        let value = |index: &usize| block.key.values.get(*index).cloned();
+        let key = Arc::new(GroupKey {
+            name: block.key.name.clone(),
+            values: outer_indices.iter().filter_map(value).collect(),
+        });
+        Ok(Block { key, ..block })
+    })))
 }
 
 /// Removes the numbers that `fill(n)` inserts into string columns, because the outer statement ignores them.
@@ -297,65 +318,31 @@ fn truncate_to_time_range<'a>(blocks: BlockStream<'a>, request: &RowRequest) -> 
     }))
 }
 
-struct Regrouping {
-    inner: Vec<String>,
-    outer: Vec<String>,
-    ascending: bool,
-    /// Concatenates the subquery's series instead of sorting the rows by time.
-    by_series: bool,
-}
-
-/// Regroups rows from the subquery's groups to the outer groups. Buffers all of them.
+/// Brings the blocks of each group together, and buffers all of them for that. Unless `sorted_by_time` is set, the
+/// subquery's series are only concatenated.
 fn regroup<'a>(
     blocks: BlockStream<'a>,
-    regrouping: &Regrouping,
+    ascending: bool,
+    sorted_by_time: bool,
     scans: &ScanContext<'a>,
 ) -> Result<BlockStream<'a>, QueryError> {
-    let outer_indices: Vec<usize> = regrouping
-        .outer
-        .iter()
-        .filter_map(|key| regrouping.inner.iter().position(|inner| inner == key))
-        .collect();
-    let mut parts: Vec<(Arc<GroupKey>, Block)> = Vec::new();
+    let mut groups: BTreeMap<Arc<GroupKey>, BlockBuffer> = BTreeMap::new();
     for block in blocks {
         let block = block?;
-        scans.budget.reserve(block.bytes())?;
-        let key = GroupKey {
-            name: block.key.name.clone(),
-            values: outer_indices
-                .iter()
-                .filter_map(|index| block.key.values.get(*index).cloned())
-                .collect(),
-        };
-        parts.push((Arc::new(key), block));
+        let group = groups.entry(Arc::clone(&block.key));
+        let buffer = group.or_insert_with(|| BlockBuffer::new(&scans.budget));
+        buffer.push(block)?;
     }
-    let ascending = regrouping.ascending;
-    // The sort must be stable, to preserve the order of the subquery's groups.
-    parts.sort_by(|a, b| apply_direction(a.0.cmp(&b.0), ascending));
-    let by_series = regrouping.by_series;
-    let mut parts = parts.into_iter().peekable();
-    let budget = scans.budget.clone();
     Ok(Box::new(std::iter::from_fn(move || {
-        let (key, first) = parts.next()?;
-        let mut group_blocks = vec![first];
-        while let Some((_, block)) = parts.next_if(|(other, _)| *other == key) {
-            group_blocks.push(block);
-        }
-        let joined = concat(&group_blocks).and_then(|joined| {
-            budget.release(group_blocks.iter().map(Block::bytes).sum());
-            let joined = joined.ok_or_else(|| {
-                QueryError::Internal("cannot regroup a subquery group that has no rows".to_owned())
-            })?;
-            let block = if by_series {
-                joined
-            } else {
-                joined.sort_by_time(ascending)?
-            };
-            Ok(Block {
-                key: Arc::clone(&key),
-                ..block
-            })
-        });
-        Some(joined)
+        let (_, mut buffer) = if ascending {
+            groups.pop_first()?
+        } else {
+            groups.pop_last()?
+        };
+        Some(if sorted_by_time {
+            buffer.sort(ascending)
+        } else {
+            buffer.join()
+        })
     })))
 }

@@ -8,9 +8,9 @@ use crate::expression::value::Value;
 
 /// A test point: host, time in seconds, float field and integer field. The float is given in units of 0.25, so that
 /// sums are exact in any order.
-type Point = (u8, i64, Option<i32>, Option<i64>);
+pub(super) type Point = (u8, i64, Option<i32>, Option<i64>);
 
-fn database_with_points(points: &[Point]) -> MemoryDatabase {
+pub(super) fn database_with_points(points: &[Point]) -> MemoryDatabase {
     let mut db = MemoryDatabase::with_database("db");
     for (host, second, float, integer) in points {
         let mut fields = Vec::new();

@@ -88,6 +88,20 @@ impl Footer {
         row_sizes.max().unwrap_or(0)
     }
 
+    /// The mean length of a row's text in a column, in the row group where it is longest.
+    #[must_use]
+    pub fn text_bytes(&self, name: &str) -> u64 {
+        let Some(leaf) = self.column_index(name) else {
+            return 0;
+        };
+        let groups = self.metadata.metadata().row_groups().iter();
+        let lengths = groups.filter_map(|group| {
+            let bytes = group.column(leaf).unencoded_byte_array_data_bytes()?;
+            u64::try_from(bytes / group.num_rows().max(1)).ok()
+        });
+        lengths.max().unwrap_or(0)
+    }
+
     /// Returns each page of the `time` column that contains rows of a series, with the number of those rows.
     pub fn pages_in_span(&self, span: SeriesSpan) -> impl Iterator<Item = (&TimePage, u64)> {
         let end = span.first_row + span.rows;

@@ -47,6 +47,35 @@ impl FilePart {
         self.ranges.push(range);
     }
 
+    /// The time range of the part's whole file.
+    #[must_use]
+    pub fn file_time_span(&self) -> TimeSpan {
+        self.file.time_span()
+    }
+
+    /// Splits the part into parts of at most `max_rows` rows, which must not be 0. Only longer series are cut.
+    #[must_use]
+    pub fn split(&self, max_rows: u64) -> Vec<FilePart> {
+        let mut parts: Vec<FilePart> = Vec::new();
+        for range in &self.ranges {
+            let end = range.first_row + range.rows;
+            for first_row in (range.first_row..end).step_by(max_rows as usize) {
+                let rows = max_rows.min(end - first_row);
+                let piece = RowRange {
+                    series: range.series,
+                    first_row,
+                    rows,
+                    times: range.times.filter(|_| rows == range.rows),
+                };
+                match parts.last_mut() {
+                    Some(part) if part.rows + rows <= max_rows => part.push(piece),
+                    _ => parts.push(FilePart::new(self.file.clone(), piece)),
+                }
+            }
+        }
+        parts
+    }
+
     /// The number of series in the part.
     #[must_use]
     pub fn series_count(&self) -> usize {

@@ -35,6 +35,49 @@ pub struct MergePart {
     pub rows: u64,
 }
 
+impl MergePart {
+    /// The time range of the part's whole files; empty if it has none.
+    #[must_use]
+    pub fn file_time_span(&self) -> TimeSpan {
+        let spans = self.files.iter().map(FilePart::file_time_span);
+        spans.fold(TimeSpan::new(i64::MAX, i64::MIN), |all, span| {
+            TimeSpan::new(all.first.min(span.first), all.last.max(span.last))
+        })
+    }
+
+    /// Splits a part that has files into parts with at most `max_rows` rows in them, or with a single series.
+    #[must_use]
+    pub fn split(&self, max_rows: u64) -> Vec<MergePart> {
+        let series_rows = || self.files.iter().flat_map(FilePart::series_rows);
+        let mut totals: HashMap<SeriesId, u64> = HashMap::new();
+        for (series, rows) in series_rows() {
+            *totals.entry(series).or_default() += rows;
+        }
+        // In the order of the files, so that each part reads adjacent pages.
+        let ordered = series_rows().filter_map(|(series, _)| totals.remove_entry(&series));
+        let mut groups: Vec<(SeriesSet, u64)> = Vec::new();
+        for (series, rows) in ordered {
+            match groups.last_mut() {
+                Some((members, total)) if *total + rows <= max_rows => {
+                    members.insert(series);
+                    *total += rows;
+                }
+                _ => groups.push((std::iter::once(series).collect(), rows)),
+            }
+        }
+        let build = |(series, rows): (SeriesSet, u64)| {
+            let files = self.files.iter().map(|file| file.for_series(&series));
+            MergePart {
+                files: files.filter(|file| file.rows > 0).collect(),
+                series,
+                windows: self.windows.clone(),
+                rows,
+            }
+        };
+        groups.into_iter().map(build).collect()
+    }
+}
+
 /// The files and windows of a view, grouped by how they are read.
 #[derive(Debug, Default)]
 pub struct ReadPlan {

@@ -84,6 +84,19 @@ impl RunPart {
         part
     }
 
+    /// Splits the part into parts of at most `max_rows` rows, which must not be 0.
+    #[must_use]
+    pub fn split(&self, max_rows: u64) -> Vec<RunPart> {
+        let (mut parts, step) = (Vec::new(), max_rows as usize);
+        for range in &self.ranges {
+            for start in range.clone().step_by(step) {
+                let end = range.end.min(start.saturating_add(step));
+                push(&mut parts, &self.run, start..end, max_rows);
+            }
+        }
+        parts
+    }
+
     /// Restricts the part to the given series.
     #[must_use]
     pub fn for_series(&self, series: &SeriesSet) -> RunPart {

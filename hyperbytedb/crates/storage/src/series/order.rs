@@ -1,7 +1,7 @@
 //! Sorts series by key, and groups them by tag values. Both operations walk the tag index, so the first few of many
 //! series are found quickly.
 
-use std::collections::BTreeMap;
+use std::borrow::Cow;
 
 use crate::series::budget::{IndexBudget, KEY_STEPS, OverlapTest, VALUE_STEPS, set_steps};
 use crate::series::tag_index::{SeriesSet, TagValues};
@@ -11,6 +11,9 @@ use crate::series::{SeriesId, SeriesIndex, encoded_value, push_text, take_text};
 const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
 /// The number of items that are sorted before the first one is visited.
 const FIRST_BATCH_LEN: usize = if cfg!(test) { 2 } else { 128 };
+
+/// Receives the tag values of a group, and its series in ascending order.
+type GroupVisitor<'a> = dyn FnMut(&[Cow<'_, str>], &mut dyn Iterator<Item = SeriesId>) + 'a;
 
 /// Calls `visit` for each item in ascending order. Stops and returns false as soon as `visit` does. The items are
 /// sorted in growing batches, so stopping early saves most of the work.
@@ -234,42 +237,31 @@ impl SeriesIndex {
             .map(|(key, _)| key)
     }
 
-    /// Groups series by their values of some tags. The groups are sorted by these values; a missing tag has the empty
-    /// value.
-    #[must_use]
-    pub fn groups(&self, series: &SeriesSet, keys: &[String]) -> Vec<(Vec<String>, Vec<SeriesId>)> {
-        let mut groups = Vec::new();
-        self.split_into_groups(series, keys, &mut Vec::new(), &mut groups);
-        groups
+    /// Groups series by their values of some tags, and passes the values and the series of each group to `visit`. The
+    /// groups are sorted by these values; a missing tag has the empty value.
+    pub fn visit_groups(&self, series: &SeriesSet, keys: &[String], visit: &mut GroupVisitor<'_>) {
+        self.split_by_index(series, keys, &mut Vec::new(), visit);
     }
 
-    fn split_into_groups(
-        &self,
+    fn split_by_index<'a>(
+        &'a self,
         series: &SeriesSet,
         keys: &[String],
-        prefix: &mut Vec<String>,
-        groups: &mut Vec<(Vec<String>, Vec<SeriesId>)>,
+        prefix: &mut Vec<Cow<'a, str>>,
+        visit: &mut GroupVisitor<'_>,
     ) {
         let Some((key, remaining_keys)) = keys.split_first() else {
-            groups.push((prefix.clone(), series.iter().collect()));
-            return;
+            return visit(prefix, &mut series.iter());
         };
         let values = self.tag_index().values(key);
         if series.len() < 4 * values.map_or(0, TagValues::len) as u64 {
-            let mut members: BTreeMap<Vec<String>, Vec<SeriesId>> = BTreeMap::new();
-            for id in series {
-                let tag_values = keys.iter().map(|key| self.tag(id, key).into_owned());
-                members.entry(tag_values.collect()).or_default().push(id);
-            }
-            for (tag_values, ids) in members {
-                groups.push((prefix.iter().cloned().chain(tag_values).collect(), ids));
-            }
-            return;
+            let mut members: Vec<_> = series.iter().map(|id| (Cow::default(), id)).collect();
+            return self.split_by_sorting(&mut members, keys, prefix, visit);
         }
-        let mut descend = |value: &str, part: &SeriesSet| {
+        let mut descend = |value: &'a str, part: &SeriesSet| {
             if !part.is_empty() {
-                prefix.push(value.to_owned());
-                self.split_into_groups(part, remaining_keys, prefix, groups);
+                prefix.push(Cow::Borrowed(value));
+                self.split_by_index(part, remaining_keys, prefix, visit);
                 prefix.pop();
             }
         };
@@ -280,5 +272,36 @@ impl SeriesIndex {
         for (value, postings) in values.iter() {
             descend(value, &postings.intersection(series));
         }
+    }
+
+    /// Sorts by one tag at a time, so that `members` needs room for only one value of each series.
+    fn split_by_sorting<'a>(
+        &'a self,
+        members: &mut [(Cow<'a, str>, SeriesId)],
+        keys: &[String],
+        prefix: &mut Vec<Cow<'a, str>>,
+        visit: &mut GroupVisitor<'_>,
+    ) {
+        let prefix_len = prefix.len();
+        for (position, key) in keys.iter().enumerate() {
+            for (value, id) in members.iter_mut() {
+                *value = self.tag(*id, key);
+            }
+            members.sort_unstable();
+            match &*members {
+                [] => return,
+                [(first, _), .., (last, _)] if first != last => {
+                    for group in members.chunk_by_mut(|a, b| a.0 == b.0) {
+                        prefix.push(group[0].0.clone());
+                        self.split_by_sorting(group, &keys[position + 1..], prefix, visit);
+                        prefix.pop();
+                    }
+                    return prefix.truncate(prefix_len);
+                }
+                [(value, _), ..] => prefix.push(value.clone()),
+            }
+        }
+        visit(prefix, &mut members.iter().map(|(_, id)| *id));
+        prefix.truncate(prefix_len);
     }
 }

@@ -269,10 +269,11 @@ proptest! {
             let values = dimensions.iter().map(|key| tags.get(key).cloned().unwrap_or_default());
             groups.entry(values.collect()).or_default().push(tags.clone());
         }
-        let actual: Vec<_> = index.groups(&series, &dimensions).into_iter().map(|(values, ids)| {
-            let set: SeriesSet = ids.into_iter().collect();
-            (values, sorted_tags(&index, &set))
-        }).collect();
+        let mut actual = Vec::new();
+        index.visit_groups(&series, &dimensions, &mut |values, ids| {
+            let values: Vec<String> = values.iter().map(ToString::to_string).collect();
+            actual.push((values, sorted_tags(&index, &ids.collect::<SeriesSet>())));
+        });
         prop_assert_eq!(actual, groups.into_iter().collect::<Vec<_>>());
     }
 
@@ -405,7 +406,11 @@ fn first_series_are_visited_without_sorting_all_series() {
 fn grouping_by_low_cardinality_tag_reads_no_keys() {
     let index = large_index();
     let key_reads = keys_read(|| {
-        assert_eq!(index.groups(index.live(), &["region".to_owned()]).len(), 10);
+        let mut regions = 0;
+        index.visit_groups(index.live(), &["region".to_owned()], &mut |_, _| {
+            regions += 1
+        });
+        assert_eq!(regions, 10);
     });
     assert_eq!(key_reads, 0);
 }

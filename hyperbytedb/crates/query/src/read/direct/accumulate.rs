@@ -39,7 +39,7 @@ pub trait Accumulator: Send {
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
     /// unless [`Accumulator::second_pass`] finds the times in a second pass.
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef>;
-    /// The bytes used by buffered values. Zero for accumulators that keep only one value per slot.
+    /// The bytes used by buffered values. Zero for accumulators that keep only a few numbers per slot.
     fn bytes(&self) -> usize {
         0
     }
@@ -167,6 +167,10 @@ trait SelectorType: Send + 'static {
     type Value: PartialOrd + Clone + Send + 'static;
     fn value(array: &Self::Array, row: usize) -> Self::Value;
     fn array(values: Vec<Option<Self::Value>>) -> ArrayRef;
+    /// The length of a text.
+    fn heap_bytes(_value: &Self::Value) -> usize {
+        0
+    }
     /// The first row with the smallest or the largest value, if it can be found faster than row by row.
     fn find_extreme(
         _array: &Self::Array,
@@ -232,12 +236,16 @@ impl SelectorType for StringSelector {
     fn array(values: Vec<Option<String>>) -> ArrayRef {
         Arc::new(StringArray::from(values))
     }
+    fn heap_bytes(value: &String) -> usize {
+        value.len()
+    }
 }
 
 /// Accumulates `min`, `max`, `first` and `last`. Stores the selected point for each slot.
 struct SelectorAccumulator<P: SelectorType> {
     selector: SelectorKind,
     points: Vec<Option<(i64, P::Value)>>,
+    heap_bytes: usize,
 }
 
 impl<P: SelectorType> SelectorAccumulator<P> {
@@ -245,6 +253,7 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         Self {
             selector,
             points: Vec::new(),
+            heap_bytes: 0,
         }
     }
 
@@ -279,7 +288,10 @@ impl<P: SelectorType> SelectorAccumulator<P> {
             if self.points.len() <= slot {
                 self.points.resize(slot + 1, None);
             }
-            self.points[slot] = Some((time, value));
+            self.heap_bytes += P::heap_bytes(&value);
+            if let Some((_, previous)) = self.points[slot].replace((time, value)) {
+                self.heap_bytes -= P::heap_bytes(&previous);
+            }
         }
     }
 
@@ -343,6 +355,11 @@ impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
             arrays.push(Arc::new(times.collect::<Int64Array>()));
         }
         arrays
+    }
+
+    fn bytes(&self) -> usize {
+        // `finish` copies the texts.
+        2 * self.heap_bytes
     }
 
     fn as_any(&self) -> &dyn std::any::Any {

@@ -1,26 +1,33 @@
 //! Computes the aggregates of a scan by group and bucket.
 
+mod batches;
 mod tasks;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
+use arrow_array::{ArrayRef, Int64Array, RecordBatch};
 use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
 use storage::TimeSpan;
 
+use self::batches::AggregateBatches;
 use self::tasks::{Task, list_tasks};
 use super::accumulate::{Accumulator, AccumulatorFactory, new_accumulator};
 use super::counts;
 use super::first_last;
 use super::groups::SeriesGroups;
-use super::rows::check_memory;
 use super::slots::SlotTable;
 use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{AggregateCall, Scan, ScanWindow};
+use crate::memory_budget::Reservation;
+use crate::scan::{AggregateCall, BatchStream, Scan, ScanWindow};
+
+/// The approximate size of one call's state in a slot, in bytes.
+const SLOT_BYTES: usize = 40;
+/// Many rows justify a large dense table of slots, but only one cell for this many bytes of the memory limit.
+const LIMIT_BYTES_PER_CELL: usize = 16;
 
 /// The aggregates over a subset of the rows.
 struct PartialAggregate {
@@ -28,6 +35,9 @@ struct PartialAggregate {
     accumulators: Vec<Box<dyn Accumulator>>,
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
+    /// The memory of the retained values when they were last counted, in bytes.
+    value_bytes: usize,
+    memory: Reservation,
 }
 
 /// Creates an empty partial aggregate.
@@ -42,13 +52,14 @@ struct AggregatePlan<'a> {
     fields: Arc<[Option<usize>]>,
     tasks: Vec<Task<'a>>,
     groups: SeriesGroups,
+    /// The number of rows for which the table of slots is laid out.
     row_count: u64,
     bounds: TimeSpan,
     /// True if the scan only counts values and has no filter, so that row counts from file footers can replace reading.
     is_count_only: bool,
 }
 
-/// Computes the aggregates; `None` if there are none.
+/// Computes the aggregates. No batch is empty.
 ///
 /// # Errors
 /// When a file is corrupt, or a limit of the query is reached.
@@ -58,7 +69,7 @@ pub fn aggregate(
     calls: &[AggregateCall],
     units: &ScanUnits,
     context: &QueryContext,
-) -> Result<Option<RecordBatch>, QueryError> {
+) -> Result<BatchStream, QueryError> {
     let field_index = |call: &AggregateCall| {
         units
             .layout
@@ -70,19 +81,32 @@ pub fn aggregate(
         calls,
         fields: calls.iter().map(field_index).collect(),
         tasks: list_tasks(units),
-        groups: SeriesGroups::new(&units.view, &scan.dimensions),
-        row_count: units.rows,
+        groups: SeriesGroups::new(&units.view, &scan.dimensions, context)?,
+        row_count: units
+            .rows
+            .min((context.max_memory_bytes / LIMIT_BYTES_PER_CELL) as u64),
         bounds: time_bounds(units),
         is_count_only: counts::is_count_only(&scan.output) && !units.has_filter(),
     };
+    let new_partial = || plan.empty_partial(context);
     if let Some(end) = units.end() {
-        let mut total = plan.empty_partial();
-        for rows in first_last::read(units, end, context)? {
-            plan.aggregate_rows(&mut total, &rows, rows.by_series(), units, context)?;
-        }
+        let mut total = new_partial();
+        first_last::read(units, end, context, |rows| {
+            plan.aggregate_rows(&mut total, rows, rows.by_series(), units)?;
+            total.reserve()
+        })?;
         return plan.finish(total, Vec::new());
     }
-    let mut total = plan.run_pass(&|| plan.empty_partial(), units, context)?;
+    let has_constant_state = calls.iter().all(|call| call.function.has_constant_state());
+    let mut total = match plan.run_pass(&new_partial, units, context) {
+        // Each thread has its own copy of the buckets. A scan of several groups is split instead.
+        Err(QueryError::MemoryLimit { .. })
+            if units.threads > 1 && plan.groups.count() == 1 && has_constant_state =>
+        {
+            plan.run_serial_pass(new_partial(), units, context)?
+        }
+        result => result?,
+    };
     let times = plan.find_result_times(&mut total, units, context)?;
     plan.finish(total, times)
 }
@@ -105,10 +129,10 @@ fn time_bounds(units: &ScanUnits) -> TimeSpan {
 }
 
 impl AggregatePlan<'_> {
-    fn empty_partial(&self) -> PartialAggregate {
+    fn empty_partial(&self, context: &QueryContext) -> PartialAggregate {
         PartialAggregate {
             slots: SlotTable::new(
-                self.groups.values.len(),
+                self.groups.count(),
                 self.window,
                 self.row_count,
                 self.bounds,
@@ -116,6 +140,8 @@ impl AggregatePlan<'_> {
             ),
             accumulators: self.calls.iter().map(new_accumulator).collect(),
             fields: self.fields.clone(),
+            value_bytes: 0,
+            memory: Reservation::new(context),
         }
     }
 
@@ -126,40 +152,57 @@ impl AggregatePlan<'_> {
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<PartialAggregate, QueryError> {
-        let mut total = new_partial();
+        let total = new_partial();
+        let is_order_independent = || total.accumulators.iter().all(|a| a.is_order_independent());
         if units.threads == 1 {
-            for task in &self.tasks {
-                context.check()?;
-                self.run_task(&mut total, task, units, context)?;
-                check_memory(total.bytes(), context)?;
-            }
-            return Ok(total);
+            self.run_serial_pass(total, units, context)
+        } else if is_order_independent() {
+            self.run_unordered_pass(total, new_partial, units, context)
+        } else {
+            self.run_ordered_pass(total, new_partial, units, context)
         }
-        if total
-            .accumulators
-            .iter()
-            .all(|accumulator| accumulator.is_order_independent())
-        {
-            return self.run_unordered_pass(total, new_partial, units, context);
+    }
+
+    fn run_serial_pass(
+        &self,
+        mut total: PartialAggregate,
+        units: &ScanUnits,
+        context: &QueryContext,
+    ) -> Result<PartialAggregate, QueryError> {
+        for task in &self.tasks {
+            context.check()?;
+            self.run_task(&mut total, task, units, context)?;
+            total.reserve()?;
         }
-        let used_bytes = AtomicUsize::new(0);
-        let partials = map_units(&self.tasks, units.threads, context, |task| {
+        Ok(total)
+    }
+
+    /// Each unit gets a partial of its own, which is merged as soon as those of all earlier units are. Sums of floats
+    /// thus do not depend on the timing of the threads.
+    fn run_ordered_pass(
+        &self,
+        total: PartialAggregate,
+        new_partial: PartialFactory<'_>,
+        units: &ScanUnits,
+        context: &QueryContext,
+    ) -> Result<PartialAggregate, QueryError> {
+        let tasks: Vec<_> = self.tasks.iter().enumerate().collect();
+        let state = Mutex::new((total, 0_usize, BTreeMap::new()));
+        map_units(&tasks, units.threads, context, |(index, task)| {
             let mut partial = new_partial();
             self.run_task(&mut partial, task, units, context)?;
             partial.slots.close();
-            let bytes = partial.bytes();
-            check_memory(
-                used_bytes.fetch_add(bytes, Ordering::Relaxed) + bytes,
-                context,
-            )?;
-            Ok(partial)
+            partial.reserve()?;
+            let mut state = state.lock();
+            let (total, next, waiting) = &mut *state;
+            waiting.insert(*index, partial);
+            while let Some(partial) = waiting.remove(&*next) {
+                total.merge(partial)?;
+                *next += 1;
+            }
+            Ok(())
         })?;
-        for partial in partials {
-            context.check()?;
-            self.merge(&mut total, &partial);
-            check_memory(total.bytes(), context)?;
-        }
-        Ok(total)
+        Ok(state.into_inner().0)
     }
 
     /// Each thread aggregates all of its units into one partial.
@@ -171,23 +214,18 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<PartialAggregate, QueryError> {
         let idle_partials = Mutex::new(vec![total]);
-        let (memory_limit, threads) = (context.max_memory_bytes, units.threads.max(1));
         map_units(&self.tasks, units.threads, context, |task| {
             let idle = idle_partials.lock().pop();
             let mut partial = idle.unwrap_or_else(new_partial);
             self.run_task(&mut partial, task, units, context)?;
-            if partial.bytes() > memory_limit / threads {
-                return Err(QueryError::MemoryLimit {
-                    limit_bytes: memory_limit,
-                });
-            }
+            partial.reserve()?;
             idle_partials.lock().push(partial);
             Ok(())
         })?;
         let mut partials = idle_partials.into_inner().into_iter();
         let mut total = partials.next().unwrap_or_else(new_partial);
         for partial in partials {
-            self.merge(&mut total, &partial);
+            total.merge(partial)?;
         }
         Ok(total)
     }
@@ -224,6 +262,8 @@ impl AggregatePlan<'_> {
                 .map(|factory| factory())
                 .collect(),
             fields: fields.clone(),
+            value_bytes: 0,
+            memory: Reservation::new(context),
         };
         let mut accumulators = self
             .run_pass(&new_partial, units, context)?
@@ -236,26 +276,15 @@ impl AggregatePlan<'_> {
         Ok(times.collect())
     }
 
-    fn merge(&self, total: &mut PartialAggregate, partial: &PartialAggregate) {
-        let keys = partial.slots.keys();
-        let slots: Vec<usize> = keys
-            .iter()
-            .map(|(group, start)| total.slots.slot(*group, *start))
-            .collect();
-        for (target, source) in total.accumulators.iter_mut().zip(&partial.accumulators) {
-            target.merge(source.as_ref(), &slots);
-        }
-    }
-
     /// Builds the result. `times` are the accumulators of the second pass.
     fn finish(
-        &self,
+        self,
         mut total: PartialAggregate,
         mut times: Vec<Option<Box<dyn Accumulator>>>,
-    ) -> Result<Option<RecordBatch>, QueryError> {
+    ) -> Result<BatchStream, QueryError> {
         let keys = total.slots.keys();
         if keys.is_empty() {
-            return Ok(None);
+            return Ok(Box::new(std::iter::empty()));
         }
         let mut order = total.slots.sorted_slots(self.scan.descending);
         times.resize_with(self.calls.len(), || None);
@@ -280,30 +309,38 @@ impl AggregatePlan<'_> {
                 results = finish_slots(&order);
             }
         }
-        if order.is_empty() {
-            return Ok(None);
-        }
-        let mut arrays: Vec<ArrayRef> = Vec::new();
-        for index in 0..self.scan.dimensions.len() {
-            let value = |slot: &usize| self.groups.values[keys[*slot].0 as usize][index].as_str();
-            arrays.push(Arc::new(StringArray::from_iter_values(
-                order.iter().map(value),
-            )));
-        }
-        let times = order.iter().map(|slot| keys[*slot].1);
-        arrays.push(Arc::new(Int64Array::from_iter_values(times)));
-        arrays.extend(results);
-        batch_from_arrays(arrays).map(Some)
+        let starts = Int64Array::from_iter_values(order.iter().map(|slot| keys[*slot].1));
+        results.insert(0, Arc::new(starts));
+        let row_groups = order.iter().map(|slot| keys[*slot].0).collect();
+        let batches = AggregateBatches::new(self.groups, row_groups, results, total.memory)?;
+        Ok(Box::new(batches))
     }
 }
 
 impl PartialAggregate {
-    /// The memory of the retained values, in bytes.
-    fn bytes(&self) -> usize {
-        self.accumulators
+    /// Reserves the memory of the slots and of the retained values.
+    fn reserve(&mut self) -> Result<(), QueryError> {
+        self.value_bytes = self.accumulators.iter().map(|a| a.bytes()).sum();
+        self.reserve_slots()
+    }
+
+    /// As [`PartialAggregate::reserve`], but does not count the values again, which may visit every slot.
+    fn reserve_slots(&mut self) -> Result<(), QueryError> {
+        let slot_bytes = self.slots.keys().len() * self.accumulators.len() * SLOT_BYTES;
+        self.memory.track(slot_bytes + self.value_bytes)
+    }
+
+    fn merge(&mut self, other: PartialAggregate) -> Result<(), QueryError> {
+        let keys = other.slots.keys();
+        let slots: Vec<usize> = keys
             .iter()
-            .map(|accumulator| accumulator.bytes())
-            .sum()
+            .map(|(group, start)| self.slots.slot(*group, *start))
+            .collect();
+        for (target, source) in self.accumulators.iter_mut().zip(&other.accumulators) {
+            target.merge(source.as_ref(), &slots);
+        }
+        drop(other);
+        self.reserve()
     }
 }
 

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::Array;
+use parking_lot::Mutex;
 use storage::{
     ColumnId, FileHandle, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SortedRun,
     TimeSpan,
@@ -70,26 +71,27 @@ pub enum RowSource {
     Slice(TimeSpan),
 }
 
-/// Reads the first or last rows of all series, and possibly more.
+/// Passes the first or last rows of all series to `visit`, and possibly more.
 ///
 /// Sources are read starting with the one closest to `end`. Once a series has a value in every column, it is not read
 /// from sources that are further from `end`. If all hosts report regularly, only the last of many files is read.
 ///
 /// # Errors
-/// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
+/// When a file is missing or corrupt, the scan reads too much for a request that runs inline, or `visit` fails.
 pub fn read(
     units: &ScanUnits,
     end: SeriesEnd,
     context: &QueryContext,
-) -> Result<Vec<Arc<Rows>>, QueryError> {
+    visit: impl FnMut(&Rows) -> Result<(), QueryError> + Send,
+) -> Result<(), QueryError> {
     let column_count = units.layout.column_ids().len();
     let sources = sources_by_closeness(&units.view, end);
     let mut view = units.view.clone();
-    let mut completed = CompletedSeries::new(end, column_count);
-    let mut result = Vec::new();
+    let mut completed = Mutex::new(CompletedSeries::new(end, column_count));
+    let visit = Mutex::new(visit);
     let mut total_cost = 0;
     for (closeness, source) in sources {
-        let done_series = completed.take_completed(closeness);
+        let done_series = completed.get_mut().take_completed(closeness);
         if !done_series.is_empty() {
             let remaining = view.series() - done_series;
             if remaining.is_empty() {
@@ -97,7 +99,7 @@ pub fn read(
             }
             view = view.for_series(remaining);
         }
-        let source_units = split_source(&view, source)?;
+        let source_units = split_source(units, &view, source, context)?;
         total_cost += source_units
             .iter()
             .map(|unit| unit_cost(&view, unit))
@@ -105,20 +107,14 @@ pub fn read(
         context
             .scan_budget
             .check(total_cost / VALUES_PER_COST_UNIT)?;
-        let unit_rows = map_units(&source_units, units.threads, context, |unit| match unit {
-            ScanUnit::Slice(slice) => Ok(vec![units.read_slice(
-                &view,
-                *slice,
-                &context.scan_budget,
-            )?]),
-            unit => units.read(unit, &context.scan_budget),
+        map_units(&source_units, units.threads, context, |unit| {
+            units.visit(&view, unit, context, &mut |rows| {
+                completed.lock().record(rows);
+                (*visit.lock())(rows)
+            })
         })?;
-        for rows in unit_rows.into_iter().flatten() {
-            completed.record(&rows);
-            result.push(rows);
-        }
     }
-    Ok(result)
+    Ok(())
 }
 
 /// The candidate sources, each with its closeness to `end`, closest first.
@@ -156,17 +152,24 @@ pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSou
     sources
 }
 
-/// Splits a source into units, restricted to the series of the view.
-pub fn split_source(view: &ReadView, source: RowSource) -> Result<Vec<ScanUnit>, QueryError> {
+/// Splits a source into units, restricted to the series of the view. A unit is small enough to be read at once, unless
+/// it has only one series.
+pub fn split_source(
+    units: &ScanUnits,
+    view: &ReadView,
+    source: RowSource,
+    context: &QueryContext,
+) -> Result<Vec<ScanUnit>, QueryError> {
+    let max_rows = |time| Ok::<_, QueryError>(units.piece_rows(time, context)?.min(UNIT_ROWS));
     Ok(match source {
         RowSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
         RowSource::Run(run) => {
-            let units = view.run_parts(&run, UNIT_ROWS);
-            units.into_iter().map(ScanUnit::Run).collect()
+            let parts = view.run_parts(&run, max_rows(run.time_span())?);
+            parts.into_iter().map(ScanUnit::Run).collect()
         }
         RowSource::File(file) => {
-            let units = view.file_parts(&file, UNIT_ROWS)?;
-            units.into_iter().map(ScanUnit::File).collect()
+            let parts = view.file_parts(&file, max_rows(file.time_span())?)?;
+            parts.into_iter().map(ScanUnit::File).collect()
         }
     })
 }

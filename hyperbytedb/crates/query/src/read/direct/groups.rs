@@ -1,13 +1,25 @@
 //! Assigns series to groups.
 
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, StringArray};
 use storage::{ReadView, SeriesId, SeriesIndex, SeriesSet};
 
-/// The groups of a scan. Each group is one combination of the values of the `GROUP BY` tags.
-#[derive(Debug, Default)]
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::memory_budget::Reservation;
+
+/// The groups of a scan, sorted. Each group is one combination of the values of the `GROUP BY` tags.
+#[derive(Debug)]
 pub struct SeriesGroups {
-    /// The values of each group's dimensions, sorted.
-    pub values: Vec<Vec<String>>,
+    count: usize,
+    dimension_count: usize,
+    /// The values of all dimensions, group by group. A string for each would take several times the memory.
+    values: String,
+    /// Where each value begins, and where the last one ends.
+    offsets: Vec<usize>,
     group_by_series: GroupMap,
+    memory: Reservation,
 }
 
 /// Marks a series that the scan does not select.
@@ -22,17 +34,18 @@ enum GroupMap {
     Sparse(Vec<(SeriesId, u32)>),
 }
 
-impl Default for GroupMap {
-    fn default() -> Self {
-        GroupMap::Sparse(Vec::new())
-    }
-}
-
 impl SeriesGroups {
     /// Groups the selected series of the view by the values of the tags in `dimensions`.
-    #[must_use]
-    pub fn new(view: &ReadView, dimensions: &[String]) -> Self {
-        let build = |series: &SeriesIndex| Self::from_index(series, view.selection(), dimensions);
+    ///
+    /// # Errors
+    /// When the values exceed the memory limit.
+    pub fn new(
+        view: &ReadView,
+        dimensions: &[String],
+        context: &QueryContext,
+    ) -> Result<Self, QueryError> {
+        let build =
+            |series: &SeriesIndex| Self::from_index(series, view.selection(), dimensions, context);
         view.table.with_series(build)
     }
 
@@ -40,33 +53,71 @@ impl SeriesGroups {
         series: &SeriesIndex,
         selected: Option<&SeriesSet>,
         dimensions: &[String],
-    ) -> Self {
+        context: &QueryContext,
+    ) -> Result<Self, QueryError> {
         let selected = selected.unwrap_or(series.live());
         let id_count = series.issued_ids();
         let is_sparse = selected.len() < id_count as u64 / 32;
-        let (mut values, mut members) = (Vec::new(), Vec::new());
+        let (mut values, mut offsets, mut members) = (String::new(), vec![0], Vec::new());
         let mut groups = vec![NO_GROUP; if is_sparse { 0 } else { id_count }];
-        for (tag_values, series_ids) in series.groups(selected, dimensions) {
-            let group = values.len() as u32;
-            values.push(tag_values);
+        let (mut count, mut memory, mut result) = (0, Reservation::new(context), Ok(()));
+        series.visit_groups(selected, dimensions, &mut |tag_values, series_ids| {
+            if result.is_err() {
+                return;
+            }
+            for value in tag_values {
+                values.push_str(value);
+                offsets.push(values.len());
+            }
             for id in series_ids {
                 if is_sparse {
-                    members.push((id, group));
+                    members.push((id, count));
                 } else {
-                    groups[id as usize] = group;
+                    groups[id as usize] = count;
                 }
             }
-        }
+            count += 1;
+            result = memory.track(values.len() + size_of_val(&*offsets));
+        });
+        result?;
         let group_by_series = if is_sparse {
             members.sort_unstable();
             GroupMap::Sparse(members)
         } else {
             GroupMap::Dense(groups)
         };
-        Self {
+        Ok(Self {
+            count: count as usize,
+            dimension_count: dimensions.len(),
             values,
+            offsets,
             group_by_series,
-        }
+            memory,
+        })
+    }
+
+    /// The number of groups.
+    #[must_use]
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    /// The memory of the groups' values in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
+    /// One column for each dimension, with a row for each of `groups`.
+    pub fn arrays(&self, groups: impl ExactSizeIterator<Item = u32> + Clone) -> Vec<ArrayRef> {
+        let array = |dimension: usize| {
+            let values = groups.clone().map(|group| {
+                let index = group as usize * self.dimension_count + dimension;
+                &self.values[self.offsets[index]..self.offsets[index + 1]]
+            });
+            Arc::new(StringArray::from_iter_values(values)) as ArrayRef
+        };
+        (0..self.dimension_count).map(array).collect()
     }
 
     /// The group of a series.

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use storage::{ColumnId, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet};
 
 use super::first_last::{self, SeriesEnd};
@@ -54,60 +55,61 @@ impl LimitScan {
         self.limit.saturating_mul(view.series().len())
     }
 
-    /// Reads the rows, and possibly more.
+    /// Passes the rows to `visit`, and possibly more.
     ///
     /// Sources are read starting with the one closest to the requested end. Once a group has enough rows, it is not
     /// read from sources that are further from that end.
     ///
     /// # Errors
-    /// When a file is missing or corrupt, or the scan reads too much for a request that runs inline.
+    /// When a file is missing or corrupt, the scan reads too much for a request that runs inline, or `visit` fails.
     pub fn read(
         self,
         units: &ScanUnits,
         groups: &SeriesGroups,
         context: &QueryContext,
-    ) -> Result<Vec<Arc<Rows>>, QueryError> {
+        visit: impl Fn(&Rows) -> Result<(), QueryError> + Sync,
+    ) -> Result<(), QueryError> {
         let columns = units.layout.column_ids();
         let budget = &context.scan_budget;
         let mut view = units.view.clone();
-        let mut progress = GroupProgress::new(self, groups);
-        let mut result = Vec::new();
+        let mut progress = Mutex::new(GroupProgress::new(self, groups));
         let mut total_cost = 0;
         for (closeness, source) in first_last::sources_by_closeness(&units.view, self.end) {
-            if progress.mark_complete(closeness) {
+            if progress.get_mut().mark_complete(closeness) {
                 let mut remaining = view.series();
-                remaining -= progress.complete_series(&remaining);
+                remaining -= progress.get_mut().complete_series(&remaining);
                 if remaining.is_empty() {
                     break;
                 }
                 view = view.for_series(remaining);
             }
-            let source_units = first_last::split_source(&view, source)?;
+            let source_units = first_last::split_source(units, &view, source, context)?;
             total_cost += source_units
                 .iter()
                 .map(|unit| first_last::unit_cost(&view, unit))
                 .sum::<u64>();
             budget.check(total_cost / VALUES_PER_COST_UNIT)?;
-            let rows = map_units(&source_units, units.threads, context, |unit| {
-                let rows = match unit {
-                    ScanUnit::Slice(slice) => {
-                        return Ok(vec![units.read_slice(&view, *slice, budget)?]);
-                    }
-                    ScanUnit::File(part) => self.read_part(part, &view, &columns)?,
-                    ScanUnit::Run(part) => self.read_part(part, &view, &columns)?,
-                    ScanUnit::Merge(_) => return units.read(unit, budget),
+            map_units(&source_units, units.threads, context, |unit| {
+                let mut record = |rows: &Rows| {
+                    progress.lock().record(rows);
+                    visit(rows)
                 };
-                for rows in &rows {
+                let row_sets = match unit {
+                    ScanUnit::File(part)
+                        if self.limit <= units.piece_rows(part.file_time_span(), context)? =>
+                    {
+                        self.read_part(part, &view, &columns)?
+                    }
+                    ScanUnit::Run(part) => self.read_part(part, &view, &columns)?,
+                    unit => return units.visit(&view, unit, context, &mut record),
+                };
+                row_sets.iter().try_for_each(|rows| {
                     budget.add(rows.len() as u64, rows.data_bytes() as u64);
-                }
-                Ok(rows)
+                    record(rows)
+                })
             })?;
-            for rows in rows.into_iter().flatten() {
-                progress.record(&rows);
-                result.push(rows);
-            }
         }
-        Ok(result)
+        Ok(())
     }
 
     /// Reads the first or last rows of each series in a part. Reads more rows of a series if its rows lack all
@@ -246,7 +248,7 @@ impl<'a> GroupProgress<'a> {
             limit_scan,
             groups,
             closeness: HashMap::new(),
-            complete: vec![false; groups.values.len()],
+            complete: vec![false; groups.count()],
         }
     }
 

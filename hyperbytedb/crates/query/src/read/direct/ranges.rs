@@ -1,27 +1,26 @@
 //! Reads scans that are too large to buffer. Each range is read only after the previous one has been returned.
 //!
-//! A range consists of several groups, or of a time slice of one group. A range that turns out to be too large when it
-//! is opened is split further, so estimates need not be accurate.
+//! A range consists of several groups, or of a time slice of the rows of one group. A range that turns out to be too
+//! large when it is opened or read is split further, so estimates need not be accurate.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-use storage::{Engine, SeriesId, SeriesIndex, TimeSpan};
+use storage::{Engine, ReadView, SeriesId, SeriesSet, TimeSpan};
 
-use super::groups::{NO_GROUP, SeriesGroups};
-use super::rows::read_sorted_rows;
+use super::aggregates::aggregate;
+use super::rows::{ROW_BYTES, read_sorted_rows, share_bytes};
 use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::memory_budget::available_bytes;
 use crate::read::cost::RANGE_ROWS;
-use crate::scan::{BatchStream, Scan, ScanOutput};
+use crate::scan::{AggregateCall, BatchStream, Scan, ScanOutput, ScanWindow};
 
 /// The maximum number of rows in a range if the scan has a field filter. The filter usually removes most of them.
 const FILTERED_RANGE_ROWS: u64 = 8 * RANGE_ROWS;
-/// Ranges that exceed the memory limit are not split below this number of rows.
-const MIN_RANGE_ROWS: u64 = 1_000;
-/// The factor by which a range shrinks if its rows still exceed the memory limit after filtering.
+/// The number of parts into which a range is split if it exceeds its memory.
 const SHRINK_FACTOR: u64 = 4;
 /// The approximate number of rows in the first range of a scan with a `LIMIT`.
 const FIRST_RANGE_ROWS: u64 = 50_000;
@@ -41,60 +40,117 @@ struct RangeReader {
     /// The maximum number of threads.
     threads: usize,
     context: QueryContext,
-    /// The series of each group, sorted.
-    members: Vec<Vec<SeriesId>>,
+    /// The series, group by group. Empty if the scan has no dimensions.
+    members: Vec<SeriesId>,
+    /// Where each group begins in `members`, and where the last one ends.
+    offsets: Vec<usize>,
     /// The remaining ranges in reverse order.
     pending: Vec<ScanRange>,
     /// The batches of the current range.
-    batches: BatchStream,
+    batches: Option<BatchStream>,
     /// The group that is being read in time slices, and the number of rows that it may still return under its `LIMIT`.
     limited_group: Option<(usize, u64)>,
 }
 
-/// Reads the points of a scan in ranges. `all_units` are the units of the whole scan.
-pub fn read_in_ranges(
-    engine: Arc<Engine>,
+/// Executes a scan at once if it fits, and otherwise in ranges. `units` are the units of the whole scan.
+///
+/// # Errors
+/// When a file is corrupt, or a limit of the query is reached.
+pub fn read(
+    engine: &Arc<Engine>,
     scan: &Scan,
-    all_units: &ScanUnits,
+    units: &ScanUnits,
     threads: usize,
     context: &QueryContext,
-) -> BatchStream {
-    let members = match scan.dimensions.as_slice() {
-        [] => vec![Vec::new()],
-        dimensions => group_members(&SeriesGroups::new(&all_units.view, dimensions), all_units),
+) -> Result<BatchStream, QueryError> {
+    let (limit, is_large) = match &scan.output {
+        // A top-N result is small, unless nearly every point is in a bucket of its own.
+        ScanOutput::Rows { limit, top_n, .. } => {
+            (*limit, units.rows > RANGE_ROWS && top_n.is_none())
+        }
+        ScanOutput::Aggregates { .. } => (None, false),
     };
-    let max_rows = match &scan.output {
-        ScanOutput::Rows { limit: Some(_), .. } => FIRST_RANGE_ROWS,
-        _ if all_units.has_filter() => FILTERED_RANGE_ROWS,
-        _ => RANGE_ROWS,
+    let new_reader = || RangeReader::new(engine, scan, units, threads, context);
+    if is_large || parts_for_memory(scan, units, 1, context)? > 1 {
+        let (mut reader, whole) = new_reader();
+        reader.pending.push(whole);
+        return Ok(Box::new(reader));
+    }
+    match read_at_once(scan, limit, units, context) {
+        Err(error @ QueryError::MemoryLimit { .. }) if can_split(&scan.output) => {
+            let (mut reader, whole) = new_reader();
+            reader.shrink(&whole, units, error)?;
+            Ok(Box::new(reader))
+        }
+        result => result,
+    }
+}
+
+fn read_at_once(
+    scan: &Scan,
+    limit: Option<u64>,
+    units: &ScanUnits,
+    context: &QueryContext,
+) -> Result<BatchStream, QueryError> {
+    match &scan.output {
+        ScanOutput::Rows { fields, tags, .. } => {
+            read_sorted_rows(scan, fields, tags, limit, units, context)
+        }
+        ScanOutput::Aggregates { window, calls } => aggregate(scan, *window, calls, units, context),
+    }
+}
+
+/// Returns false for the aggregates that callers compute from rows if they exceed the memory limit. Callers can do that
+/// only before the first batch.
+fn can_split(output: &ScanOutput) -> bool {
+    let ScanOutput::Aggregates { window, calls } = output else {
+        return true;
     };
-    let full_range = ScanRange {
-        groups: 0..members.len(),
-        time: scan.time,
-        max_rows,
+    let is_plain = |call: &AggregateCall| {
+        call.function.has_constant_state() && !(call.with_time && window.is_some())
     };
-    Box::new(RangeReader {
-        engine,
-        scan: scan.clone(),
-        threads,
-        context: context.clone(),
-        members,
-        pending: vec![full_range],
-        batches: Box::new(std::iter::empty()),
-        limited_group: None,
+    !matches!(window, Some(ScanWindow::Calendar(_))) && calls.iter().all(is_plain)
+}
+
+/// The number of parts that the rows of `group_count` groups need in order to fit in their share of the memory. 1 if
+/// only reading them can tell.
+fn parts_for_memory(
+    scan: &Scan,
+    units: &ScanUnits,
+    group_count: usize,
+    context: &QueryContext,
+) -> Result<u64, QueryError> {
+    let ScanOutput::Rows {
+        limit, top_n: None, ..
+    } = scan.output
+    else {
+        return Ok(1);
+    };
+    if units.has_filter() || units.limit_scan().is_some() {
+        return Ok(1);
+    }
+    let view = &units.view;
+    let row_bytes = view.row_bytes(view.time, &units.layout.column_ids())? + ROW_BYTES as u64;
+    let max_rows = (share_bytes(context) as u64 / row_bytes).max(1);
+    // Rows beyond the limit are dropped while they are read.
+    let is_limited = |limit: u64| limit.saturating_mul(group_count as u64) <= max_rows / 2;
+    if units.rows <= max_rows || limit.is_some_and(is_limited) {
+        return Ok(1);
+    }
+    let rows = units.rows.min(estimate_selected_rows(view));
+    // A quarter of each part is left for rows that are spread unevenly.
+    Ok(if rows > max_rows {
+        (rows + rows / 3) / max_rows + 1
+    } else {
+        1
     })
 }
 
-fn group_members(groups: &SeriesGroups, all_units: &ScanUnits) -> Vec<Vec<SeriesId>> {
-    let mut members = vec![Vec::new(); groups.values.len()];
-    let id_count = all_units.view.table.with_series(SeriesIndex::issued_ids);
-    for series in 0..id_count as SeriesId {
-        let group = groups.get(series);
-        if group != NO_GROUP {
-            members[group as usize].push(series);
-        }
-    }
-    members
+/// Assumes that all series have equally many rows.
+fn estimate_selected_rows(view: &ReadView) -> u64 {
+    let total = (view.table.series_count() as u64).max(1);
+    let selected = view.selection().map_or(total, SeriesSet::len);
+    view.estimated_rows().saturating_mul(selected) / total
 }
 
 impl Iterator for RangeReader {
@@ -102,14 +158,16 @@ impl Iterator for RangeReader {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            if let Some(batch) = self.batches.next() {
+            if let Some(batch) = self.batches.as_mut().and_then(Iterator::next) {
                 if let (Ok(batch), Some((_, remaining))) = (&batch, &mut self.limited_group) {
                     *remaining = remaining.saturating_sub(batch.num_rows() as u64);
                 }
                 return Some(batch);
             }
+            // The next range needs the memory.
+            self.batches = None;
             let range = self.pending.pop()?;
-            if let Err(error) = self.open_range(range) {
+            if let Err(error) = self.open_range(&range) {
                 self.pending.clear();
                 return Some(Err(error));
             }
@@ -118,21 +176,62 @@ impl Iterator for RangeReader {
 }
 
 impl RangeReader {
+    /// Returns a reader without ranges, and the range of the whole scan.
+    fn new(
+        engine: &Arc<Engine>,
+        scan: &Scan,
+        all_units: &ScanUnits,
+        threads: usize,
+        context: &QueryContext,
+    ) -> (Self, ScanRange) {
+        let (mut members, mut offsets) = (Vec::new(), vec![0]);
+        if scan.dimensions.is_empty() {
+            offsets.push(0);
+        } else {
+            let series = all_units.view.series();
+            all_units.view.table.with_series(|index| {
+                index.visit_groups(&series, &scan.dimensions, &mut |_, ids| {
+                    members.extend(ids);
+                    offsets.push(members.len());
+                });
+            });
+        }
+        let whole = ScanRange {
+            groups: 0..offsets.len() - 1,
+            time: scan.time,
+            max_rows: match &scan.output {
+                ScanOutput::Aggregates { .. } => u64::MAX,
+                ScanOutput::Rows { limit: Some(_), .. } => FIRST_RANGE_ROWS,
+                ScanOutput::Rows { .. } if all_units.has_filter() => FILTERED_RANGE_ROWS,
+                ScanOutput::Rows { .. } => RANGE_ROWS,
+            },
+        };
+        let reader = Self {
+            engine: Arc::clone(engine),
+            scan: scan.clone(),
+            threads,
+            context: context.clone(),
+            members,
+            offsets,
+            pending: Vec::new(),
+            batches: None,
+            limited_group: None,
+        };
+        (reader, whole)
+    }
+
     /// Opens a range, or splits it and schedules the parts.
-    fn open_range(&mut self, range: ScanRange) -> Result<(), QueryError> {
+    fn open_range(&mut self, range: &ScanRange) -> Result<(), QueryError> {
         self.context.check()?;
-        let Some(limit) = self.remaining_limit(&range) else {
+        let Some(limit) = self.remaining_limit(range) else {
             return Ok(());
         };
         let scan = Scan {
             time: range.time,
             ..self.scan.clone()
         };
-        let members = if self.scan.dimensions.is_empty() {
-            None
-        } else {
-            Some(self.members[range.groups.clone()].concat())
-        };
+        let members = self.offsets[range.groups.start]..self.offsets[range.groups.end];
+        let members = (!scan.dimensions.is_empty()).then(|| self.members[members].to_vec());
         let (threads, context) = (self.threads, &self.context);
         let opened = ScanUnits::open(&self.engine, &scan, members, threads, &context.scan_budget);
         let Some(units) = opened? else {
@@ -140,29 +239,15 @@ impl RangeReader {
         };
         // Pages of a file are selected as a whole, so a time slice may have far fewer rows than its units.
         let estimated_rows = units.rows.min(units.view.estimated_rows());
-        if estimated_rows > range.max_rows {
-            let parts = self.split(&range, &units, estimated_rows);
-            if parts.len() > 1 {
-                self.pending.extend(parts.into_iter().rev());
-                return Ok(());
-            }
+        let count = parts_for_memory(&scan, &units, range.groups.len(), context)?
+            .max(estimated_rows.div_ceil(range.max_rows));
+        if count > 1 && self.split(range, &units, count) {
+            return Ok(());
         }
-        if let ScanOutput::Rows { fields, tags, .. } = &scan.output {
-            match read_sorted_rows(&scan, fields, tags, limit, &units, &self.context) {
-                Ok(batches) => self.batches = batches,
-                Err(error @ QueryError::MemoryLimit { .. }) => {
-                    let smaller = ScanRange {
-                        max_rows: estimated_rows / SHRINK_FACTOR,
-                        ..range
-                    };
-                    let parts = self.split(&smaller, &units, estimated_rows);
-                    if smaller.max_rows < MIN_RANGE_ROWS || parts.len() < 2 {
-                        return Err(error);
-                    }
-                    self.pending.extend(parts.into_iter().rev());
-                }
-                Err(error) => return Err(error),
-            }
+        match read_at_once(&scan, limit, &units, &self.context) {
+            Ok(batches) => self.batches = Some(batches),
+            Err(error @ QueryError::MemoryLimit { .. }) => self.shrink(range, &units, error)?,
+            Err(error) => return Err(error),
         }
         Ok(())
     }
@@ -190,9 +275,34 @@ impl RangeReader {
         }
     }
 
-    /// Splits a range that is too large. The parts are returned in the order in which they must be read.
-    fn split(&self, range: &ScanRange, units: &ScanUnits, rows: u64) -> Vec<ScanRange> {
-        let count = rows / range.max_rows + 1;
+    /// Splits a range that has exceeded its memory with `error`. Returns the error if the range cannot be split, or if
+    /// others hold so much that no range of a useful size would fit.
+    fn shrink(
+        &mut self,
+        range: &ScanRange,
+        units: &ScanUnits,
+        error: QueryError,
+    ) -> Result<(), QueryError> {
+        let has_room = share_bytes(&self.context) <= available_bytes(&self.context);
+        if has_room && self.split(range, units, SHRINK_FACTOR) {
+            Ok(())
+        } else {
+            Err(error)
+        }
+    }
+
+    /// Schedules about `count` parts of a range. Returns false if the range cannot be split.
+    fn split(&mut self, range: &ScanRange, units: &ScanUnits, count: u64) -> bool {
+        let parts = self.parts(range, units, count);
+        let is_split = parts.len() > 1;
+        if is_split {
+            self.pending.extend(parts.into_iter().rev());
+        }
+        is_split
+    }
+
+    /// The parts of a range, in the order in which they must be read.
+    fn parts(&self, range: &ScanRange, units: &ScanUnits, count: u64) -> Vec<ScanRange> {
         let groups = range.groups.len();
         if groups > 1 {
             let step = (groups as u64 / count).max(1) as usize;
@@ -204,7 +314,16 @@ impl RangeReader {
                 })
                 .collect();
         }
+        let ScanOutput::Rows { limit, .. } = self.scan.output else {
+            return Vec::new();
+        };
         let mut slices = units.view.split_time_range(count);
+        // A remainder of a few nanoseconds would be the first slice of a descending scan, again and again.
+        if slices.len() as u64 > count
+            && let (Some(remainder), Some(last)) = (slices.pop(), slices.last_mut())
+        {
+            last.last = remainder.last;
+        }
         if self.scan.descending {
             slices.reverse();
         }
@@ -213,9 +332,9 @@ impl RangeReader {
             time,
             max_rows,
         };
-        match (&self.scan.output, slices.as_slice()) {
+        match (limit, slices.as_slice()) {
             // The first slice is usually sufficient. If it is not, the rest is split again.
-            (ScanOutput::Rows { limit: Some(_), .. }, [head, .., tail]) => {
+            (Some(_), [head, .., tail]) => {
                 let rest = if self.scan.descending {
                     TimeSpan::new(tail.first, head.first - 1)
                 } else {

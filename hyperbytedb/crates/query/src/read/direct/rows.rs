@@ -1,17 +1,18 @@
 //! Returns the points of a scan in the requested order.
 
-use std::borrow::Cow;
+mod ranks;
+
 use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{self, AtomicUsize};
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef, Int64Array, RecordBatch, StringArray, UInt32Array};
+use arrow_array::{Array, ArrayRef, Int64Array, RecordBatch, UInt32Array};
 use arrow_select::interleave::interleave;
 use arrow_select::take::take;
-use storage::{ReadView, Rows, SeriesId, SeriesIndex};
+use parking_lot::Mutex;
+use storage::{ReadView, Rows};
 
+use self::ranks::SeriesRanks;
 use super::aggregates::batch_from_arrays;
 use super::groups::{NO_GROUP, SeriesGroups};
 use super::top_n;
@@ -19,29 +20,34 @@ use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column::arrow_error;
+use crate::memory_budget::{Reservation, available_bytes};
 use crate::read::field::field_array;
 use crate::scan::{BatchStream, FieldRef, Scan, ScanOutput};
 
 /// The number of rows per batch, small enough to stay in the cache until the encoder reads them.
 const BATCH_ROWS: usize = 4_096;
+/// Large rows come in batches of about this many bytes.
+const BATCH_BYTES: usize = 1 << 20;
 
 /// The bytes that a row needs in addition to its fields, for its series, time and position.
-const ROW_BYTES: usize = 40;
+pub const ROW_BYTES: usize = 40;
+
+/// The rows of a scan take this fraction of the available memory. The rest is for the operators and for other scans.
+const SHARE_DIVISOR: usize = 3;
+/// Ranges that are smaller than this fraction of the memory limit would make a scan too slow.
+const MIN_SHARE_DIVISOR: usize = 64;
+
+/// The number of bytes that a scan may buffer now. More than is available if the memory is nearly used up.
+#[must_use]
+pub fn share_bytes(context: &QueryContext) -> usize {
+    (available_bytes(context) / SHARE_DIVISOR).max(context.max_memory_bytes / MIN_SHARE_DIVISOR)
+}
 
 /// The rows of one unit with the requested columns.
 struct UnitRows {
     series: Vec<u32>,
     times: Vec<i64>,
     fields: Vec<ArrayRef>,
-}
-
-/// Ranks the series in a set of units by their tag values, then by their series keys.
-struct SeriesRanks {
-    by_series: HashMap<SeriesId, u32>,
-    /// The values of each requested tag by rank; '' if a series lacks the tag.
-    tags: Vec<ArrayRef>,
-    /// The text columns that break ties between rows with equal times, before the series rank is used.
-    text_columns: Vec<usize>,
 }
 
 /// A row and its sort keys.
@@ -55,10 +61,25 @@ struct RowRef {
     row: u32,
 }
 
+/// The rows that have been read so far.
+struct RowBuffer<'a> {
+    scan: &'a Scan,
+    tags: &'a [String],
+    limit: Option<u64>,
+    view: &'a ReadView,
+    groups: &'a SeriesGroups,
+    context: &'a QueryContext,
+    parts: Vec<UnitRows>,
+    /// The most that `parts` and `groups` may take.
+    max_bytes: usize,
+    memory: Reservation,
+}
+
 /// Buffers the rows and returns them in order.
 ///
 /// # Errors
-/// When a file is corrupt, or a limit of the query is reached.
+/// When a file is corrupt, or a limit of the query is reached. [`QueryError::MemoryLimit`] also means that the rows
+/// exceed [`share_bytes`], so that the caller should read fewer at once.
 pub fn read_sorted_rows(
     scan: &Scan,
     fields: &[FieldRef],
@@ -67,44 +88,99 @@ pub fn read_sorted_rows(
     units: &ScanUnits,
     context: &QueryContext,
 ) -> Result<BatchStream, QueryError> {
-    let groups = SeriesGroups::new(&units.view, &scan.dimensions);
-    let used_bytes = AtomicUsize::new(0);
-    let select_rows = |rows: Vec<Arc<Rows>>| {
-        let mut selected = Vec::with_capacity(1);
-        for rows in rows {
-            let unit_rows = project_rows(&rows, fields, units)?.retain_top_n(&scan.output);
-            let bytes = unit_rows.bytes();
-            let used_bytes = used_bytes.fetch_add(bytes, atomic::Ordering::Relaxed) + bytes;
-            check_memory(used_bytes, context)?;
-            selected.push(unit_rows);
-        }
-        Ok(selected)
+    let max_bytes = share_bytes(context);
+    let groups = SeriesGroups::new(&units.view, &scan.dimensions, context)?;
+    let buffer = Mutex::new(RowBuffer {
+        scan,
+        tags,
+        limit,
+        view: &units.view,
+        groups: &groups,
+        context,
+        parts: Vec::new(),
+        max_bytes,
+        memory: Reservation::new(context),
+    });
+    let keep = |rows: &Rows| {
+        let rows = project_rows(rows, fields, units)?.retain_top_n(&scan.output);
+        buffer.lock().push(rows)
     };
-    let buffers: Vec<UnitRows> = match units.limit_scan() {
-        Some(limit_scan) => select_rows(limit_scan.read(units, &groups, context)?)?,
+    match units.limit_scan() {
+        Some(limit_scan) => limit_scan.read(units, &groups, context, keep)?,
         None => {
-            let buffers = map_units(&units.list, units.threads, context, |unit| {
-                select_rows(units.read(unit, &context.scan_budget)?)
+            map_units(&units.list, units.threads, context, |unit| {
+                units.visit(&units.view, unit, context, &mut |rows| keep(rows))
             })?;
-            buffers.into_iter().flatten().collect()
         }
-    };
-    let ranks = SeriesRanks::new(&buffers, &units.view, scan, tags);
-    let tags = ranks.tags.iter().map(|tag| tag.get_array_memory_size());
-    check_memory(used_bytes.into_inner() + tags.sum::<usize>(), context)?;
-    let order = sort_rows(&buffers, &groups, &ranks, scan, limit);
-    context.check()?;
-    if order.is_empty() {
-        return Ok(Box::new(std::iter::empty()));
     }
-    let dimensions = scan.dimensions.len();
+    let buffer = buffer.into_inner();
+    let (order, ranks) = buffer.sort()?;
+    let RowBuffer { parts, memory, .. } = buffer;
+    let rows: usize = parts.iter().map(|part| part.times.len()).sum();
+    let batch_rows = (BATCH_BYTES * rows / memory.bytes().max(1)).clamp(1, BATCH_ROWS);
     let context = context.clone();
-    let starts = (0..order.len()).step_by(BATCH_ROWS);
-    Ok(Box::new(starts.map(move |start| {
+    let batches = (0..order.len()).step_by(batch_rows).map(move |start| {
         context.check()?;
-        let end = (start + BATCH_ROWS).min(order.len());
-        build_batch(&order[start..end], &buffers, &ranks, &groups, dimensions)
-    })))
+        let end = (start + batch_rows).min(order.len());
+        build_batch(&order[start..end], &parts, &ranks, &groups)
+    });
+    Ok(Box::new(memory.attach(batches)))
+}
+
+impl RowBuffer<'_> {
+    fn push(&mut self, rows: UnitRows) -> Result<(), QueryError> {
+        if rows.times.is_empty() {
+            return Ok(());
+        }
+        self.memory.grow(rows.bytes())?;
+        self.parts.push(rows);
+        if self.bytes() <= self.max_bytes {
+            return Ok(());
+        }
+        if self.limit.is_some() {
+            self.cut_to_limit()?;
+            // With less room, the rows would be sorted again and again.
+            if self.bytes() <= self.max_bytes / 2 {
+                return Ok(());
+            }
+        }
+        let mut times = self.parts.iter().flat_map(|part| &part.times);
+        let first = times.next();
+        if self.groups.count() > 1 || times.any(|time| Some(time) != first) {
+            let limit_bytes = self.context.max_memory_bytes;
+            return Err(QueryError::MemoryLimit { limit_bytes });
+        }
+        // The rows of one group at one time cannot be read in ranges, so they may take all memory.
+        self.max_bytes = self.bytes().saturating_mul(2);
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        self.memory.bytes() + self.groups.bytes()
+    }
+
+    /// The rows within the limit, in order.
+    fn sort(&self) -> Result<(Vec<RowRef>, SeriesRanks), QueryError> {
+        let ranks = SeriesRanks::new(&self.parts, self.view, self.scan, self.tags, self.context)?;
+        let order = sort_rows(&self.parts, self.groups, &ranks, self.scan, self.limit);
+        self.context.check()?;
+        Ok((order, ranks))
+    }
+
+    /// Drops the rows that are already beyond the limit of their group.
+    fn cut_to_limit(&mut self) -> Result<(), QueryError> {
+        let mut kept = vec![Vec::new(); self.parts.len()];
+        for row_ref in self.sort()?.0 {
+            kept[row_ref.unit as usize].push(row_ref.row);
+        }
+        let parts = std::mem::take(&mut self.parts).into_iter().zip(kept);
+        for (part, mut rows) in parts.filter(|(_, rows)| !rows.is_empty()) {
+            rows.sort_unstable();
+            self.parts.push(part.take_rows(rows));
+        }
+        self.memory
+            .resize(self.parts.iter().map(UnitRows::bytes).sum())
+    }
 }
 
 fn project_rows(
@@ -187,84 +263,6 @@ impl UnitRows {
             fields: fields.iter().map(take_column).collect(),
         }
     }
-}
-
-/// Fails if a query exceeds its memory limit.
-pub fn check_memory(bytes: usize, context: &QueryContext) -> Result<(), QueryError> {
-    if bytes > context.max_memory_bytes {
-        return Err(QueryError::MemoryLimit {
-            limit_bytes: context.max_memory_bytes,
-        });
-    }
-    Ok(())
-}
-
-impl SeriesRanks {
-    fn new(buffers: &[UnitRows], view: &ReadView, scan: &Scan, tags: &[String]) -> Self {
-        let text_indices = scan.output.leading_text_columns();
-        let (leading_tags, text_columns) = match leading_tag_columns(&scan.output, &text_indices) {
-            Some(tags) => (tags, Vec::new()),
-            None => (Vec::new(), text_indices),
-        };
-        let series_runs = buffers
-            .iter()
-            .flat_map(|rows| rows.series.chunk_by(|a, b| a == b));
-        let mut series: Vec<SeriesId> = series_runs.map(|run| run[0]).collect();
-        series.sort_unstable();
-        series.dedup();
-        let rank_series = |series_index: &SeriesIndex| {
-            Self::rank_series(series_index, series, &leading_tags, tags)
-        };
-        let (tags, by_series) = view.table.with_series(rank_series);
-        Self {
-            tags,
-            by_series,
-            text_columns,
-        }
-    }
-
-    /// Ranks `series` by the values of `leading_tags`, then by their keys. Returns the values of `tags` in rank order,
-    /// and the rank of each series.
-    fn rank_series(
-        series_index: &SeriesIndex,
-        series: Vec<SeriesId>,
-        leading_tags: &[&String],
-        tags: &[String],
-    ) -> (Vec<ArrayRef>, HashMap<SeriesId, u32>) {
-        let values = |id: SeriesId| {
-            leading_tags
-                .iter()
-                .map(|tag| series_index.tag(id, tag))
-                .collect()
-        };
-        let mut order: Vec<(Vec<Cow<'_, str>>, SeriesId)> =
-            series.into_iter().map(|id| (values(id), id)).collect();
-        order.sort_unstable_by(|(a_tags, a), (b_tags, b)| {
-            let keys = || series_index.key(*a).cmp(series_index.key(*b));
-            a_tags.cmp(b_tags).then_with(keys)
-        });
-        let tag_values = |tag: &String| {
-            let values = order.iter().map(|(_, id)| series_index.tag(*id, tag));
-            Arc::new(StringArray::from_iter_values(values)) as ArrayRef
-        };
-        (
-            tags.iter().map(tag_values).collect(),
-            order.iter().map(|(_, id)| *id).zip(0..).collect(),
-        )
-    }
-}
-
-/// Returns the tag keys of the leading text columns, or `None` if one of them is a field. If all are tags, ties between
-/// rows can be broken by ordering the series once.
-fn leading_tag_columns<'a>(
-    output: &'a ScanOutput,
-    text_indices: &[usize],
-) -> Option<Vec<&'a String>> {
-    let ScanOutput::Rows { fields, tags, .. } = output else {
-        return None;
-    };
-    let tag = |index: &usize| tags.get(index.checked_sub(fields.len())?);
-    text_indices.iter().map(tag).collect()
 }
 
 /// Compares rows with equal times by text columns. A missing value is the smallest.
@@ -366,15 +364,8 @@ fn build_batch(
     buffers: &[UnitRows],
     ranks: &SeriesRanks,
     groups: &SeriesGroups,
-    dimensions: usize,
 ) -> Result<RecordBatch, QueryError> {
-    let mut arrays: Vec<ArrayRef> = Vec::new();
-    for index in 0..dimensions {
-        let values = row_refs
-            .iter()
-            .map(|row_ref| groups.values[row_ref.group as usize][index].as_str());
-        arrays.push(Arc::new(StringArray::from_iter_values(values)));
-    }
+    let mut arrays = groups.arrays(row_refs.iter().map(|row_ref| row_ref.group));
     let times = row_refs.iter().map(|row_ref| row_ref.time);
     arrays.push(Arc::new(Int64Array::from_iter_values(times)));
     let indices: Vec<(usize, usize)> = row_refs

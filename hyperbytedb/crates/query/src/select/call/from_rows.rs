@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use influxql::ast::DataType;
 
-use super::{GroupStream, GroupValues, Grouping, LeafCall};
+use super::{GroupStream, GroupValues, Grouping, LeafCall, fold};
 use crate::aggregate::{EndOfOutput, GroupReducer, ReduceFunction};
 use crate::blocks::GroupSeries;
 use crate::blocks::{Block, BlockStream, PeekableBlocks};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::Column;
-use crate::memory_budget::MemoryBudget;
+use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::SelectPlan;
 use crate::scan::{ScanWindow, TopN};
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
@@ -57,6 +57,9 @@ pub(super) fn compute_groups<'a>(
             _ => None,
         },
     };
+    if let Some(groups) = fold::compute_groups(select, &inputs, &request, scans)? {
+        return Ok(groups);
+    }
     let allowed_groups = grouping.groups.clone();
     let is_allowed = move |block: &Result<Block, QueryError>| match (&allowed_groups, block) {
         (Some(allowed_groups), Ok(block)) => allowed_groups.contains(&*block.key),
@@ -165,8 +168,7 @@ struct RowBuffer {
     data_type: Option<DataType>,
     times: Vec<i64>,
     values: Vec<Column>,
-    reserved_bytes: usize,
-    budget: MemoryBudget,
+    memory: Reservation,
 }
 
 impl LeafState {
@@ -184,8 +186,7 @@ impl LeafState {
                 data_type,
                 times: Vec::new(),
                 values: Vec::new(),
-                reserved_bytes: 0,
-                budget: budget.clone(),
+                memory: budget.reservation(),
             });
         }
         LeafState::Reduce(Box::new(GroupReducer::new(
@@ -206,9 +207,9 @@ impl LeafState {
                 let Some(column) = block.columns.get(buffer.column_index) else {
                     return Ok(());
                 };
-                let bytes = block.len() * 8 + column.bytes();
-                buffer.budget.reserve(bytes)?;
-                buffer.reserved_bytes += bytes;
+                // The times count twice, because the function that reads these rows copies them.
+                let time_bytes = 2 * size_of_val(&*block.times);
+                buffer.memory.grow(time_bytes + column.bytes())?;
                 buffer.times.extend(block.times.iter());
                 buffer.values.push(column.clone());
                 Ok(())
@@ -228,7 +229,6 @@ impl LeafState {
                 if values.data_type().is_none() {
                     values = Column::nulls(buffer.data_type, values.len());
                 }
-                buffer.budget.release(buffer.reserved_bytes);
                 GroupSeries {
                     times: buffer.times,
                     values,

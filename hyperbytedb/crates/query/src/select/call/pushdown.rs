@@ -8,7 +8,7 @@ use influxql::ast::{DataType, Expr};
 use super::{GroupStream, GroupValues, Grouping, LeafCall, from_rows};
 use crate::aggregate::ReduceFunction;
 use crate::blocks::GroupSeries;
-use crate::blocks::{Block, PeekableBlocks};
+use crate::blocks::{Block, PeekableBlocks, read_all};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
@@ -216,7 +216,7 @@ fn push_down_table<'a>(
     };
     let mut blocks = source::run_scan(&scan, scans)?;
     if !value_count_pairs.is_empty() {
-        let buffered: Vec<Block> = blocks.collect::<Result<_, _>>()?;
+        let (buffered, memory) = read_all(blocks, &scans.budget)?;
         let has_missing_value = |block: &Block| {
             let column = |index: &usize| block.columns.get(*index);
             let mut pairs = value_count_pairs
@@ -230,25 +230,21 @@ fn push_down_table<'a>(
         if buffered.iter().any(has_missing_value) {
             return Ok(None);
         }
-        blocks = Box::new(buffered.into_iter().map(Ok));
+        blocks = Box::new(memory.attach(buffered.into_iter().map(Ok)));
     }
     let mut blocks = PeekableBlocks::new(blocks);
     let unbounded = first.buckets.every == 0 && first.buckets.time.first <= MIN_TIME;
-    let budget = scans.budget.clone();
     Ok(Some(Box::new(std::iter::from_fn(move || {
         let next_group = || -> Result<Option<GroupValues>, QueryError> {
             let Some(key) = blocks.peek_key()? else {
                 return Ok(None);
             };
+            // The reader has reserved the memory of these blocks.
             let mut group_blocks = Vec::new();
-            let mut reserved_bytes = 0;
             while let Some(block) = blocks.next_in_group(&key)? {
-                budget.reserve(block.bytes())?;
-                reserved_bytes += block.bytes();
                 group_blocks.push(block);
             }
             let block = crate::blocks::concat(&group_blocks)?;
-            budget.release(reserved_bytes);
             let Some(block) = block else { return Ok(None) };
             let leaves = leaf_columns
                 .iter()

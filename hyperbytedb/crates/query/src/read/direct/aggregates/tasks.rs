@@ -11,12 +11,8 @@ use crate::error::QueryError;
 use crate::read::direct::accumulate::{Accumulator, from_counts};
 use crate::read::direct::counts::{self, KnownCounts};
 use crate::read::direct::groups::NO_GROUP;
-use crate::read::direct::rows::check_memory;
 use crate::read::direct::units::{ScanUnit, ScanUnits};
 use crate::read::field::field_array;
-
-/// The approximate size of one call's state in a slot, in bytes.
-const SLOT_BYTES: usize = 40;
 
 /// The bytes charged to the scan budget for the series and time of each in-memory row.
 const ROW_BYTES: u64 = 12;
@@ -74,7 +70,6 @@ impl AggregatePlan<'_> {
             &blocks.starts,
             blocks.series.iter().cloned(),
             update,
-            context,
         )
     }
 
@@ -110,7 +105,7 @@ impl AggregatePlan<'_> {
         if let Some(unit) = units.as_in_place_run(unit) {
             let bytes = ROW_BYTES + VALUE_BYTES * units.layout.column_ids().len() as u64;
             context.scan_budget.add(unit.rows, unit.rows * bytes);
-            return self.aggregate_rows(partial, &unit.run.rows, unit.by_series(), units, context);
+            return self.aggregate_rows(partial, &unit.run.rows, unit.by_series(), units);
         }
         if self.is_count_only
             && let ScanUnit::File(file) = unit
@@ -134,10 +129,9 @@ impl AggregatePlan<'_> {
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        for rows in units.read(unit, &context.scan_budget)? {
-            self.aggregate_rows(partial, &rows, rows.by_series(), units, context)?;
-        }
-        Ok(())
+        units.visit(&units.view, unit, context, &mut |rows| {
+            self.aggregate_rows(partial, rows, rows.by_series(), units)
+        })
     }
 
     /// Adds the row counts from a file footer to the accumulators.
@@ -168,7 +162,6 @@ impl AggregatePlan<'_> {
         rows: &Rows,
         series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
         units: &ScanUnits,
-        context: &QueryContext,
     ) -> Result<(), QueryError> {
         let arrays = field_arrays(&partial.fields, rows, units)?;
         let update = |accumulators: &mut [Box<dyn Accumulator>], slot, range: Range<usize>| {
@@ -176,7 +169,7 @@ impl AggregatePlan<'_> {
                 accumulator.update(slot, array, &rows.times, range.clone());
             }
         };
-        self.update_buckets(partial, &rows.times, series_ranges, update, context)
+        self.update_buckets(partial, &rows.times, series_ranges, update)
     }
 
     /// Splits the rows of each series at bucket boundaries, and passes each piece to `update` with its slot.
@@ -186,7 +179,6 @@ impl AggregatePlan<'_> {
         times: &[i64],
         series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
         update: impl Fn(&mut [Box<dyn Accumulator>], usize, Range<usize>),
-        context: &QueryContext,
     ) -> Result<(), QueryError> {
         for (series, Range { mut start, end }) in series_ranges {
             let group = self.groups.get(series);
@@ -207,8 +199,7 @@ impl AggregatePlan<'_> {
                 start += bucket_len;
             }
             // After each series, because one batch can have enough of them to exceed a small limit many times over.
-            let slots = partial.slots.keys().len();
-            check_memory(slots * self.calls.len() * SLOT_BYTES, context)?;
+            partial.reserve_slots()?;
         }
         Ok(())
     }
