@@ -60,7 +60,7 @@ pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
 pub use reduce::math::MATH_FUNCTIONS;
 pub use reduce::{reduce, reduce_dimension, reduce_field};
-pub use regex::{RegexError, translate_regex};
+pub use regex::{RegexError, SearchRegex, translate_regex, translate_regex_for_search};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone, utc_offset};
 pub use time_range::{ConditionError, TimeRange, split_condition};
 pub use validate::{

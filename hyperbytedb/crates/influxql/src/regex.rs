@@ -52,10 +52,42 @@ const MAX_GROUP_DEPTH: usize = 1000;
 /// # Errors
 /// When the pattern is invalid, with InfluxDB's message for the first error.
 pub fn translate_regex(pattern: &str) -> Result<String> {
+    let translator = translate(pattern, false)?;
+    // An ASCII `\B` also holds between the bytes of a character. The `regex` crate discards such a match, and with it
+    // any longer one that began earlier. Stepping over whole characters keeps it from looking there.
+    if translator.has_non_boundary {
+        return Ok(format!("^(?s:.)*(?:{})", translator.out));
+    }
+    Ok(translator.out)
+}
+
+/// A pattern of the `regex` crate that finds the same parts of a text as an RE2 pattern.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SearchRegex {
+    pub pattern: String,
+    /// The names of the capturing groups from the first on; empty for a group without one. The pattern has no names,
+    /// because RE2 allows more of them.
+    pub group_names: Vec<String>,
+}
+
+/// Like [`translate_regex`], but keeps captures and lazy repetitions.
+///
+/// # Errors
+/// When the pattern is invalid.
+pub fn translate_regex_for_search(pattern: &str) -> Result<SearchRegex> {
+    translate(pattern, true).map(|translator| SearchRegex {
+        pattern: translator.out,
+        group_names: translator.group_names,
+    })
+}
+
+fn translate(pattern: &str, is_for_search: bool) -> Result<Translator<'_>> {
     let mut translator = Translator {
         pattern,
         rest: pattern,
         out: String::with_capacity(pattern.len()),
+        is_for_search,
+        group_names: Vec::new(),
         group: Group::default(),
         outer_groups: Vec::new(),
         last_repeat: None,
@@ -68,18 +100,15 @@ pub fn translate_regex(pattern: &str) -> Result<String> {
     if !translator.outer_groups.is_empty() {
         return Err(RegexError::MissingParen(pattern.to_string()));
     }
-    // An ASCII `\B` also holds between the bytes of a character. The `regex` crate discards such a match, and with it
-    // any longer one that began earlier. Stepping over whole characters keeps it from looking there.
-    if translator.has_non_boundary {
-        return Ok(format!("^(?s:.)*(?:{})", translator.out));
-    }
-    Ok(translator.out)
+    Ok(translator)
 }
 
 struct Translator<'a> {
     pattern: &'a str,
     rest: &'a str,
     out: String,
+    is_for_search: bool,
+    group_names: Vec<String>,
     /// The innermost open group, or the whole pattern.
     group: Group,
     outer_groups: Vec<Group>,
@@ -111,6 +140,7 @@ struct Flags {
     ignore_case: bool,
     multi_line: bool,
     dot_matches_newline: bool,
+    swaps_greed: bool,
 }
 
 /// The bounds of a repetition.
@@ -178,6 +208,7 @@ impl<'a> Translator<'a> {
         if min > count || count > MAX_REPEAT_COUNT {
             return Err(RegexError::RepeatCount(self.text_until(after)));
         }
+        let is_lazy = after.starts_with('?') != self.group.flags.swaps_greed;
         let after = after.strip_prefix('?').unwrap_or(after);
         if let Some(previous) = previous {
             return Err(RegexError::NestedRepetition(consumed_text(previous, after)));
@@ -200,6 +231,9 @@ impl<'a> Translator<'a> {
             (_, None) => _ = write!(self.out, "{{{min},}}"),
             (_, Some(max)) => _ = write!(self.out, "{{{min},{max}}}"),
         }
+        if is_lazy && self.is_for_search {
+            self.out.push('?');
+        }
         self.last_repeat = Some(self.rest);
         self.rest = after;
         Ok(())
@@ -208,7 +242,7 @@ impl<'a> Translator<'a> {
     fn open_group(&mut self) -> Result<()> {
         if !self.rest.starts_with("(?") {
             self.skip(1);
-            return self.enter_group(self.group.flags);
+            return self.enter_group(self.group.flags, Some(""));
         }
         let named_tail = ["(?P<", "(?<"]
             .iter()
@@ -223,10 +257,11 @@ impl<'a> Translator<'a> {
             return Err(RegexError::NamedCapture(self.text_until(after)));
         }
         self.rest = after;
-        self.enter_group(self.group.flags)
+        self.enter_group(self.group.flags, Some(name))
     }
 
-    fn enter_group(&mut self, flags: Flags) -> Result<()> {
+    /// `capture` is the name of a capturing group.
+    fn enter_group(&mut self, flags: Flags, capture: Option<&str>) -> Result<()> {
         if self.outer_groups.len() == MAX_GROUP_DEPTH {
             return Err(RegexError::TooDeep(self.pattern.to_string()));
         }
@@ -235,7 +270,10 @@ impl<'a> Translator<'a> {
             flags,
             ..Group::default()
         };
-        self.out.push_str("(?:");
+        let capture = capture.filter(|_| self.is_for_search);
+        self.out
+            .push_str(if capture.is_some() { "(" } else { "(?:" });
+        self.group_names.extend(capture.map(str::to_string));
         Ok(())
     }
 
@@ -261,13 +299,12 @@ impl<'a> Translator<'a> {
                 'i' => flags.ignore_case = !negated,
                 'm' => flags.multi_line = !negated,
                 's' => flags.dot_matches_newline = !negated,
-                // Greed does not change whether a text matches.
-                'U' => {}
+                'U' => flags.swaps_greed = !negated,
                 '-' if !negated => negated = true,
                 ':' | ')' if negated && !has_flag => break,
                 ':' => {
                     self.rest = tail;
-                    return self.enter_group(flags);
+                    return self.enter_group(flags, None);
                 }
                 ')' => {
                     (self.rest, self.group.flags) = (tail, flags);
@@ -377,6 +414,13 @@ mod tests {
         ] {
             assert!(translate_regex(pattern).is_ok(), "{pattern}");
         }
+    }
+
+    #[test]
+    fn search_keeps_captures_and_greed() {
+        let search = translate_regex_for_search("(?P<1st>^)*?(?:$)+(^)??(?U)^*$*?").unwrap();
+        assert_eq!(search.pattern, "(^)*?(?:$)+(^){0,1}?^*?$*");
+        assert_eq!(search.group_names, ["1st", ""]);
     }
 
     #[test]
