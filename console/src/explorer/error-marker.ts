@@ -1,6 +1,6 @@
 /**
  * Finds the token of the editor's text that an error message refers to. The node reports positions in the text that it
- * received, in which `$time` and `$interval` were replaced.
+ * received, in which the variables of the time range were replaced.
  */
 import { type Range, withRange } from '../influxql/range'
 import { isSignificant, type Token, tokens, unquote } from '../influxql/tokens'
@@ -9,6 +9,7 @@ import type { Language } from '../language'
 const POSITIONS: Record<Language, RegExp> = {
   influxql: /.*at line (\d+), char (\d+)/s,
   sql: /at line (\d+), column (\d+)/,
+  flux: /line (\d+), column (\d+)/,
 }
 
 /** Messages without a position that name the culprit. */
@@ -19,6 +20,7 @@ const NAMES: Record<Language, RegExp[]> = {
     /unsupported (\w+) iterator/,
   ],
   sql: [/`([^`]+)`/, /'([^']+)'/],
+  flux: [],
 }
 
 /** The index in `text` of a 1-based line and column. The node counts columns in code points. */

@@ -56,7 +56,7 @@ function EntryButton({
   entry: Entry
   onChoose(spec: QuerySpec): void
 }): JSX.Element {
-  const details = [spec.lang === 'sql' && 'SQL', spec.db, spec.rp].filter(Boolean)
+  const details = [spec.lang === 'sql' && 'SQL', spec.lang === 'flux' && 'Flux', spec.db, spec.rp].filter(Boolean)
   return (
     <button type="button" class="entry" onClick={(): void => onChoose(spec)}>
       {name && <strong>{name}</strong>}

@@ -34,5 +34,5 @@ export function toQuerySpec(source: object): QuerySpec & { lang: Language } {
 /** The parameters of the query's link. InfluxQL is the default for a link that has a statement. */
 export function linkParameters(spec: QuerySpec): Record<string, string> {
   const { lang, ...others } = toQuerySpec(spec)
-  return lang === 'sql' ? { lang, ...others } : { ...others }
+  return lang === 'influxql' ? { ...others } : { lang, ...others }
 }

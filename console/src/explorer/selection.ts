@@ -1,4 +1,5 @@
 /** What is selected in the schema tree, and the statement that it stands for. */
+import { fluxString } from '../flux/syntax'
 import { identifier, literal, source } from '../influxql/quote'
 import type { Field } from '../server/schema'
 import type { QuerySpec } from './query-spec'
@@ -116,9 +117,45 @@ function sqlStatement(selection: Selection, database: string, policy: string | u
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
 }
 
+function fluxScript(selection: Selection, bucket: string): string {
+  const { fields, filters, groupBy, function: wanted, interval } = selection
+  const filter = (column: string, values: string[]): string =>
+    `filter(fn: (r) => ${values.map((value) => `r[${fluxString(column)}] == ${fluxString(value)}`).join(' or ')})`
+  const pipeline = (selected: Field[], steps: string[]): string =>
+    [
+      `from(bucket: ${fluxString(bucket)})`,
+      'range(start: v.timeRangeStart, stop: v.timeRangeStop)',
+      filter('_measurement', [selection.measurement]),
+      filter(
+        '_field',
+        selected.map(({ name }) => name),
+      ),
+      ...filters.map(({ tag, values }) => filter(tag, values)),
+      `group(columns: [${['_field', ...groupBy].map(fluxString).join(', ')}])`,
+      ...steps,
+    ].join('\n  |> ')
+  if (wanted === 'none') return pipeline(fields, ['sort(columns: ["_time"], desc: true)'])
+  const aggregates = [...new Set(fields.map((field) => aggregateFor(field, wanted)))]
+  const every = interval === 'auto' ? 'v.windowPeriod' : interval
+  const pipelines = aggregates.map((aggregate) =>
+    pipeline(
+      fields.filter((field) => aggregateFor(field, wanted) === aggregate),
+      [
+        // These two choose by position, and a group has its series one after the other.
+        ...(aggregate === 'first' || aggregate === 'last' ? ['sort(columns: ["_time"])'] : []),
+        `aggregateWindow(every: ${every}, fn: ${aggregate}, createEmpty: false, timeSrc: "_start")`,
+        `yield(name: "${aggregate}")`,
+      ],
+    ),
+  )
+  const zone = `import "timezone"\noption location = timezone.location(name: ${fluxString(selection.timeZone)})`
+  return [...(hasLocalDays(selection) ? [zone] : []), ...pipelines].join('\n')
+}
+
 /** The statement for a selection in the query's language and retention policy. Empty if no field is selected. */
 export function buildStatement(selection: Selection, { lang, db = '', rp }: QuerySpec): string {
   if (!selection.fields.length) return ''
+  if (lang === 'flux') return fluxScript(selection, rp ? `${db}/${rp}` : db)
   return lang === 'sql' ? sqlStatement(selection, db, rp) : influxqlStatement(selection, rp)
 }
 

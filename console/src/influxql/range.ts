@@ -57,12 +57,26 @@ function sqlConditionOf(range: Range): string {
   return seconds === undefined ? 'true' : `(time >= now() - INTERVAL ${seconds} SECOND AND time <= now64(9))`
 }
 
+/** What Flux's variables stand for. As in Grafana, the start is a time, so that a script can compute with it. */
+function fluxValuesOf(range: Range): Record<string, string> {
+  const time = (ms: number): string => new Date(Math.max(ms, -TIME_LIMIT_MS)).toISOString()
+  const bounds = rangeBounds(range, Date.now())
+  return {
+    'v.timeRangeStart': time(Math.floor(bounds?.from ?? -TIME_LIMIT_MS)),
+    'v.timeRangeStop': bounds && 'last' in range ? 'now()' : time(Math.ceil(bounds?.to ?? TIME_LIMIT_MS)),
+    'v.windowPeriod': intervalOf(range),
+  }
+}
+
 /** The variable that a token stands for. Grafana's names work too, so that its queries can be pasted. */
 const VARIABLES = new Map([
   ['$time', '$time'],
   ['$timeFilter', '$time'],
   ['$interval', '$interval'],
   ['$__interval', '$interval'],
+  ['v.timeRangeStart', '$time'],
+  ['v.timeRangeStop', '$time'],
+  ['v.windowPeriod', '$interval'],
 ])
 
 export const usesVariable = (text: string, variable: '$time' | '$interval', language?: Language): boolean =>
@@ -75,11 +89,16 @@ export const usesRange = (text: string, language?: Language) =>
 export function withRange(text: string, range: Range, language?: Language): string {
   const interval = intervalOf(range)
   const values: Record<string, string> =
-    language === 'sql'
-      ? { $time: sqlConditionOf(range), $interval: sqlInterval(interval) }
-      : { $time: conditionOf(range), $interval: interval }
+    language === 'flux'
+      ? fluxValuesOf(range)
+      : language === 'sql'
+        ? { $time: sqlConditionOf(range), $interval: sqlInterval(interval) }
+        : { $time: conditionOf(range), $interval: interval }
   return tokens(text, language)
-    .map((token) => (token.kind === 'variable' && values[VARIABLES.get(token.text) ?? '']) || token.text)
+    .map(
+      (token) =>
+        (token.kind === 'variable' && (values[token.text] ?? values[VARIABLES.get(token.text) ?? ''])) || token.text,
+    )
     .join('')
 }
 

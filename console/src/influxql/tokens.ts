@@ -1,3 +1,4 @@
+import { FLUX_KEYWORDS, fluxPatterns } from '../flux/syntax'
 import type { Language } from '../language'
 import { SQL_KEYWORDS, SQL_PATTERNS } from '../sql/syntax'
 import { KEYWORDS } from './words'
@@ -40,12 +41,19 @@ function match(pattern: RegExp, text: string, at: number): string | undefined {
 /** A slash after a value divides; anywhere else it begins a regular expression. */
 function endsValue(token: Token | undefined): boolean {
   if (!token) return false
-  return ['word', 'name', 'number', 'string', 'variable'].includes(token.kind) || token.text === ')'
+  return (
+    ['word', 'name', 'number', 'string', 'variable'].includes(token.kind) || token.text === ')' || token.text === ']'
+  )
 }
 
 /** Splits a text into tokens that together are the whole text. What is not closed reaches to the end of its line. */
 export function tokens(text: string, language: Language = 'influxql'): Token[] {
-  const [patterns, keywords] = language === 'sql' ? [SQL_PATTERNS, SQL_KEYWORDS] : [PATTERNS, KEYWORDS]
+  const [patterns, keywords] =
+    language === 'flux'
+      ? [fluxPatterns(text), FLUX_KEYWORDS]
+      : language === 'sql'
+        ? [SQL_PATTERNS, SQL_KEYWORDS]
+        : [PATTERNS, KEYWORDS]
   const found: Token[] = []
   let before: Token | undefined
   for (let at = 0; at < text.length;) {
@@ -53,12 +61,12 @@ export function tokens(text: string, language: Language = 'influxql'): Token[] {
     for (const [kind, pattern] of patterns) {
       const part = match(pattern, text, at)
       if (!part) continue
-      const isKeyword = kind === 'word' && keywords.has(part.toUpperCase())
+      const isKeyword = kind === 'word' && keywords.has(language === 'flux' ? part : part.toUpperCase())
       token = { kind: isKeyword ? 'keyword' : kind, text: part, from: at, to: at + part.length }
       break
     }
-    if (language === 'influxql' && token.text === '/' && !endsValue(before)) {
-      const part = match(REGEX, text, at)!
+    if (language !== 'sql' && token.text === '/' && !endsValue(before)) {
+      const part = match(REGEX, text, at) ?? token.text
       token = { kind: 'regex', text: part, from: at, to: at + part.length }
     }
     found.push(token)

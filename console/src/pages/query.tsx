@@ -26,6 +26,7 @@ import { setZone, type Zone, zoneName } from '../time/zone'
 const EXAMPLES: Record<Language, string> = {
   influxql: 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"',
   sql: 'SELECT toStartOfInterval(time, $interval) AS t, host, avg(usage) FROM cpu WHERE $time GROUP BY t, host ORDER BY t',
+  flux: 'from(bucket: "db") |> range(start: v.timeRangeStart, stop: v.timeRangeStop) |> aggregateWindow(every: v.windowPeriod, fn: mean)',
 }
 
 const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
@@ -39,6 +40,7 @@ interface PartProps {
 /** The statement that Explain runs, if there is one. */
 function explanation(text: string, language: Language): string | undefined {
   if (language === 'influxql') return explained(text)
+  if (language === 'flux') return undefined
   return /^\s*(explain\b|$)/i.test(text) ? undefined : `EXPLAIN ${text}`
 }
 
@@ -131,7 +133,7 @@ function Settings({
   return (
     <div class="tools settings">
       <DatabaseSelect database={database} all={databases} onChange={(db): void => void session.chooseDatabase(db)} />
-      {/* A typed SQL statement names its policy itself. */}
+      {/* A typed SQL statement or Flux script names its policy itself. */}
       {(language === 'influxql' || selection) && (
         <PolicySelect database={database} policy={draft.rp ?? ''} onChange={(rp): void => choose({ rp })} />
       )}
@@ -163,7 +165,7 @@ function Statements({ session, state, database }: PartProps): JSX.Element {
   const explain = explanation(text, language)
   const run = (): void => void session.run(database)
   const complete = async (text: string, index: number): Promise<Choices | undefined> =>
-    language === 'sql' ? undefined : choicesAt(text, index, database, draft.rp)
+    language === 'influxql' ? choicesAt(text, index, database, draft.rp) : undefined
   return (
     <div class="ask">
       <Editor

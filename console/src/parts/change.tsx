@@ -34,6 +34,8 @@ export function askFirst(
 
 /** Asks whether statements from the editor may run. They can name any database, so the target is only their default. */
 export function askToRun(statement: string, target: Target): Promise<boolean> {
+  if (target.language === 'flux')
+    return ask({ action: 'Run', statement, run: async () => {}, lead: 'This script writes points.' })
   const scope = target.database
     ? ` Unless they name another database, they apply to the database “${target.database}”.`
     : ''

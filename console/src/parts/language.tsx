@@ -7,6 +7,7 @@ export function LanguageSelect({ language, onChange }: { language: Language; onC
       <select value={language} onChange={(event) => onChange(event.currentTarget.value as Language)}>
         <option value="influxql">InfluxQL</option>
         <option value="sql">SQL</option>
+        <option value="flux">Flux</option>
       </select>
     </label>
   )

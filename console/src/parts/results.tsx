@@ -51,7 +51,7 @@ export function Results({ run, axis, remark }: ResultsProps) {
         <Answer
           key={at}
           result={result}
-          statement={results.length > 1 ? asked[at] : undefined}
+          statement={results.length > 1 ? (result.name ?? asked[at]) : undefined}
           isWhole={state !== 'running'}
           hasAllRows={state === 'done' && !progress.isCut && !result.error}
           axis={axis}
@@ -88,9 +88,11 @@ function Downloads({ run }: { run: Run }) {
       >
         Raw CSV
       </button>
-      <button type="button" disabled={isLoading} onClick={() => save('json')}>
-        JSON
-      </button>
+      {run.target.language !== 'flux' && (
+        <button type="button" disabled={isLoading} onClick={() => save('json')}>
+          JSON
+        </button>
+      )}
     </div>
   )
 }

@@ -1,7 +1,7 @@
 /** Keeps a spreadsheet from running the text in a CSV file. Anybody who may write points chooses that text. */
 
 /** One cell, with the comma or line end behind it. */
-const CELL = /("[^"]*(?:""[^"]*)*"|[^",\n]*)([,\n])/y
+const CELL = /("[^"]*(?:""[^"]*)*"|[^",\n]*?)(,|\r?\n)/y
 const FORMULA = /^"?\s*[=+\-@]/
 const NUMBER = /^"?[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|inf|nan)"?$/i
 

@@ -36,19 +36,19 @@ function columnsOf({ places, rows }: SeriesRows, isWanted: (cell: Cell | undefin
   return [...places].filter(([, place]) => isWanted(rows.find((row) => row[place] !== null)?.[place]))
 }
 
-/** The place of the column for the time axis. In SQL it may have any name. */
+/** The place of the column for the time axis. In SQL it may have any name, and in Flux it is `_time`. */
 function timePlaceOf(series: SeriesRows, { language }: Table): number | undefined {
   const columns = columnsOf(series, isTime)
-  const named = columns.find(([name]) => name === 'time')
+  const named = columns.find(([name]) => name === (language === 'flux' ? '_time' : 'time'))
   return (named ?? (language === 'sql' ? columns[0] : undefined))?.[1]
 }
 
 /** Without `GROUP BY`, tags are columns like others. Texts that repeat are taken for them, so that each gets its line. */
-function byTags(series: SeriesRows, time: number, isSql: boolean): SeriesRows[] {
+function byTags(series: SeriesRows, time: number, mayHaveTimes: boolean): SeriesRows[] {
   const { label, rows } = series
   const texts = columnsOf(series, (cell) => typeof cell === 'string')
   const tags = texts.filter(([, place]) => {
-    if (place === time || (isSql && isTime(rows[0]?.[place]))) return false
+    if (place === time || (mayHaveTimes && isTime(rows[0]?.[place]))) return false
     const values = new Set<Cell | undefined>()
     for (const row of rows) {
       values.add(row[place])
@@ -134,7 +134,7 @@ export function chartOf(table: Table, allowsOneTime = false): Lines | undefined 
   for (const series of table.series()) {
     const time = timePlaceOf(series, table)
     if (time === undefined) return undefined
-    const parts = byTags(series, time, table.language === 'sql')
+    const parts = byTags(series, time, table.language !== 'influxql')
     for (const part of parts.slice(0, LINES_MAX + 1)) found.push(...linesOf(part, time))
     if (found.length > LINES_MAX) break
   }

@@ -1,3 +1,4 @@
+import { streamFlux } from '../server/flux'
 import type { Target } from '../server/query'
 import { streamSql } from '../server/sql'
 import { stream } from '../server/stream'
@@ -10,6 +11,7 @@ export const ROWS_MAX = 100_000
 const SHOW_MS = 150
 
 export interface Result {
+  name?: string
   table: Table
   messages: string[]
   error?: string
@@ -62,9 +64,9 @@ export class Run {
   private async read() {
     let shown = this.began
     const { language } = this.target
-    const parts = language === 'sql' ? streamSql : stream
+    const parts = { influxql: stream, sql: streamSql, flux: streamFlux }[language ?? 'influxql']
     for await (const part of parts(this, this.leaving.signal)) {
-      const result = (this.results[part.statement_id] ??= { table: new Table(language), messages: [] })
+      const result = (this.results[part.statement_id] ??= { name: part.name, table: new Table(language), messages: [] })
       result.error = part.error
       result.messages.push(...(part.messages ?? []).map((message) => message.text))
       for (const series of part.series ?? []) {

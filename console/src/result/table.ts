@@ -61,7 +61,7 @@ export class Table {
   /** A cell as text, with times in the given zone. SQL results do not say which columns are times. */
   text(row: number, column: Column, zone: Zone): string {
     const text = cellText(this.cell(row, column))
-    const mayBeTime = column.kind === 'value' && (this.language === 'sql' || column.name === 'time')
+    const mayBeTime = column.kind === 'value' && (this.language !== 'influxql' || column.name === 'time')
     return mayBeTime ? timeInZone(text, zone) : text
   }
 
@@ -100,10 +100,10 @@ export class Table {
     return this.last
   }
 
-  /** The time first, then what names the series, then its values. SQL keeps the order of the statement. */
+  /** The time first, then what names the series, then its values. SQL and Flux keep the order of the statement. */
   private arranged(): Column[] {
     const values = [...this.values].map((name): Column => ({ kind: 'value', name }))
-    if (this.language === 'sql') return values
+    if (this.language !== 'influxql') return values
     const time = values.filter(({ name }) => name === 'time')
     const name: Column[] = this.names.size > 1 ? [{ kind: 'name', name: 'name' }] : []
     const tags = [...this.tags].map((name): Column => ({ kind: 'tag', name }))

@@ -1,4 +1,5 @@
 import { FormulaGuard } from '../result/formulas'
+import { fluxCsv } from './flux'
 import { callOf, type Target } from './query'
 import { request } from './request'
 import { INCOMPLETE, requestSql } from './sql'
@@ -20,10 +21,12 @@ export async function download(text: string, target: Target, format: keyof typeo
   const response =
     target.language === 'sql'
       ? await requestSql({ text, target }, format)
-      : await request('query', {
-          ...callOf({ text, target }, { time_format: 'rfc3339' }),
-          accept: FORMATS[format],
-        })
+      : target.language === 'flux'
+        ? await fluxCsv({ text, target })
+        : await request('query', {
+            ...callOf({ text, target }, { time_format: 'rfc3339' }),
+            accept: FORMATS[format],
+          })
   const file = await (format === 'csv' && !isRaw ? withoutFormulas(response) : response.blob()).catch((cause) => {
     throw new Error(INCOMPLETE, { cause })
   })

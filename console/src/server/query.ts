@@ -13,6 +13,8 @@ export interface Series {
 /** A part of the answer to one statement. */
 export interface Part {
   statement_id: number
+  /** The name of a Flux result. */
+  name?: string
   series?: Series[]
   messages?: { level: string; text: string }[]
   error?: string

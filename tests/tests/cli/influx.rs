@@ -306,7 +306,11 @@ fn standard_input_mixes_shell_commands_and_multiline_statements() {
 fn flag_without_effect_is_refused_by_name() {
     let sandbox = Sandbox::new();
     for (arguments, message) in [
-        ("-type flux", "-type flux is not supported"),
+        ("-type sql", "expected influxql or flux"),
+        (
+            "-type flux -format csv",
+            "-format has no effect with -type flux",
+        ),
         ("-node 2", "-node is not supported"),
         ("-pasword=secret", "not defined: -pasword"),
         ("-password a secret", "unexpected arguments"),

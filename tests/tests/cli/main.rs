@@ -8,6 +8,7 @@ mod commands;
 mod convert;
 mod doctor;
 mod first_start;
+mod flux;
 mod import;
 mod influx;
 mod influxd;

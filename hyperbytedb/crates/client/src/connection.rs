@@ -27,7 +27,7 @@ use url::Url;
 pub use self::streaming::{StreamingError, StreamingRequest};
 use super::server_url::parse_database_url;
 
-const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
+pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
@@ -288,10 +288,13 @@ impl HttpSession {
     }
 }
 
-/// The message in the body of a failure response.
+/// The message in the body of a failure response, in the form of InfluxDB 1.x or 2.x.
 fn error_message(body: &[u8]) -> String {
     let value: Option<Value> = serde_json::from_slice(body).ok();
-    let message = value.and_then(|value| value["error"].as_str().map(str::to_string));
+    let message = value.and_then(|value| {
+        let message = value["error"].as_str().or(value["message"].as_str());
+        message.map(str::to_string)
+    });
     message.unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_string())
 }
 

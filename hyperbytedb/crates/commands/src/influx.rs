@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use client::connection::{Connection, ConnectionError};
-use client::output::{print, warn};
+use client::output::{CommandError, print, warn};
 use import::InfluxImport;
 
+use crate::flux::{FluxClient, FluxFormat};
 use crate::go_flags::{FlagError, FlagKind, GoFlags, environment_variable};
 use crate::password::read_password;
-use crate::shell::{Shell, ShellCommand, ShellError, ShellSettings, run_prompt, split_script};
+use crate::shell::{Shell, ShellCommand, ShellSettings, run_prompt, split_script};
 
 const FLAGS: [(&str, FlagKind); 22] = [
     ("host", FlagKind::Value),
@@ -42,6 +43,15 @@ const FLAGS: [(&str, FlagKind); 22] = [
     ),
 ];
 
+const INFLUXQL_FLAGS: [&str; 6] = [
+    "database",
+    "format",
+    "pretty",
+    "precision",
+    "consistency",
+    "import",
+];
+
 const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
   -host NAME, -port NUMBER    the node to connect to (default: localhost, 8086)
   -path-prefix PATH           the path under which a proxy serves the node
@@ -52,7 +62,7 @@ const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
   -password TEXT              the password (default: INFLUX_PASSWORD); '' prompts for it
   -database NAME              the database to use
   -execute COMMANDS           run each line and quit (default: read standard input, or open a prompt)
-  -type influxql              the query language
+  -type influxql|flux         the query language (default: influxql); with flux, -execute is one script
   -format json|csv|column     the output format (default: column)
   -pretty                     indent JSON
   -precision rfc3339|h|m|s|ms|u|ns
@@ -98,8 +108,12 @@ impl InfluxCommand {
         let flags = GoFlags::parse(&FLAGS, arguments)?.without_operands()?;
         match flags.get("type") {
             None | Some("influxql") => {}
-            Some("flux") => return Err(FlagError::Unsupported("type flux", "use InfluxQL")),
-            Some(_) => return Err(FlagError::InvalidValue("type", "influxql")),
+            Some("flux") => {
+                if let Some(name) = INFLUXQL_FLAGS.into_iter().find(|name| flags.is_set(name)) {
+                    return Err(FlagError::Conflicts(name, "type flux"));
+                }
+            }
+            Some(_) => return Err(FlagError::InvalidValue("type", "influxql or flux")),
         }
         for name in ["path", "compressed", "pps"] {
             flags.require(name, "import")?;
@@ -128,7 +142,7 @@ impl InfluxCommand {
         })
     }
 
-    fn run(self) -> Result<ExitCode, ShellError> {
+    fn run(self) -> Result<ExitCode, CommandError> {
         let flags = &self.flags;
         let setting = |flag: &str, variable: &str| {
             let value = flags.get(flag).map(str::to_string);
@@ -141,6 +155,14 @@ impl InfluxCommand {
         };
         let user = setting("username", "INFLUX_USERNAME");
         let connection = self.connection.with_credentials(user, password);
+        if flags.get("type") == Some("flux") {
+            Shell::connect(connection.clone(), self.settings).map_err(connect_error)?;
+            let client = FluxClient {
+                connection: &connection,
+                format: FluxFormat::Influx,
+            };
+            return client.run(flags.get("execute")).map(|()| ExitCode::SUCCESS);
+        }
         let import = flags.get("path").map(|path| InfluxImport {
             connection: connection.clone(),
             path: path.into(),
@@ -189,6 +211,11 @@ fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
         .get("path-prefix")
         .unwrap_or_default()
         .trim_matches('/');
+    // InfluxDB 1.8's manual gives the route itself as the prefix for Flux.
+    let prefix = match prefix.strip_suffix("api/v2/query") {
+        Some(root) if flags.get("type") == Some("flux") => root,
+        _ => prefix,
+    };
     let scheme = if flags.is_set("ssl") { "https" } else { "http" };
     let accepts_any_certificate = flags.is_set("unsafeSsl");
     // Go programs read this variable.

@@ -17,19 +17,23 @@ use influxql::parse_query;
 use serde_json::Value;
 
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
+use super::flux::{FluxClient, FluxFormat};
 use super::shell::{Shell, ShellFormat, ShellSettings, TimePrecision, run_prompt};
 
 /// The timeout is long because the node sends nothing until the query has produced its first result.
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// The characters that make a spreadsheet treat a text as a formula.
-const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
+pub(crate) const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
 
-/// Run InfluxQL statements and print their results
+/// Run InfluxQL statements or a Flux script, and print their results
 #[derive(Debug, Clone, Args)]
 pub struct QueryCommand {
     /// Statements to run (default: a prompt on a terminal, otherwise read from standard input)
     text: Option<String>,
+    /// The text is a Flux script, which names its buckets itself
+    #[arg(long, conflicts_with_all = ["database", "policy", "epoch"])]
+    flux: bool,
     /// Database to query
     #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
@@ -63,13 +67,13 @@ enum OutputFormat {
 /// Runs the command. Fails if a statement fails.
 #[must_use]
 pub fn run(command: &QueryCommand) -> ExitCode {
+    if command.flux {
+        return run_flux(command);
+    }
     if command.text.is_none() && io::stdin().is_terminal() && io::stdout().is_terminal() {
         return match prompt_settings(command) {
             Ok(settings) => report_outcome(open_prompt(command, settings)),
-            Err(reason) => {
-                let _failed = fail(&reason);
-                ExitCode::from(EXIT_MISCONFIGURED)
-            }
+            Err(reason) => refuse_options(reason),
         };
     }
     match execute(command) {
@@ -77,6 +81,33 @@ pub fn run(command: &QueryCommand) -> ExitCode {
         Ok(Some(error)) => fail(&error),
         Err(error) => report_outcome(Err::<(), _>(error)),
     }
+}
+
+fn refuse_options(reason: &str) -> ExitCode {
+    let _failed = fail(&reason);
+    ExitCode::from(EXIT_MISCONFIGURED)
+}
+
+fn run_flux(command: &QueryCommand) -> ExitCode {
+    let format = match output_format(command) {
+        OutputFormat::Table => FluxFormat::Table,
+        OutputFormat::Csv => FluxFormat::Csv,
+        OutputFormat::Spreadsheet => FluxFormat::Spreadsheet,
+        OutputFormat::Chart => FluxFormat::Chart,
+        OutputFormat::Json => {
+            return refuse_options("Flux results have no JSON form; use --output csv");
+        }
+    };
+    let connection = &command.connection;
+    report_outcome(FluxClient { connection, format }.run(command.text.as_deref()))
+}
+
+fn output_format(command: &QueryCommand) -> OutputFormat {
+    command.output.unwrap_or(if io::stdout().is_terminal() {
+        OutputFormat::Table
+    } else {
+        OutputFormat::Csv
+    })
 }
 
 /// Fails for options that cannot take effect at the prompt.
@@ -135,19 +166,10 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
     let response = command.connection.session()?.query(form, QUERY_TIMEOUT)?;
     let document: Value = serde_json::from_slice(&response).unwrap_or_default();
-    let output = command.output.unwrap_or(if io::stdout().is_terminal() {
-        OutputFormat::Table
-    } else {
-        OutputFormat::Csv
-    });
+    let output = output_format(command);
     match output {
         OutputFormat::Json => print(&String::from_utf8_lossy(&response)),
-        OutputFormat::Chart => {
-            let terminal = Term::stdout();
-            let (height, width) = terminal.size_checked().unwrap_or((24, 80));
-            let size = (width, height.saturating_sub(2).clamp(8, 30));
-            print_raw(&draw(&chart_lines(&document), size, terminal.is_term()));
-        }
+        OutputFormat::Chart => print_chart(&chart_lines(&document)),
         OutputFormat::Table => print(&fit_to_terminal(format_results(&document, output))),
         OutputFormat::Csv | OutputFormat::Spreadsheet => print(&format_results(&document, output)),
     }
@@ -163,6 +185,13 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
+}
+
+pub(crate) fn print_chart(lines: &[ChartLine]) {
+    let terminal = Term::stdout();
+    let (height, width) = terminal.size_checked().unwrap_or((24, 80));
+    let size = (width, height.saturating_sub(2).clamp(8, 30));
+    print_raw(&draw(lines, size, terminal.is_term()));
 }
 
 /// Truncates the lines of a table to the width of the terminal. A pipe gets the full text.
@@ -273,7 +302,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
     text
 }
 
-fn quote_csv(cell: &str) -> String {
+pub(crate) fn quote_csv(cell: &str) -> String {
     if cell.contains(['"', ',', '\n', '\r']) {
         format!("\"{}\"", cell.replace('"', "\"\""))
     } else {

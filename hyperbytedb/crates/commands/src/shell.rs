@@ -15,7 +15,9 @@ use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::connection::{Connection, ConnectionError, StreamingError, StreamingRequest};
+use client::connection::{
+    Connection, ConnectionError, FORM_CONTENT_TYPE, StreamingError, StreamingRequest,
+};
 use client::output::{escape_multiline, warn};
 use client::rows::query_rows;
 use client::server_url::parse_database_url;
@@ -219,7 +221,8 @@ impl Shell {
     ) -> Result<(), StreamingError> {
         let request = StreamingRequest {
             path,
-            form: body,
+            content_type: FORM_CONTENT_TYPE,
+            body,
             time_limit: QUERY_TIMEOUT,
             is_cancellable: self.is_interactive,
         };
@@ -327,7 +330,7 @@ fn ping(connection: &Connection) -> Result<String, ConnectionError> {
 }
 
 /// Unlike `client::output::print`, this reports a full disk or a closed pipe.
-fn write_stdout(text: &str) -> io::Result<()> {
+pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     let text = if stdout.is_terminal() {
         escape_multiline(text)

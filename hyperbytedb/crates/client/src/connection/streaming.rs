@@ -13,15 +13,13 @@ use hyper::header::CONTENT_TYPE;
 use hyper::{Method, Response};
 use tokio::time::timeout;
 
-use super::{
-    Connection, ConnectionError, FORM_CONTENT_TYPE, HttpSession, MAX_RESPONSE_BYTES, error_message,
-};
+use super::{Connection, ConnectionError, HttpSession, MAX_RESPONSE_BYTES, error_message};
 
-/// A form to post.
+/// A body to post.
 pub struct StreamingRequest<'a> {
     pub path: &'a str,
-    /// The URL-encoded body.
-    pub form: String,
+    pub content_type: &'a str,
+    pub body: String,
     /// The maximum wait for the response headers, and for each chunk.
     pub time_limit: Duration,
     /// Whether Ctrl-C cancels only the request. From then on it no longer ends the process.
@@ -45,7 +43,7 @@ pub enum StreamingError {
 }
 
 impl HttpSession {
-    /// Posts a form, and passes the bytes of a successful response to `on_chunk`.
+    /// Posts a request, and passes the bytes of a successful response to `on_chunk`.
     ///
     /// # Errors
     /// Unless `on_chunk` has accepted the whole response.
@@ -78,7 +76,7 @@ async fn transfer(
 ) -> Result<(), StreamingError> {
     let time_limit = request.time_limit;
     let silence = || format!("no response within {} s", time_limit.as_secs());
-    let body = timeout(time_limit, post(connection, request.path, request.form)).await;
+    let body = timeout(time_limit, post(connection, request)).await;
     let mut body = body.map_err(|_| connection.unreachable_error(silence()))??;
     loop {
         let frame = match timeout(time_limit, body.frame()).await {
@@ -96,11 +94,11 @@ async fn transfer(
 /// Returns the body of a successful response.
 async fn post(
     connection: &Connection,
-    path: &str,
-    form: String,
+    request: StreamingRequest<'_>,
 ) -> Result<Incoming, StreamingError> {
-    let headers = [(CONTENT_TYPE.to_string(), FORM_CONTENT_TYPE.to_string())];
-    let request = connection.build_request(Method::POST, path, &headers, form.into());
+    let headers = [(CONTENT_TYPE.to_string(), request.content_type.to_string())];
+    let request =
+        connection.build_request(Method::POST, request.path, &headers, request.body.into());
     let request = request.map_err(|error| connection.unreachable_error(error))?;
     let mut sender = connection.open().await?;
     let ready = sender.ready().await;

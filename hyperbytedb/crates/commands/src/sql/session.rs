@@ -2,7 +2,9 @@
 
 use std::io::{self, IsTerminal};
 
-use client::connection::{ConnectionError, HttpSession, StreamingError, StreamingRequest};
+use client::connection::{
+    ConnectionError, FORM_CONTENT_TYPE, HttpSession, StreamingError, StreamingRequest,
+};
 use sql_syntax::StatementParts;
 use url::form_urlencoded::Serializer;
 
@@ -83,7 +85,8 @@ impl<'a> SqlSession<'a> {
         }
         let request = StreamingRequest {
             path: "/api/v1/sql",
-            form: form.finish(),
+            content_type: FORM_CONTENT_TYPE,
+            body: form.finish(),
             time_limit: QUERY_TIMEOUT,
             is_cancellable: self.has_prompt,
         };

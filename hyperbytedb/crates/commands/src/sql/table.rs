@@ -3,30 +3,19 @@
 //! CSV is the source because it keeps every digit of every numeric type, allows two columns of the same name, and has a
 //! header even if there are no rows. Strings are always quoted in it, so an empty cell without quotes is null.
 
-use std::mem::take;
-
 use client::output::{format_table, format_value};
 use serde_json::Value;
+
+use crate::csv_records::{Record, RecordSplitter};
 
 /// Each page has its own header and column widths.
 const PAGE_ROWS: usize = 1000;
 /// A page ends early at about this size, because all of its rows are padded to the widest one.
 const PAGE_BYTES: usize = 4 << 20;
 
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-enum CellState {
-    #[default]
-    Unquoted,
-    InQuotes,
-    /// After a quote that either ends the cell or is the first of a doubled quote.
-    AfterQuote,
-}
-
 #[derive(Debug, Default)]
 pub(super) struct TablePager {
-    state: CellState,
-    cell: Vec<u8>,
-    row: Vec<String>,
+    records: RecordSplitter,
     /// The header, followed by the rows of the current page.
     page: Vec<Vec<String>>,
     widest_row_bytes: usize,
@@ -38,17 +27,8 @@ impl TablePager {
     pub(super) fn push(&mut self, chunk: &[u8]) -> String {
         let mut pages = String::new();
         for &byte in chunk {
-            match (self.state, byte) {
-                (CellState::InQuotes, b'"') => self.state = CellState::AfterQuote,
-                (CellState::InQuotes, _) => self.cell.push(byte),
-                (CellState::Unquoted, b'"') => self.state = CellState::InQuotes,
-                (CellState::AfterQuote, b'"') => {
-                    self.cell.push(byte);
-                    self.state = CellState::InQuotes;
-                }
-                (_, b',') => self.end_cell(),
-                (_, b'\n') => pages.push_str(&self.end_row()),
-                _ => self.cell.push(byte),
+            if let Some(record) = self.records.push(byte) {
+                pages.push_str(&self.add_row(record));
             }
         }
         pages
@@ -56,32 +36,23 @@ impl TablePager {
 
     /// Returns the last page.
     pub(super) fn finish(mut self) -> String {
-        let mut pages = String::new();
-        if self.state != CellState::Unquoted || !self.cell.is_empty() || !self.row.is_empty() {
-            pages = self.end_row();
-        }
+        let last = self.records.finish();
+        let mut pages = last.map(|record| self.add_row(record)).unwrap_or_default();
         if self.page.len() > 1 || !self.has_full_page {
             pages.push_str(&self.take_page());
         }
         pages
     }
 
-    fn end_cell(&mut self) {
-        let is_null = take(&mut self.state) == CellState::Unquoted && self.cell.is_empty();
-        self.row.push(if is_null {
-            format_value(&Value::Null)
-        } else {
-            String::from_utf8_lossy(&self.cell).into_owned()
-        });
-        self.cell.clear();
-    }
-
     /// Returns the page if this row fills it, and otherwise the empty string.
-    fn end_row(&mut self) -> String {
-        self.end_cell();
-        let row_bytes: usize = self.row.iter().map(String::len).sum();
+    fn add_row(&mut self, record: Record) -> String {
+        let cells = record
+            .into_iter()
+            .map(|cell| cell.unwrap_or_else(|| format_value(&Value::Null)));
+        let row: Vec<String> = cells.collect();
+        let row_bytes: usize = row.iter().map(String::len).sum();
         self.widest_row_bytes = self.widest_row_bytes.max(row_bytes);
-        self.page.push(take(&mut self.row));
+        self.page.push(row);
         let rows = self.page.len() - 1;
         if rows < PAGE_ROWS && rows * self.widest_row_bytes < PAGE_BYTES {
             return String::new();

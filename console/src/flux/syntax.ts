@@ -1,0 +1,22 @@
+import type { Kind } from '../influxql/tokens'
+
+export const FLUX_KEYWORDS = new Set('and else exists if import not option or package return then with'.split(' '))
+
+const RANGE_VARIABLE: [Kind, RegExp] = ['variable', /(?<!\.)v\.(?:timeRangeStart|timeRangeStop|windowPeriod)\b/y]
+
+/** A quote that is not closed extends to the end of the text. */
+const PATTERNS: [Kind, RegExp][] = [
+  ['space', /\s+/y],
+  ['comment', /\/\/[^\n]*/y],
+  ['string', /"(?:[^"\\]|\\.)*"?/sy],
+  ['number', /\d{4}-\d\d-\d\d(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?|\d+(?:\.\d*|[a-zµ\d]*)|\.\d+/y],
+  ['word', /[\p{L}_][\p{L}\d_]*/uy],
+]
+
+/** The tokens of a script. One that assigns `v` itself, as those exported from InfluxDB do, keeps its own range. */
+export const fluxPatterns = (script: string): [Kind, RegExp][] =>
+  /^[ \t]*(?:option[ \t]+)?v[ \t]*=(?![=~])/m.test(script) ? PATTERNS : [RANGE_VARIABLE, ...PATTERNS]
+
+/** Text as a string literal. */
+export const fluxString = (text: string): string =>
+  `"${text.replace(/["\\]|\$(?=\{)/g, '\\$&').replaceAll('\n', '\\n')}"`

@@ -1,0 +1,71 @@
+// Flux on the query page.
+import { deepEqual, equal, match } from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { button } from '../admin.mjs'
+import { go, isAnswered } from '../browser.mjs'
+import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+
+const BUCKET = JSON.stringify(DB)
+const ALL = `from(bucket: ${BUCKET}) |> range(start: v.timeRangeStart, stop: v.timeRangeStop)`
+
+/** Two hosts, of which the first in the order of series has the latest point. */
+function fill(node) {
+  const minute = 60_000 * (Math.floor(Date.now() / 60_000) - 10)
+  const point = (host, value, seconds) =>
+    `m,host=${host} v=${value},s="=${value}" ${nanoseconds(minute + 1000 * seconds)}`
+  return () => write(node, [point('a', 1, 30), point('b', 3, 0), point('a', 5, 90), point('b', 9, 60)])
+}
+
+async function column(page, name) {
+  const names = await page.getByRole('columnheader').allTextContents()
+  const rows = await tableRows(page)
+  // The chart's legend has headers too, and the table has one for the rows' numbers.
+  return rows.map((row) => row.at(names.lastIndexOf(name) - names.length))
+}
+
+export const the_tree_builds_flux_that_is_charted_and_kept_in_links = (browser, node) =>
+  withExplorer(browser, node, fill(node), async (page) => {
+    await setting(page, 'Language').selectOption('flux')
+    await button(tree(page), 'm').click()
+    await page.getByRole('img', { name: '2 lines over time' }).waitFor()
+    match(await editor(page).inputValue(), /aggregateWindow\(every: v.windowPeriod, fn: mean/)
+    match(page.url(), /lang=flux/)
+    await button(tree(page), 'Group by host').click()
+    await setting(page, 'Interval').selectOption('1m')
+    await eventually(() => column(page, '_value'), ['2', '7'])
+    await setting(page, 'Function').selectOption('last')
+    await eventually(() => column(page, '_value'), ['1', '5'])
+    await setting(page, 'Function').selectOption('median')
+    await tree(page).getByRole('checkbox', { name: 's string' }).check()
+    for (const name of ['median', 'last']) await page.getByRole('heading', { name }).waitFor()
+  })
+
+export const flux_errors_are_shown_and_results_are_downloaded = (browser, node) =>
+  withExplorer(browser, node, fill(node), async (page) => {
+    await go(page, 'query', { db: DB, lang: 'flux', q: `${ALL} |> nope()` })
+    await page.getByRole('alert').filter({ hasText: 'nope' }).waitFor()
+    equal(await page.locator('.error-marker').textContent(), 'nope')
+
+    const q = `${ALL} |> filter(fn: (r) => r._field == "s" and r.host == "a") |> keep(columns: ["_value"])`
+    await go(page, 'query', { db: DB, lang: 'flux', q })
+    await isAnswered(page)
+    const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download CSV').click()])
+    const lines = (await readFile(await download.path(), 'utf8')).split('\r\n')
+    deepEqual(lines.slice(3), [',result,table,_value', ",,0,'=1", ",,0,'=5", '', ''])
+  })
+
+export const flux_writes_only_after_confirmation = (browser, node) =>
+  withExplorer(browser, node, fill(node), async (page) => {
+    const count = async () => {
+      const { results } = await node.query(`SELECT count(v) FROM ${BUCKET}.rollup.m`)
+      return results[0].series?.[0].values[0][1]
+    }
+    await go(page, 'query', { db: DB, lang: 'flux', q: `${ALL} |> to(bucket: ${JSON.stringify(`${DB}/rollup`)})` })
+    await page.getByText('Click Run to review and confirm it').waitFor()
+    await button(page, 'Run').click()
+    await page.getByRole('dialog').getByText('This script writes points.').waitFor()
+    equal(await count(), undefined)
+    await button(page.getByRole('dialog'), 'Run').click()
+    await isAnswered(page)
+    equal(await count(), 4)
+  })

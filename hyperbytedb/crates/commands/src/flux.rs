@@ -1,0 +1,96 @@
+//! Runs Flux scripts for `hyperbytedb query --flux` and `influx -type flux`, and prints their tables as they arrive.
+
+mod printer;
+mod reader;
+
+use std::io::{self, IsTerminal};
+
+use client::connection::{Connection, ConnectionError, StreamingError, StreamingRequest};
+use client::output::{CommandError, warn};
+use serde_json::json;
+
+pub(crate) use self::printer::FluxFormat;
+use self::printer::Printer;
+use self::reader::{Page, PageReader};
+use crate::line_editor::{LineEditor, PromptInput};
+use crate::query::{QUERY_TIMEOUT, print_chart};
+use crate::shell::write_stdout;
+
+pub(crate) struct FluxClient<'a> {
+    pub connection: &'a Connection,
+    pub format: FluxFormat,
+}
+
+impl FluxClient<'_> {
+    /// Runs `script`. Without one, reads it from standard input, or opens a prompt if that is a terminal.
+    pub(crate) fn run(&self, script: Option<&str>) -> Result<(), CommandError> {
+        match script {
+            Some(script) => self.execute(script, false),
+            None if io::stdin().is_terminal() && io::stdout().is_terminal() => self.run_prompt(),
+            None => self.execute(&io::read_to_string(io::stdin())?, false),
+        }
+    }
+
+    /// An empty line ends a script, because a line that is complete can still be followed by `|>`.
+    fn run_prompt(&self) -> Result<(), CommandError> {
+        let mut editor = LineEditor::open("flux_history")?;
+        write_stdout("Enter a Flux script, and an empty line to run it. Ctrl-D or exit leaves.\n")?;
+        let mut script = String::new();
+        loop {
+            match editor.read(if script.is_empty() { "> " } else { ". " })? {
+                PromptInput::End => return Ok(()),
+                PromptInput::Discarded => script.clear(),
+                PromptInput::Line(line)
+                    if script.is_empty() && matches!(line.trim(), "exit" | "quit") =>
+                {
+                    return Ok(());
+                }
+                PromptInput::Line(line) if !line.trim().is_empty() => {
+                    script.extend([line.as_str(), "\n"])
+                }
+                PromptInput::Line(_) if script.is_empty() => {}
+                PromptInput::Line(_) => {
+                    editor.add_to_history(script.trim_end())?;
+                    if let Err(error) = self.execute(&std::mem::take(&mut script), true) {
+                        warn(&format!("ERR: {error}"));
+                    }
+                }
+            }
+        }
+    }
+
+    fn execute(&self, script: &str, is_cancellable: bool) -> Result<(), CommandError> {
+        let body = json!({ "query": script, "dialect": { "annotations": ["datatype", "group", "default"] } });
+        let request = StreamingRequest {
+            path: "/api/v2/query",
+            content_type: "application/json",
+            body: body.to_string(),
+            time_limit: QUERY_TIMEOUT,
+            is_cancellable,
+        };
+        let (mut reader, mut printer) = (PageReader::default(), Printer::new(self.format));
+        let mut print = |page: &Page| write_stdout(&printer.format(page));
+        let transfer = self
+            .connection
+            .session()?
+            .stream(request, &mut |chunk| reader.push(chunk, &mut print));
+        // The node's own account of a failure says more than the broken connection that may follow it.
+        if let Some(message) = reader.failure() {
+            return Err(
+                ConnectionError::Rejected(format!("the result is incomplete: {message}")).into(),
+            );
+        }
+        match transfer {
+            // The exit status depends on the type of the error.
+            Err(StreamingError::Connection(error) | StreamingError::Rejected { error, .. }) => {
+                return Err(error.into());
+            }
+            transfer => transfer?,
+        }
+        reader.finish()?;
+        if self.format == FluxFormat::Chart {
+            print_chart(&printer.into_chart_lines());
+        }
+        Ok(())
+    }
+}
