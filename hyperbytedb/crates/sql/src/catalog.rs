@@ -4,6 +4,7 @@
 //! for later statements. Before each statement, everything in the statement's [`scope`] is brought up to date. A view
 //! outside the scope may be stale, but cannot be scanned: the node serves only the tables of the current statement.
 
+mod listing;
 mod scope;
 mod visible;
 

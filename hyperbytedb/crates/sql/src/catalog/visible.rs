@@ -105,7 +105,7 @@ impl VisibleCatalog {
                     table.clone(),
                 ))
             };
-            if self.scope.lists_tables {
+            if self.scope.has_all_tables(&name) {
                 let all = schema.tables(Some(target.database));
                 all.iter()
                     .filter(|table| table.policy() == target.policy)
