@@ -3,7 +3,7 @@
 //! Plans name the stream's columns, so the numbers identify a table and a column whatever the user calls them.
 
 use arrow_schema::{DataType, Field, TimeUnit};
-use sql_protocol::{ColumnType, Table};
+use sql_protocol::{Column, ColumnType, Table};
 use sql_syntax::quote_identifier;
 
 #[must_use]
@@ -62,12 +62,27 @@ pub fn view_name(table: &Table) -> String {
 /// The statement that creates the table's view. It declares the types, which spares chDB an analysis of the query.
 #[must_use]
 pub fn create_view(table: &Table) -> String {
-    let (mut declarations, mut selections) = (Vec::new(), Vec::new());
-    for (index, column) in (0..).zip(&table.columns) {
+    let declare = |column: &Column| {
         let name = quote_identifier(&column.name);
-        declarations.push(format!("{name} {}", sql_type(column.column_type())));
-        selections.push(format!("{} AS {name}", stream_column_name(table.id, index)));
-    }
+        format!("{name} {}", sql_type(column.column_type()))
+    };
+    let declarations: Vec<_> = table.columns.iter().map(declare).collect();
+    format!(
+        "CREATE VIEW {} ({}) AS {}",
+        view_name(table),
+        declarations.join(", "),
+        select_from_stream(table),
+    )
+}
+
+/// The query that reads the table's stream and gives the columns their names.
+#[must_use]
+pub fn select_from_stream(table: &Table) -> String {
+    let select = |(index, column): (u32, &Column)| {
+        let name = quote_identifier(&column.name);
+        format!("{} AS {name}", stream_column_name(table.id, index))
+    };
+    let selections: Vec<_> = (0..).zip(&table.columns).map(select).collect();
     // Without this setting, a column that the user named like one of the stream's would hide that one.
     let is_ambiguous = (table.columns.iter()).any(|c| parse_stream_column_name(&c.name).is_some());
     let settings = if is_ambiguous {
@@ -76,9 +91,7 @@ pub fn create_view(table: &Table) -> String {
         ""
     };
     format!(
-        "CREATE VIEW {} ({}) AS SELECT {} FROM ArrowStream('{}'){settings}",
-        view_name(table),
-        declarations.join(", "),
+        "SELECT {} FROM ArrowStream('{}'){settings}",
         selections.join(", "),
         stream_name(table.id),
     )

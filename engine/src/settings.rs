@@ -13,6 +13,9 @@ pub const STANDARD_SQL: &str = "standard_sql";
 /// Without this setting, `max(time)` of no rows is 1970.
 pub const NULL_FOR_EMPTY: &str = "aggregate_functions_null_for_empty";
 
+/// Adds a condition to each use of a table.
+pub const TABLE_FILTERS: &str = "additional_table_filters";
+
 /// ClickHouse's values of the defaults that [`STANDARD_SQL`] stands for.
 pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 4] = [
     ("union_default_mode", ""),
@@ -107,10 +110,16 @@ pub fn limits_result(name: &str) -> bool {
 #[must_use]
 pub fn prevents_planning(name: &str) -> bool {
     name.ends_with("_analyzer")
-        || name.starts_with("additional_")
+        || (name.starts_with("additional_") && name != TABLE_FILTERS)
         || name.contains("parallel_replicas")
         || name.contains("distributed_plan")
         || matches!(name, "compatibility" | "profile")
+}
+
+/// Returns true if the setting makes the result tell how many rows have reached a limit or an aggregate.
+#[must_use]
+pub fn counts_rows(name: &str) -> bool {
+    name.contains("rows_before")
 }
 
 /// The contents of [`CONFIG_FILE`].

@@ -149,12 +149,73 @@ pub struct OpenScan {
     pub scan_id: u32,
     #[prost(uint32, tag = "2")]
     pub table_id: u32,
-    /// Column indexes, at least one. The stream has these columns in this order.
+    /// Column indexes. The stream has these columns in this order, and at least one column in all.
     #[prost(uint32, repeated, tag = "3")]
     pub columns: Vec<u32>,
     /// A row is needed if it is in any of these ranges. They may overlap; each row is sent once.
     #[prost(message, repeated, tag = "4")]
     pub ranges: Vec<ScanRange>,
+    /// Rows that are needed besides those in `ranges`.
+    #[prost(message, repeated, tag = "5")]
+    pub newest: Vec<NewestRows>,
+    /// Asks for partial aggregates of the rows instead of the rows.
+    #[prost(message, optional, tag = "6")]
+    pub partials: Option<Partials>,
+}
+
+/// The newest `count` rows in any of `ranges`, and all rows there that are as new as the oldest of them.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct NewestRows {
+    #[prost(message, repeated, tag = "1")]
+    pub ranges: Vec<ScanRange>,
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+}
+
+/// Each row of the stream stands for one or more points of one cell: they have the same values in the requested tags,
+/// and lie in one bucket of one period. Its time is any time in that cell. A cell may come in several rows, and each
+/// point is in exactly one. The requested columns must not be fields; a column for each call follows them.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Partials {
+    #[prost(message, repeated, tag = "1")]
+    pub calls: Vec<PartialCall>,
+    /// They do not overlap, and together they cover all times.
+    #[prost(message, repeated, tag = "2")]
+    pub periods: Vec<Period>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Message)]
+pub struct PartialCall {
+    #[prost(enumeration = "PartialFunction", tag = "1")]
+    pub function: i32,
+    /// The index of a field. [`PartialFunction::Points`] ignores it.
+    #[prost(uint32, tag = "2")]
+    pub column: u32,
+}
+
+/// Counts are integers, and the others have the type of their field, which must be a number. All are null if no point
+/// has the field.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Enumeration)]
+pub enum PartialFunction {
+    /// The number of points, whichever fields they have.
+    Points = 0,
+    Count = 1,
+    /// Integers wrap around.
+    Sum = 2,
+    Min = 3,
+    Max = 4,
+}
+
+/// A time range, in nanoseconds with both ends included.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Period {
+    #[prost(sint64, tag = "1")]
+    pub min_time: i64,
+    #[prost(sint64, tag = "2")]
+    pub max_time: i64,
+    /// The length of its buckets, which are counted from 1970. With 0, the period is one bucket.
+    #[prost(int64, tag = "3")]
+    pub bucket_ns: i64,
 }
 
 /// The rows in a time range whose tags satisfy all of the conditions.
@@ -178,13 +239,19 @@ impl ScanRange {
     };
 }
 
-/// A tag has one of `values`. The empty string stands for a missing tag.
+/// A tag has one of `values`, or matches `pattern`. The empty string stands for a missing tag.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct TagCondition {
     #[prost(uint32, tag = "1")]
     pub column: u32,
     #[prost(string, repeated, tag = "2")]
     pub values: Vec<String>,
+    /// A regular expression in RE2's syntax. If it is given, `values` are ignored.
+    #[prost(string, optional, tag = "3")]
+    pub pattern: Option<String>,
+    /// Selects all other series instead.
+    #[prost(bool, tag = "4")]
+    pub is_negated: bool,
 }
 
 /// Comes with the socket that carries the rows. If a scan fails, the node kills the engine before it closes that socket,

@@ -7,12 +7,21 @@
 //! The plan is made in one call and the query runs in another, so the planner must not rely on a value that can differ
 //! between the two. `volatility` finds the functions that give such values, and `subquery` hides the results of
 //! scalar subqueries from the plan.
+//!
+//! Two shortcuts need more than a scan that is wide enough. The newest rows suffice only if the conditions are known
+//! exactly, and `partials` replaces rows by aggregates.
 
+mod aggregation;
+mod cells;
 mod constant;
+mod partials;
+mod pattern;
 mod plan;
 mod rows;
 mod sets;
+mod step;
 mod subquery;
+mod table_filters;
 mod time;
 mod value;
 mod volatility;
@@ -20,11 +29,16 @@ mod volatility;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_protocol::{ScanRange, Table};
+use sql_protocol::{NewestRows, OpenScan, ScanRange, Table};
 use sql_syntax::tokenize;
 
+use self::aggregation::Aggregation;
+pub(crate) use self::aggregation::Call;
+use self::partials::PartialScan;
+pub use self::partials::PartialTable;
 use self::plan::Plan;
 use self::rows::RowSet;
+pub use self::table_filters::table_filters;
 use self::value::Scope;
 pub use self::volatility::ClockUse;
 use crate::statement::is_name;
@@ -47,6 +61,26 @@ pub struct TableScan {
     /// Columns that chDB reads only to count the rows. Nulls do for these.
     pub placeholders: BTreeSet<u32>,
     rows: RowSet,
+    /// Further rows.
+    newest: Vec<Newest>,
+    /// For each scan, the aggregation that consumes it, if partial aggregates could serve that.
+    aggregations: Vec<Option<Aggregation>>,
+}
+
+/// A scan of which only the newest rows that pass its filters matter.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Newest {
+    rows: RowSet,
+    count: u32,
+}
+
+impl TableScan {
+    /// Asks for all rows of the scans that would do with their newest, unless `keeps` is true for them.
+    fn expand_newest(&mut self, keeps: impl Fn(&Newest) -> bool) {
+        for newest in self.newest.extract_if(.., |newest| !keeps(newest)) {
+            self.rows = self.rows.union(&newest.rows);
+        }
+    }
 }
 
 /// What a statement needs. It needs all rows and columns of a table that is not listed.
@@ -54,22 +88,47 @@ pub struct TableScan {
 pub struct ScanPlan {
     pub tables: BTreeMap<u32, TableScan>,
     pub clock: ClockUse,
+    /// The names and types of the result's columns.
+    result: Vec<(String, String)>,
+    /// By the id of their partial table.
+    partials: BTreeMap<u32, PartialScan>,
 }
 
 impl ScanPlan {
-    /// The rows to read from a table. `clock_ticked` tells whether the second has changed since planning began.
+    /// The request for `columns` of a table, which must be ascending, or `None` if no rows are needed. `clock_ticked`
+    /// tells whether the second has changed since planning began.
     #[must_use]
-    pub fn ranges(&self, table_id: u32, clock_ticked: bool) -> Vec<ScanRange> {
-        let Some(TableScan { rows, .. }) = self.tables.get(&table_id) else {
-            return vec![ScanRange::ALL];
+    pub fn request(
+        &self,
+        table_id: u32,
+        columns: Vec<u32>,
+        clock_ticked: bool,
+    ) -> Option<OpenScan> {
+        let mut request = OpenScan {
+            table_id,
+            columns,
+            ranges: vec![ScanRange::ALL],
+            ..OpenScan::default()
         };
+        let Some(mut scan) = self.tables.get(&table_id).cloned() else {
+            return Some(request);
+        };
+        // The node must count exactly the rows that will pass the filters.
+        scan.expand_newest(|newest| !newest.rows.is_widened && !self.clock.is_read);
+        let newest = scan.newest.into_iter().map(|newest| NewestRows {
+            ranges: newest.rows.into_ranges(),
+            count: newest.count,
+        });
+        request.newest = newest.filter(|rows| !rows.ranges.is_empty()).collect();
         if !self.clock.is_read || !(clock_ticked || self.clock.has_fractions) {
-            rows.clone().into_ranges()
-        } else if self.clock.is_irregular {
-            vec![ScanRange::ALL]
-        } else {
-            rows.clone().without_upper_bounds().into_ranges()
+            request.ranges = scan.rows.into_ranges();
+        } else if !self.clock.is_irregular {
+            request.ranges = scan.rows.without_upper_bounds().into_ranges();
         }
+        if let Some(partial) = self.partials.get(&table_id) {
+            partial.translate(&mut request);
+        }
+        (!request.ranges.is_empty() || !request.newest.is_empty()).then_some(request)
     }
 
     fn add(&mut self, table_id: u32, scan: TableScan) {
@@ -80,6 +139,8 @@ impl ScanPlan {
             .placeholders
             .retain(|column| !united.columns.contains(column));
         united.rows = united.rows.union(&scan.rows);
+        united.newest.extend(scan.newest);
+        united.aggregations.extend(scan.aggregations);
     }
 
     fn merge(&mut self, other: Self) {
@@ -99,26 +160,46 @@ pub struct Planner<'a> {
     pub has_nested_settings: bool,
     /// Plans columns only.
     pub all_rows: bool,
+    /// Whether the result tells how many rows there were before a limit or an aggregation.
+    pub counts_rows: bool,
+    /// The conditions that [`table_filters()`] has found.
+    pub table_filters: &'a str,
 }
 
 impl Planner<'_> {
     #[must_use]
     pub fn plan(&self, query: &str) -> ScanPlan {
-        if !self.names_table(query) {
-            return ScanPlan::default();
+        if self.names_table(query) {
+            self.plan_scans(query)
+        } else {
+            ScanPlan::default()
         }
+    }
+
+    /// Plans a query that is known to read tables.
+    #[must_use]
+    pub fn plan_scans(&self, query: &str) -> ScanPlan {
+        let text = self.with_filters(query);
         let narrows = !self.all_rows
-            && !volatility::calls_volatile_function(query)
-            && !constant::has_name_like_constant(query, self.parameters);
+            && !volatility::calls_volatile_function(&text)
+            && !constant::has_name_like_constant(&text, self.parameters);
         let planned =
             subquery::hide_scalars(self, query, narrows).and_then(|(query, mut scans)| {
-                scans.merge(self.scans(&self.explain(&query)?, &query, narrows)?);
+                let plan = self.explain(&query)?;
+                scans.merge(self.scans(&plan, &query, narrows)?);
+                let columns = plan.result_columns();
+                scans.result = columns.map(|(a, b)| (a.into(), b.into())).collect();
                 Some(scans)
             });
         ScanPlan {
-            clock: ClockUse::from_query(query),
+            clock: ClockUse::from_query(&text),
             ..planned.unwrap_or_default()
         }
+    }
+
+    /// All text from which the plan of a query is made.
+    fn with_filters(&self, query: &str) -> String {
+        format!("{query}\n{}", self.table_filters)
     }
 
     fn names_table(&self, query: &str) -> bool {
@@ -141,13 +222,21 @@ impl Planner<'_> {
     fn scans(&self, plan: &Plan, query: &str, narrows: bool) -> Option<ScanPlan> {
         let mut scope = Scope::new(self.has_session_zone);
         let mut scans = plan.scans(self.tables, &mut scope)?;
-        if !narrows {
-            for scan in scans.tables.values_mut() {
+        if narrows && scope.has_unknown_set {
+            scope.sets = sets::identify(self, &self.with_filters(query));
+            scans = plan.scans(self.tables, &mut scope)?;
+        }
+        // Table filters would not apply to a partial table, which has another name.
+        let may_aggregate =
+            !self.counts_rows && !self.has_session_zone && self.table_filters.is_empty();
+        for scan in scans.tables.values_mut() {
+            scan.expand_newest(|_| narrows && !self.counts_rows);
+            if !narrows {
                 scan.rows = RowSet::all();
             }
-        } else if scope.has_unknown_set {
-            scope.sets = sets::identify(self, query);
-            scans = plan.scans(self.tables, &mut scope)?;
+            if !narrows || !may_aggregate {
+                scan.aggregations.fill(None);
+            }
         }
         Some(scans)
     }

@@ -1,19 +1,22 @@
 //! Reads the output of `EXPLAIN json = 1, actions = 1, header = 1`.
 //!
 //! A plan is a tree of steps. The filters that count for a scan are those that it reaches through `Expression` and
-//! `Filter` steps alone, since both treat each row by itself. Each of these steps has a program over registers that are
-//! reused; running it on [`Value`]s tells which rows can pass.
-
-use std::collections::{BTreeMap, HashMap};
+//! `Filter` steps alone, since both treat each row by itself. Each of these steps has a program;
+//! running it on [`Value`]s tells which rows can pass.
 
 use serde_json::Value as Json;
 use sql_protocol::ColumnType;
 
-use super::constant::{Constant, base_type};
+use super::aggregation::Aggregation;
+use super::constant::base_type;
 use super::rows::RowSet;
+use super::step::{
+    Columns, actions, advance, aggregate_name, column_names, evaluate, is_stream, keeps_rows, kind,
+    list, text,
+};
 use super::time::TimeExpression;
 use super::value::{Scope, Value};
-use super::{ScanPlan, TableScan, Tables};
+use super::{Newest, ScanPlan, TableScan, Tables};
 use crate::schema::parse_stream_column_name;
 
 /// Sources that read no table behind the plan's back, as a recursive CTE and `loop` do.
@@ -25,13 +28,11 @@ const PLAIN_SOURCES: [&str; 5] = [
     "ReadNothing",
 ];
 
-type Columns<'a> = BTreeMap<&'a str, Value>;
-
 /// A scan, and what is known at the step that it has reached.
 struct Flow<'a> {
     table_id: u32,
     scan: TableScan,
-    columns: Columns<'a>,
+    columns: Columns<'a, Value>,
 }
 
 pub(super) struct Plan(Json);
@@ -50,31 +51,32 @@ impl Plan {
             scans: ScanPlan::default(),
         };
         let flow = walker.visit(&self.0)?;
-        walker.finish(flow);
+        walker.finish(flow, &Json::Null);
         Some(walker.scans)
     }
 
-    /// The types of the result's columns.
-    pub fn result_types(&self) -> Vec<&str> {
+    /// The names and types of the result's columns.
+    pub fn result_columns(&self) -> impl Iterator<Item = (&str, &str)> {
         let mut step = &self.0;
         while list(step, "Header").is_empty()
             && let Some(child) = list(step, "Plans").first()
         {
             step = child;
         }
-        list(step, "Header")
-            .iter()
-            .map(|column| text(column, "Type"))
-            .collect()
+        (list(step, "Header").iter()).map(|column| (text(column, "Name"), text(column, "Type")))
+    }
+
+    pub fn result_types(&self) -> Vec<&str> {
+        let columns = self.result_columns();
+        columns.map(|(_, data_type)| data_type).collect()
     }
 
     /// The values that the last step computes, in the order of the result's columns.
     pub fn result_values(&self) -> Option<Vec<Value>> {
-        let outputs = evaluate(
-            &self.0["Expression"],
-            &Columns::new(),
-            &mut Scope::new(false),
-        )?;
+        let mut scope = Scope::new(false);
+        let outputs = evaluate(&self.0, &Columns::new(), |action, arguments| {
+            scope.compute(action, arguments)
+        })?;
         Some(outputs.into_iter().map(|(_, value)| value).collect())
     }
 
@@ -82,15 +84,30 @@ impl Plan {
     pub fn is_repeatable(&self) -> bool {
         is_repeatable(&self.0)
     }
+
+    /// Returns true if the result is that of one aggregation of a scan, with nothing computed from it.
+    pub fn is_bare_aggregate(&self) -> bool {
+        let only_renames = |step: &Json| {
+            (actions(step).iter()).all(|action| matches!(kind(action), "INPUT" | "ALIAS"))
+        };
+        let mut step = &self.0;
+        while let ("Expression", [child]) = (kind(step), list(step, "Plans"))
+            && only_renames(step)
+        {
+            step = child;
+        }
+        let mut below = std::iter::successors(Some(step), |step| list(step, "Plans").first());
+        below.next().is_some_and(|step| kind(step) == "Aggregating")
+            && below.all(|step| matches!(kind(step), "Expression" | "Filter") || is_stream(step))
+    }
 }
 
 fn is_repeatable(step: &Json) -> bool {
     let is_extreme = |aggregate: &Json| {
-        let name = text(&aggregate["Function"], "Name");
-        matches!(name, "min" | "max" | "minOrNull" | "maxOrNull")
+        matches!(aggregate_name(aggregate), "min" | "max")
             && base_type(text(&aggregate["Function"], "Result Type")).starts_with("Date")
     };
-    let is_known = match text(step, "Node Type") {
+    let is_known = match kind(step) {
         "Expression" | "Filter" | "Union" => true,
         "Aggregating" => list(step, "Aggregates").iter().all(is_extreme),
         _ => is_stream(step),
@@ -107,7 +124,7 @@ struct Walker<'a> {
 impl Walker<'_> {
     /// Returns the scan whose rows leave `step` one by one, if there is one, or `None` if the step is not understood.
     fn visit<'p>(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
-        match (text(step, "Node Type"), list(step, "Plans")) {
+        match (kind(step), list(step, "Plans")) {
             (_, []) if is_stream(step) => self.start(step).map(Some),
             (kind, []) => PLAIN_SOURCES
                 .iter()
@@ -120,7 +137,7 @@ impl Walker<'_> {
             (_, children) => {
                 for child in children {
                     let flow = self.visit(child)?;
-                    self.finish(flow);
+                    self.finish(flow, step);
                 }
                 Some(None)
             }
@@ -128,12 +145,7 @@ impl Walker<'_> {
     }
 
     fn start<'p>(&self, step: &'p Json) -> Option<Flow<'p>> {
-        let names = || {
-            list(step, "Header")
-                .iter()
-                .map(|column| text(column, "Name"))
-        };
-        let (table_id, _) = parse_stream_column_name(names().next()?)?;
+        let (table_id, _) = parse_stream_column_name(column_names(step).next()?)?;
         let table = self.tables.get(&table_id)?;
         let mut flow = Flow {
             table_id,
@@ -143,7 +155,7 @@ impl Walker<'_> {
             },
             columns: Columns::new(),
         };
-        for name in names() {
+        for name in column_names(step) {
             let (_, index) = parse_stream_column_name(name)?;
             let value = match table.columns.get(index as usize)?.column_type() {
                 ColumnType::Time => {
@@ -159,93 +171,63 @@ impl Walker<'_> {
     }
 
     fn advance<'p>(&mut self, mut flow: Flow<'p>, step: &'p Json, child: &Json) -> Flow<'p> {
-        let header = list(step, "Header");
         // To count rows, ClickHouse reads the narrowest column, which may be a sparse field, and drops it at once.
-        let drops_everything = text(step, "Node Type") == "Expression" && header.is_empty();
-        let computes_nothing = (list(&step["Expression"], "Actions").iter())
-            .all(|action| matches!(text(action, "Node Type"), "INPUT" | "ALIAS" | "COLUMN"));
+        let drops_everything = kind(step) == "Expression" && list(step, "Header").is_empty();
+        let computes_nothing = (actions(step).iter())
+            .all(|action| matches!(kind(action), "INPUT" | "ALIAS" | "COLUMN"));
         let is_one_field = flow.columns.values().eq([&Value::Unknown]);
         if is_stream(child) && drops_everything && computes_nothing && is_one_field {
             flow.scan.placeholders = std::mem::take(&mut flow.scan.columns);
         }
 
-        let outputs = evaluate(&step["Expression"], &flow.columns, self.scope).unwrap_or_default();
-        let mut columns = Columns::new();
-        for (name, value) in outputs {
-            // Two columns of one name cannot be told apart.
-            let entry = columns.entry(name);
-            entry
-                .and_modify(|known| *known = Value::Unknown)
-                .or_insert(value);
-        }
-        if let Some(condition) = step["Filter Column"]
-            .as_str()
-            .and_then(|name| columns.get(name))
-        {
+        let (columns, condition) = advance(step, &flow.columns, |action, arguments| {
+            self.scope.compute(action, arguments)
+        });
+        if let Some(condition) = condition {
             flow.scan.rows = flow.scan.rows.intersection(&condition.rows());
         }
-        let mut counts = HashMap::new();
-        for column in header {
-            *counts.entry(text(column, "Name")).or_insert(0) += 1;
-        }
-        columns.retain(|name, _| counts.get(name) == Some(&1));
+        flow.scan.rows.is_widened |= !keeps_rows(step);
         Flow { columns, ..flow }
     }
 
-    fn finish(&mut self, flow: Option<Flow<'_>>) {
-        if let Some(flow) = flow {
-            self.scans.add(flow.table_id, flow.scan);
+    /// Records a scan whose rows `step` consumes.
+    fn finish(&mut self, flow: Option<Flow<'_>>, step: &Json) {
+        let Some(mut flow) = flow else {
+            return;
+        };
+        let table = self.tables.get(&flow.table_id);
+        let aggregation = table.and_then(|table| Aggregation::of(step, table, &flow.scan.rows));
+        flow.scan.aggregations.push(aggregation);
+        if let Some(count) = newest_count(step, &flow.columns) {
+            let rows = std::mem::take(&mut flow.scan.rows);
+            flow.scan.newest.push(Newest { rows, count });
         }
+        self.scans.add(flow.table_id, flow.scan);
     }
 }
 
-/// Runs a step's program and returns its named outputs.
-fn evaluate<'p>(
-    program: &'p Json,
-    inputs: &Columns<'_>,
-    scope: &mut Scope,
-) -> Option<Vec<(&'p str, Value)>> {
-    let mut registers: HashMap<u64, Value> = HashMap::new();
-    for action in list(program, "Actions") {
-        let (name, result_type) = (text(action, "Result Name"), text(action, "Result Type"));
-        let arguments = || -> Option<Vec<&Value>> {
-            let indexes = list(action, "Arguments").iter();
-            indexes
-                .map(|index| registers.get(&index.as_u64()?))
-                .collect()
-        };
-        let value = match text(action, "Node Type") {
-            "INPUT" => inputs.get(name).cloned(),
-            "COLUMN" => Constant::parse(name, result_type).map(Value::Constant),
-            "ALIAS" => arguments()?.first().map(|value| (*value).clone()),
-            "FUNCTION" => scope.call(text(action, "Function"), &arguments()?, result_type),
-            _ => None,
-        };
-        registers.insert(action["Result"].as_u64()?, value.unwrap_or(Value::Unknown));
+/// How many of the newest rows decide the output of a step, if it is `ORDER BY time DESC` with a limit, or `max(time)`.
+fn newest_count(step: &Json, columns: &Columns<'_, Value>) -> Option<u32> {
+    let is_time = |name: &Json| {
+        let value = name.as_str().and_then(|name| columns.get(name));
+        matches!(value, Some(Value::Time(time)) if time.is_column())
+    };
+    match kind(step) {
+        "Sorting" => {
+            let key = list(step, "Sort Description").first()?;
+            let count = u32::try_from(step["Limit"].as_u64()?).ok()?;
+            (is_time(&key["Column"]) && key["Ascending"] == false && count > 0).then_some(count)
+        }
+        "Aggregating" => {
+            let is_newest = |aggregate: &Json| {
+                aggregate_name(aggregate) == "max" && is_time(&aggregate["Arguments"][0])
+            };
+            let aggregates = list(step, "Aggregates");
+            let has_keys = list(step, "Header").len() != aggregates.len();
+            (!has_keys && !aggregates.is_empty() && aggregates.iter().all(is_newest)).then_some(1)
+        }
+        _ => None,
     }
-    let outputs = list(program, "Outputs")
-        .iter()
-        .zip(list(program, "Positions"));
-    outputs
-        .map(|(output, position)| {
-            Some((
-                text(output, "Name"),
-                registers.get(&position.as_u64()?)?.clone(),
-            ))
-        })
-        .collect()
-}
-
-fn is_stream(step: &Json) -> bool {
-    text(step, "Node Type") == "ReadFromStorage" && text(step, "Description") == "ArrowStream"
-}
-
-fn text<'a>(object: &'a Json, key: &str) -> &'a str {
-    object[key].as_str().unwrap_or_default()
-}
-
-fn list<'a>(object: &'a Json, key: &str) -> &'a [Json] {
-    object[key].as_array().map_or(&[], Vec::as_slice)
 }
 
 #[cfg(test)]
@@ -270,10 +252,9 @@ mod tests {
         };
         let tables = Tables::from([(0, Arc::new(table))]);
         let plan = Plan::parse(&json!([{ "Plan": step }]).to_string())?;
-        Some(
-            plan.scans(&tables, &mut Scope::new(false))?
-                .ranges(0, false),
-        )
+        let scans = plan.scans(&tables, &mut Scope::new(false))?;
+        let request = scans.request(0, vec![0], false);
+        Some(request.map_or_else(Vec::new, |request| request.ranges))
     }
 
     fn scan() -> Json {

@@ -1,7 +1,7 @@
 //! Learns the values of the sets in a plan.
 //!
-//! A plan names a set by a hash of its values. ClickHouse makes sets from the lists after `IN` and from chains of `OR`.
-//! This module collects candidates from the query's text and has each of them explained, to learn its hash. A wrong
+//! A plan names a set by a hash of its values. ClickHouse makes sets from the lists after `IN` and from chains of `=`
+//! or `!=`. This module collects candidates from the query's text and has each of them explained, to learn its hash. A wrong
 //! candidate does no harm, because its hash appears nowhere.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,9 @@ pub(super) fn identify(planner: &Planner<'_>, query: &str) -> BTreeMap<String, B
         tokens: &tokens,
         parameters: planner.parameters,
     };
-    let candidates = reader.lists().into_iter().chain(reader.chains());
+    let candidates = (reader.lists().into_iter())
+        .chain(reader.chains(false))
+        .chain(reader.chains(true));
     let (conditions, values): (Vec<_>, Vec<_>) = candidates.take(CANDIDATES_MAX).unzip();
     if conditions.is_empty() {
         return BTreeMap::new();
@@ -65,16 +67,23 @@ impl LiteralReader<'_> {
             .collect()
     }
 
-    /// For each name, the runs of `name = 'a' OR name = 'b'`, and all its comparisons together.
-    fn chains(&self) -> Candidates {
+    /// For each name, the runs of `name = 'a' OR name = 'b'`, and all its comparisons together. With `is_negated`, the
+    /// same for `name != 'a' AND name != 'b'`.
+    fn chains(&self, is_negated: bool) -> Candidates {
+        let other_operator = if is_negated { "or" } else { "and" };
         let mut chains: BTreeMap<_, Vec<(&str, String)>> = BTreeMap::new();
         let mut run = 1;
         for (index, token) in self.tokens.iter().enumerate() {
-            let ends_run = ["and", "select", "where", "on"]
+            let ends_run = [other_operator, "select", "where", "on"]
                 .iter()
                 .any(|word| token.is_keyword(word));
             run += usize::from(ends_run);
-            if let Some((name, text, value)) = self.equality(index) {
+            let comparison = if is_negated {
+                self.inequality(index)
+            } else {
+                self.equality(index)
+            };
+            if let Some((name, text, value)) = comparison {
                 for run in [0, run] {
                     chains
                         .entry((name.value(), run))
@@ -86,12 +95,14 @@ impl LiteralReader<'_> {
         let chains = chains.into_values().filter(|chain| chain.len() > 1);
         chains
             .map(|chain| {
-                let terms: Vec<_> = chain
-                    .iter()
-                    .map(|(text, _)| format!("tag = {text}"))
-                    .collect();
+                let texts: Vec<_> = chain.iter().map(|(text, _)| *text).collect();
+                let condition = if is_negated {
+                    format!("tag IN ({})", texts.join(", "))
+                } else {
+                    format!("tag = {}", texts.join(" OR tag = "))
+                };
                 (
-                    terms.join(" OR "),
+                    condition,
                     chain.into_iter().map(|(_, value)| value).collect(),
                 )
             })
@@ -110,6 +121,18 @@ impl LiteralReader<'_> {
         }
         let right = self.tokens.get(index + 1).filter(|token| is_name(token))?;
         Some((right, left.text, parse_string(left.text)?))
+    }
+
+    /// The same for `name != 'a'`, whose name is at `index`.
+    fn inequality(&self, index: usize) -> Option<(&Token<'_>, &str, String)> {
+        let [name, first, second] = self.tokens.get(index..index + 3)? else {
+            return None;
+        };
+        if !is_name(name) || !matches!((first.text, second.text), ("!", "=") | ("<", ">")) {
+            return None;
+        }
+        let (value, end) = self.string(index + 3)?;
+        Some((name, self.text(index + 3, end), value))
     }
 
     /// Reads a string, an array parameter, or a list of these in brackets. Returns the index after it.

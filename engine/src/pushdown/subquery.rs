@@ -4,7 +4,8 @@
 //! do not show, and its result may be another one when the statement runs: `any`, a `LIMIT` and a sum of floats all
 //! depend on the order of rows. So each is planned by itself, innermost first, and replaced in the text that gets
 //! explained. The replacement is an opaque value of the same type, unless the subquery gives a time that is the same on
-//! every run, such as `max(time)`. Then it is run, and the replacement is its result.
+//! every run, such as `max(time)`. Then it is run, and the replacement is its result. The statement runs it again, on the
+//! same points.
 //!
 //! A subquery that is missed here, or cannot be planned by itself, stays in place. If it then reads a table during
 //! planning, planning fails and the statement reads everything.
@@ -15,11 +16,14 @@ use sql_syntax::{Token, quote_string, tokenize};
 
 use super::constant::base_type;
 use super::plan::Plan;
+use super::rows::RowSet;
 use super::{ClockUse, Planner, ScanPlan};
 use crate::statement::{is_any_keyword, is_name};
 
 const SUBQUERIES_MAX: usize = 32;
 const OPAQUE_INDEX: &str = "rand('opaque') % 2";
+/// The numbers of newest rows among which to look for one that passes a filter which the node cannot apply.
+const PROBE_ROWS: [u32; 4] = [64, 2048, 65_536, 1 << 20];
 
 /// A query in brackets after one of these is a table or a set.
 const BEFORE_TABLE: [&str; 11] = [
@@ -62,11 +66,12 @@ pub(super) fn hide_scalars(
         let Some(plan) = plan else {
             continue;
         };
-        let subquery_scans = planner.scans(&plan, &alone, narrows)?;
+        let mut subquery_scans = planner.scans(&plan, &alone, narrows)?;
         let replacement = if scalar.is_exists {
             opaque("1")
         } else {
-            let time = narrows.then(|| repeatable_time(planner, &plan, &alone, &subquery_scans));
+            let time =
+                narrows.then(|| repeatable_time(planner, &plan, &alone, &mut subquery_scans));
             time.flatten().unwrap_or_else(|| opaque_value(&plan))
         };
         scans.merge(subquery_scans);
@@ -169,6 +174,11 @@ fn opaque(value: &str) -> String {
     format!("arrayElement([{value}], {OPAQUE_INDEX})")
 }
 
+/// Returns true if the name of a column may stem from what has replaced a subquery, and so is not its real name.
+pub(super) fn is_stand_in(name: &str) -> bool {
+    name.contains("'opaque'") || name.contains("fromUnixTimestamp64Nano")
+}
+
 /// The clause with which to explain `query`. ClickHouse decides whether it can simplify an outer join by evaluating the
 /// filter, and would take an opaque value for the real one.
 pub(super) fn settings_clause(query: &str) -> &'static str {
@@ -196,7 +206,7 @@ fn repeatable_time(
     planner: &Planner<'_>,
     plan: &Plan,
     query: &str,
-    scans: &ScanPlan,
+    scans: &mut ScanPlan,
 ) -> Option<String> {
     let types = plan.result_types();
     let [data_type] = types.as_slice() else {
@@ -204,21 +214,41 @@ fn repeatable_time(
     };
     // An opaque value in the text stands for an inner subquery, whose real result is not known.
     let is_repeatable = plan.is_repeatable()
-        && !ClockUse::from_query(query).is_read
+        && !ClockUse::from_query(&planner.with_filters(query)).is_read
         && !query.contains(OPAQUE_INDEX);
     if !is_repeatable || !base_type(data_type).starts_with("DateTime") {
         return None;
     }
     let sql = format!("SELECT toUnixTimestamp64Nano(toDateTime64(({query}), 9))");
-    let nanoseconds: i64 = planner
-        .runner
-        .query(&sql, Some(scans))?
-        .trim()
-        .parse()
-        .ok()?;
+    let run = |scans: &ScanPlan| {
+        let answer = planner.runner.query(&sql, Some(scans))?;
+        answer.trim().parse::<i64>().ok()
+    };
+    let probed = plan.is_bare_aggregate().then(|| probe_newest(scans, run));
+    let nanoseconds = probed.flatten().or_else(|| run(scans))?;
     let time = format!("fromUnixTimestamp64Nano(toInt64({nanoseconds}), 'UTC')");
     Some(format!(
         "toNullable(CAST({time}, {}))",
         quote_string(data_type)
     ))
+}
+
+/// Finds a `max(time)` whose conditions are not known exactly, by running it on ever more of the newest rows. Its scan
+/// then needs nothing older than the result.
+fn probe_newest(scans: &mut ScanPlan, run: impl Fn(&ScanPlan) -> Option<i64>) -> Option<i64> {
+    let (&table_id, scan) = scans.tables.first_key_value()?;
+    let is_only_scan = scans.tables.len() == 1 && scan.aggregations.len() == 1;
+    if !is_only_scan || !scan.newest.first()?.rows.is_widened {
+        return None;
+    }
+    let time = PROBE_ROWS.into_iter().find_map(|count| {
+        let mut probe = scans.clone();
+        let newest = probe.tables.get_mut(&table_id)?.newest.first_mut()?;
+        (newest.count, newest.rows.is_widened) = (count, false);
+        // Depending on the settings, no rows give null or 1970.
+        run(&probe).filter(|time| *time != 0)
+    })?;
+    let newest = scans.tables.get_mut(&table_id)?.newest.first_mut()?;
+    newest.rows = (newest.rows).intersection(&RowSet::between(time.into(), i128::MAX));
+    Some(time)
 }

@@ -13,7 +13,7 @@ use super::rows::RowSet;
 pub(super) const SECOND: i128 = 1_000_000_000;
 pub(super) const DAY: i128 = 86_400 * SECOND;
 /// The start of 2106, shortly before `DateTime` wraps around.
-const DATE_TIME_END: i128 = 49_673 * DAY;
+pub(super) const DATE_TIME_END: i128 = 49_673 * DAY;
 /// The start of 1900, before which `DateTime64` is not parsed exactly.
 const DATE_TIME_64_START: i128 = -25_567 * DAY;
 /// A function that rounds down further than this is not looked through.
@@ -85,6 +85,16 @@ impl TimeExpression {
         }
     }
 
+    pub fn is_column(self) -> bool {
+        self.kind == TimeKind::Column
+    }
+
+    /// The time that `constant` stands for in a comparison with this expression, if that is known exactly.
+    pub fn exact_time(self, constant: &Constant) -> Option<i64> {
+        let (low, high) = self.constant_bounds(constant)?;
+        i64::try_from(low).ok().filter(|_| low == high)
+    }
+
     /// The result of a function whose other arguments are `constants`.
     pub fn apply(self, function: &str, constants: &[&Constant], result_type: &str) -> Option<Self> {
         if matches!(self.kind, TimeKind::Count(_)) {
@@ -136,9 +146,9 @@ impl TimeExpression {
             Comparison::Greater => RowSet::between(min + 1, i128::MAX),
         };
         if self.kind == TimeKind::Column {
-            return Some(rows);
+            return Some(rows.widened_if(low != high));
         }
-        let early = RowSet::between(i128::MIN, self.below);
+        let early = RowSet::between(i128::MIN, self.below).widened_if(true);
         Some(
             rows.union(&early)
                 .union(&RowSet::between(DATE_TIME_END, i128::MAX)),
@@ -195,7 +205,7 @@ fn count_unit(function: &str) -> Option<i128> {
 }
 
 /// How far a function rounds down, apart from fractions of a second.
-fn rounding_step(function: &str, constants: &[&Constant]) -> Option<i128> {
+pub(super) fn rounding_step(function: &str, constants: &[&Constant]) -> Option<i128> {
     let minutes = |count: i128| Some(count * 60 * SECOND);
     match (function, constants) {
         (

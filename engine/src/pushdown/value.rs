@@ -2,12 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde_json::Value as Json;
+
 use super::constant::{Constant, base_type};
-use super::rows::RowSet;
+use super::pattern::regular_expression;
+use super::rows::{RowSet, TagTest};
+use super::step::{kind, text};
 use super::time::{Comparison, TimeExpression};
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(super) enum Value {
+    #[default]
     Unknown,
     Time(TimeExpression),
     /// The tag with this column index.
@@ -24,7 +29,7 @@ impl Value {
     pub fn rows(&self) -> RowSet {
         match self {
             Self::Condition(rows) => rows.clone(),
-            _ => RowSet::all(),
+            _ => RowSet::unknown(),
         }
     }
 
@@ -55,13 +60,16 @@ impl Scope {
         }
     }
 
-    /// The result of a function, or `None` if nothing is known about it.
-    pub fn call(
-        &mut self,
-        function: &str,
-        arguments: &[&Value],
-        result_type: &str,
-    ) -> Option<Value> {
+    /// The result of a constant or a function in a plan, or `None` if nothing is known about it.
+    pub fn compute(&mut self, action: &Json, arguments: &[&Value]) -> Option<Value> {
+        let result_type = text(action, "Result Type");
+        if kind(action) == "COLUMN" {
+            return Constant::parse(text(action, "Result Name"), result_type).map(Value::Constant);
+        }
+        self.call(text(action, "Function"), arguments, result_type)
+    }
+
+    fn call(&mut self, function: &str, arguments: &[&Value], result_type: &str) -> Option<Value> {
         let conditions = || arguments.iter().map(|argument| argument.rows());
         if let Some(comparison) = Comparison::from_function(function) {
             return match arguments {
@@ -72,7 +80,12 @@ impl Scope {
                 _ => None,
             };
         }
+        if let Some(positive) = negated_function(function) {
+            let value = self.call(positive, arguments, result_type)?;
+            return Some(Value::Condition(value.rows().negation()));
+        }
         match (function, arguments) {
+            ("not", [value]) => Some(Value::Condition(value.rows().negation())),
             ("and", _) => conditions()
                 .reduce(|a, b| a.intersection(&b))
                 .map(Value::Condition),
@@ -102,6 +115,13 @@ impl Scope {
             ("in", [_, Value::Constant(Constant::Set(name))]) => {
                 Some(Value::Membership(name.clone()))
             }
+            ("empty", [tag @ Value::Tag(_)]) => {
+                compare(tag, Comparison::Equal, &Constant::String(String::new()))
+            }
+            (_, [Value::Tag(column), Value::Constant(Constant::String(text))]) => {
+                let test = TagTest::Matches(regular_expression(function, text)?);
+                Some(Value::Condition(RowSet::with_test(*column, test)))
+            }
             ("dateTrunc", [unit, Value::Time(time), rest @ ..]) => apply(
                 *time,
                 function,
@@ -112,6 +132,17 @@ impl Scope {
             _ => None,
         }
     }
+}
+
+/// The function whose opposite this one is.
+fn negated_function(function: &str) -> Option<&'static str> {
+    Some(match function {
+        "notEquals" => "equals",
+        "notIn" => "in",
+        "notLike" => "like",
+        "notEmpty" => "empty",
+        _ => return None,
+    })
 }
 
 fn apply<'a>(

@@ -9,6 +9,7 @@ mod edits;
 mod fill;
 mod names;
 mod outline;
+mod partials;
 mod time_alias;
 mod times;
 
@@ -18,6 +19,7 @@ use sql_protocol::EngineError;
 
 use self::edits::Edits;
 use self::outline::{Clause, Outline, Select, Span};
+pub use self::partials::merge_partials;
 use crate::error::{code, engine_error};
 use crate::settings::{CLICKHOUSE_DEFAULTS, NULL_FOR_EMPTY, STANDARD_SQL};
 use crate::statement::{Assignment, Statement};

@@ -24,6 +24,10 @@ pub struct Catalog {
     scans: Arc<Scans>,
     tables: Tables,
     streams: BTreeMap<u32, Stream>,
+    /// The ids of the tables that exist only for the running statement, and have no view.
+    temporary: Vec<u32>,
+    /// Their ids count down from here, and the node's count up.
+    next_temporary_id: u32,
     /// The databases that the node has defined.
     defined: BTreeSet<String>,
     /// The databases that exist in chDB.
@@ -41,6 +45,8 @@ impl Catalog {
             scans,
             tables: Tables::new(),
             streams: BTreeMap::new(),
+            temporary: Vec::new(),
+            next_temporary_id: u32::MAX,
             defined: BTreeSet::new(),
             created: BTreeSet::new(),
             aggregate_functions: OnceCell::new(),
@@ -88,6 +94,31 @@ impl Catalog {
             if fits_file_name(&table.database) {
                 self.create_table(table)?;
             }
+        }
+        Ok(())
+    }
+
+    /// Unused ids for [`Self::add_temporary`].
+    pub fn temporary_ids(&self) -> impl Iterator<Item = u32> + use<> {
+        (u32::MAX / 2..=self.next_temporary_id).rev()
+    }
+
+    /// Offers the stream of a table until [`Self::drop_temporary`].
+    pub fn add_temporary(&mut self, table: Table) -> Result<(), EngineError> {
+        let (id, table) = (table.id, Arc::new(table));
+        let stream = Stream::register(&self.admin, table.clone(), self.scans.clone())?;
+        self.streams.insert(id, stream);
+        self.tables.insert(id, table);
+        self.temporary.push(id);
+        self.next_temporary_id = self.next_temporary_id.min(id - 1);
+        Ok(())
+    }
+
+    /// No statement may be running.
+    pub fn drop_temporary(&mut self) -> Result<(), EngineError> {
+        while let Some(id) = self.temporary.pop() {
+            self.tables.remove(&id);
+            self.drop_table(id)?;
         }
         Ok(())
     }

@@ -9,9 +9,9 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use chdb_rust::admin::QueryClass;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
-use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan};
+use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer};
-use hyperbytedb_engine::settings::{limits_result, prevents_planning};
+use hyperbytedb_engine::settings::{counts_rows, limits_result, prevents_planning};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::{StatementParts, quote_string};
@@ -56,6 +56,7 @@ impl Executor {
             self.run(&run)
         });
         self.scans.finish();
+        let must_restart = self.catalog.drop_temporary().is_err() || must_restart;
         Done {
             rows: *result.as_ref().unwrap_or(&0),
             error: result.err().map(|error| self.reword(error, &run)),
@@ -112,10 +113,14 @@ impl Executor {
             ..statement.clone()
         };
         let planned_at = current_second();
-        let plan = may_plan
+        let (plan, merging) = may_plan
             .then(|| self.plan(&connection, &statement, run))
             .flatten()
             .unwrap_or_default();
+        let statement = Statement {
+            body: merging.as_deref().unwrap_or(statement.body),
+            ..statement
+        };
         connection.set(settings(true))?;
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
@@ -145,7 +150,7 @@ impl Executor {
             {
                 Ok(Attempt::MissedColumn(error))
             }
-            Err(error) if rewritten.is_some() => Err(error::quote_original(error, original)),
+            Err(error) if statement.body != original => Err(error::quote_original(error, original)),
             result => result.map(|rows| Attempt::Finished { rows }),
         }
     }
@@ -202,26 +207,46 @@ impl Executor {
         Ok(())
     }
 
+    /// Returns the plan, and the text to run if that merges partial aggregates.
     fn plan(
-        &self,
+        &mut self,
         connection: &Connection,
         statement: &Statement<'_>,
         run: &Run,
-    ) -> Option<ScanPlan> {
+    ) -> Option<(ScanPlan, Option<String>)> {
         if statement.setting_names().any(prevents_planning) {
             return None;
         }
-        let planner = Planner {
-            runner: &self.runner(connection),
-            tables: self.catalog.tables(),
-            parameters: &run.parameters,
-            has_session_zone: statement
-                .setting_names()
-                .any(|name| name == "session_timezone"),
-            has_nested_settings: !statement.nested_settings.is_empty(),
-            all_rows: run.skip_pushdown,
+        let (query, filters) = (statement.query()?, table_filters(statement)?);
+        let plan_with = |executor: &Self, action: &dyn Fn(&Planner<'_>) -> ScanPlan| {
+            action(&Planner {
+                runner: &executor.runner(connection),
+                tables: executor.catalog.tables(),
+                parameters: &run.parameters,
+                has_session_zone: statement
+                    .setting_names()
+                    .any(|name| name == "session_timezone"),
+                has_nested_settings: !statement.nested_settings.is_empty(),
+                all_rows: run.skip_pushdown,
+                counts_rows: statement.setting_names().any(counts_rows),
+                table_filters: &filters,
+            })
         };
-        Some(planner.plan(statement.query()?))
+        let plan = plan_with(self, &|planner| planner.plan(query));
+
+        let (tables, ids) = (self.catalog.tables(), self.catalog.temporary_ids());
+        let proposal = rewrite::merge_partials(query, &run.database, tables, &plan, ids);
+        let merging = proposal.and_then(|(merging, partials)| {
+            let body = format!("{}{merging}", statement.body.strip_suffix(query)?);
+            // The text that runs must be a text that was checked.
+            check_read_only(connection, &body).ok()?;
+            for partial in &partials {
+                self.catalog.add_temporary(partial.table.clone()).ok()?;
+            }
+            let merging_plan = plan_with(self, &|planner| planner.plan_scans(&merging));
+            Some((merging_plan.with_partials(&plan, &partials)?, Some(body)))
+        });
+        Some(merging.unwrap_or((plan, None)))
     }
 
     /// Removes what the user did not write, and adds the next step.

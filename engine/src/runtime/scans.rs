@@ -156,20 +156,11 @@ impl Scan {
             .chain(placeholders)
             .map(|column| stream_field(table, *column));
         // chDB has read the clock by the time it begins a scan.
-        let ranges = plan.ranges(table.id, current_second() != *planned_at);
+        let request = plan.request(table.id, columns.clone(), current_second() != *planned_at);
         Self {
             fields: fields.collect(),
             requested: columns.len(),
-            progress: if ranges.is_empty() {
-                Progress::Finished
-            } else {
-                Progress::Planned(OpenScan {
-                    scan_id: 0,
-                    table_id: table.id,
-                    columns,
-                    ranges,
-                })
-            },
+            progress: request.map_or(Progress::Finished, Progress::Planned),
         }
     }
 

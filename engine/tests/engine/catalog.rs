@@ -65,7 +65,12 @@ fn table_that_is_scanned_twice_gives_its_rows_twice() {
 fn scan_asks_only_for_what_is_read() {
     let mut node = Node::with_rows(regular_rows(300_000));
     for (text, expected, columns) in [
-        ("SELECT count() FROM cpu", "300000", vec![vec![0]]),
+        ("SELECT count() FROM cpu", "300000", vec![vec![]]),
+        (
+            "SELECT count() FROM cpu SETTINGS rows_before_aggregation = 1",
+            "300000",
+            vec![vec![0]],
+        ),
         ("SELECT countIf(ok) FROM cpu", "100000", vec![vec![6]]),
         (
             "SELECT 1 FROM cpu WHERE note != host LIMIT 1",

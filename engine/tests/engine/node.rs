@@ -14,7 +14,7 @@ use sql_protocol::{
 };
 use tempfile::TempDir;
 
-use crate::tables::{Row, table, write_scan};
+use crate::tables::{Row, requested_rows, table, write_scan};
 
 pub const PROGRAM: &str = env!("CARGO_BIN_EXE_hyperbytedb-engine");
 pub const LIBRARY_DIRECTORY: &str = env!("CHDB_LIB_DIR");
@@ -158,12 +158,7 @@ impl Node {
 
     /// How many rows the answer's scans have asked for.
     pub fn rows_asked(&self, answer: &Answer) -> usize {
-        let count = |scan: &OpenScan| {
-            self.rows[&scan.table_id]
-                .iter()
-                .filter(|row| row.is_in(&scan.ranges))
-                .count()
-        };
+        let count = |scan: &OpenScan| requested_rows(&self.rows[&scan.table_id], scan).len();
         answer.scans.iter().map(count).sum()
     }
 

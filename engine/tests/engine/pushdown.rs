@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use sql_protocol::Run;
+use sql_syntax::quote_string;
 
 use crate::node::{Answer, Node, pairs, statement};
 use crate::tables::{HOUR, Row, SECOND, START, rows};
@@ -109,6 +110,20 @@ const TYPICAL_CONDITIONS: &[(&str, usize)] = &[
     ("host IN ('a')", 723),
     ("host IN ('a', 'b') AND region = 'east'", 723),
     ("host IN ['a', 'nope']", 723),
+    ("host != 'a'", 2890),
+    ("host NOT IN ('a', 'b')", 2167),
+    ("host != 'a' AND host <> 'b' AND host != 'c'", 1444),
+    ("NOT (host = 'a' OR time > '2024-03-06')", 70),
+    ("host LIKE 'it%'", 723),
+    ("host LIKE '%''s%_'", 723),
+    ("host NOT LIKE '_'", 1444),
+    ("match(host, '^(a|b)$')", 1446),
+    ("NOT match(host, '.')", 723),
+    ("time > (SELECT max(time) FROM mem)", 2),
+    (
+        "time = (SELECT max(time) FROM mem WHERE v > 0 AND n % 10 = 0)",
+        140,
+    ),
     ("host IN {hosts:Array(String)}", 1446),
     ("host IN ({host:String}, 'nope')", 723),
     (
@@ -174,6 +189,112 @@ fn grafana_panel_and_its_explain_read_one_host_and_hour() {
     let explained = node.query(&format!("EXPLAIN {panel}"));
     assert!(explained.text().contains("ReadFromStorage"));
     assert_eq!(explained.scans[0].ranges, answer.scans[0].ranges);
+}
+
+#[test]
+fn table_filter_narrows_the_scan_unless_it_reads_a_table() {
+    let mut node = Node::with_rows(sample_rows());
+    for (filter, rows_max) in [
+        ("host IN ('a', 'b')", 2),
+        ("v > 0", 3),
+        ("host IN (SELECT host FROM mem WHERE n = 1)", usize::MAX),
+    ] {
+        let map = format!("{{'db.cpu': {}}}", quote_string(filter));
+        for select in ["n", "count()", "max(time)"] {
+            let query = format!(
+                "SELECT {select} FROM db.cpu WHERE time >= '2024-03-30' AND time < '2024-03-30 01:00:00'"
+            );
+            let expected = node.query(&format!("{query} AND {filter}"));
+            let answer = node.run(Run {
+                settings: pairs(&[("additional_table_filters", &map)]),
+                ..statement(&query)
+            });
+            assert_eq!(answer.text(), expected.text(), "{select} with {filter}");
+            let is_narrow = node.rows_asked(&answer) <= rows_max;
+            assert!(is_narrow, "{select} with {filter}: {:?}", answer.scans);
+        }
+    }
+}
+
+/// Each with whether some scan asks for partial aggregates.
+const AGGREGATES: &[(&str, bool)] = &[
+    (
+        "SELECT count(*), COUNT(1), count(note), AVG(cpu.v), sum(u), avg(u), min(n), max(v) FROM cpu",
+        true,
+    ),
+    (
+        "SELECT count(), count(v), count(ok), sum(n), avg(v) FROM cpu WHERE lower(host) = 'nope'",
+        true,
+    ),
+    (
+        "SELECT toStartOfDay(time) AS time, host, avg(v) AS v FROM db.cpu WHERE time > '2024-03-30 01:20:00' GROUP BY ALL HAVING v > 0",
+        true,
+    ),
+    (
+        "SELECT toStartOfMonth(time) m, round(avg(c.v), 2), max(n) - min(n) spread FROM cpu c GROUP BY m ORDER BY count()",
+        true,
+    ),
+    (
+        "SELECT host, region, sum(n), sum(count()) OVER (), count() OVER () FROM cpu GROUP BY ROLLUP(host, region)",
+        true,
+    ),
+    (
+        "SELECT host, max(v) FROM cpu WHERE host IN (SELECT host FROM mem WHERE n = 1) GROUP BY host",
+        true,
+    ),
+    (
+        "WITH c AS (SELECT host, toStartOfHour(time) AS hour, avg(v) AS a FROM cpu GROUP BY host, hour), \
+         m AS (SELECT host, toStartOfHour(time) AS hour, sum(n) AS b FROM mem GROUP BY host, hour) \
+         SELECT * FROM c JOIN m USING (host, hour)",
+        true,
+    ),
+    ("SELECT count() FROM cpu WHERE v > 5", false),
+    ("SELECT count(), uniqExact(host) FROM cpu", false),
+    ("SELECT count(), min(time) FROM cpu", false),
+    ("SELECT sum(v + 1) FROM cpu", false),
+    ("SELECT n % 2 AS odd, sum(n) FROM cpu GROUP BY odd", false),
+    (
+        "SELECT toStartOfDay(time, 'Asia/Kathmandu') AS day, sum(n) FROM cpu GROUP BY day",
+        false,
+    ),
+    (
+        "SELECT toSecond(time) AS s, sum(n) FROM cpu GROUP BY s",
+        false,
+    ),
+    ("SELECT sum(n) FROM cpu WHERE time < today()", false),
+    (
+        "WITH cpu.n AS u, cpu.u AS n SELECT max(n), max(u) FROM cpu",
+        false,
+    ),
+    (
+        "WITH cpu AS (SELECT * FROM db.cpu WHERE lower(host) = 'a') SELECT sum(n) FROM cpu WHERE lower(region) != ''",
+        false,
+    ),
+    (
+        "SELECT count() FROM cpu WHERE v IS NULL UNION ALL SELECT count() FROM cpu",
+        false,
+    ),
+    ("SELECT (SELECT sum(n) FROM cpu)", false),
+];
+
+#[test]
+fn aggregates_keep_their_values_names_and_types_whether_or_not_they_are_pushed_down() {
+    let mut node = Node::with_rows(sample_rows());
+    let mut unexpected = Vec::new();
+    for &(text, is_pushed) in AGGREGATES {
+        for is_standard in ["1", "0"] {
+            let run = Run {
+                format: "TSVWithNamesAndTypes".into(),
+                settings: pairs(&[("standard_sql", is_standard)]),
+                ..statement(text)
+            };
+            let answer = run_both_ways(&mut node, &run);
+            if answer.scans.iter().any(|scan| scan.partials.is_some()) != is_pushed {
+                unexpected.push((text, is_standard));
+            }
+        }
+    }
+    assert_eq!(unexpected, []);
 }
 
 #[test]

@@ -1,16 +1,20 @@
 //! The fake node's rows, and how it sends them.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::Arc;
 
 use arrow_array::types::Int32Type;
 use arrow_array::{
-    ArrayRef, BooleanArray, DictionaryArray, Float64Array, Int64Array, RecordBatch, StringArray,
-    TimestampNanosecondArray, UInt64Array,
+    Array, ArrayRef, BooleanArray, DictionaryArray, Float64Array, Int64Array, RecordBatch,
+    StringArray, TimestampNanosecondArray, UInt64Array,
 };
 use arrow_ipc::writer::StreamWriter;
 use arrow_schema::ArrowError;
-use sql_protocol::{Column, ColumnType, OpenScan, ScanRange, Table};
+use regex::Regex;
+use sql_protocol::{
+    Column, ColumnType, OpenScan, PartialCall, PartialFunction, Period, ScanRange, Table,
+};
 
 pub const SECOND: i64 = 1_000_000_000;
 pub const HOUR: i64 = 3600 * SECOND;
@@ -20,11 +24,11 @@ pub const START: i64 = 1_711_756_800 * SECOND;
 const HOSTS: [&str; 5] = ["a", "b", "c", "", "it's\\é\n"];
 const REGIONS: [&str; 2] = ["east", "west"];
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Row {
-    pub time: i64,
     /// The tags and fields are derived from this.
     pub n: i64,
+    pub time: i64,
 }
 
 impl Row {
@@ -36,13 +40,50 @@ impl Row {
         }
     }
 
-    pub fn is_in(self, ranges: &[ScanRange]) -> bool {
-        ranges.iter().any(|range| {
-            (range.min_time..=range.max_time).contains(&self.time)
-                && (range.tags.iter())
-                    .all(|tag| tag.values.iter().any(|value| value == self.tag(tag.column)))
-        })
+    /// The earliest time that may stand for this row in partial aggregates.
+    fn at_start_of_cell(self, periods: &[Period]) -> Self {
+        let mut periods = periods
+            .iter()
+            .filter(|p| (p.min_time..=p.max_time).contains(&self.time));
+        let (period, None) = (periods.next().unwrap(), periods.next()) else {
+            panic!("periods overlap");
+        };
+        let elapsed = self.time.checked_rem_euclid(period.bucket_ns);
+        let start = elapsed.map_or(i64::MIN, |elapsed| self.time - elapsed);
+        let time = start.max(period.min_time);
+        Self { time, ..self }
     }
+}
+
+fn rows_in(rows: &[Row], ranges: &[ScanRange]) -> BTreeSet<Row> {
+    let mut selected = BTreeSet::new();
+    for range in ranges {
+        let mut rows = rows.to_vec();
+        rows.retain(|row| (range.min_time..=range.max_time).contains(&row.time));
+        for tag in &range.tags {
+            let pattern = (tag.pattern.as_ref()).map(|pattern| Regex::new(pattern).unwrap());
+            let matches = |value: &str| match &pattern {
+                Some(pattern) => pattern.is_match(value),
+                None => tag.values.iter().any(|listed| listed == value),
+            };
+            rows.retain(|row| matches(row.tag(tag.column)) != tag.is_negated);
+        }
+        selected.extend(rows);
+    }
+    selected
+}
+
+/// Exactly the rows that a scan asks for, in the order of their numbers.
+pub fn requested_rows(rows: &[Row], scan: &OpenScan) -> Vec<Row> {
+    let mut selected = rows_in(rows, &scan.ranges);
+    for newest in &scan.newest {
+        let rows = rows_in(rows, &newest.ranges);
+        let mut times: Vec<_> = rows.iter().map(|row| row.time).collect();
+        times.sort_unstable();
+        let start = times.get(times.len().saturating_sub(newest.count as usize));
+        selected.extend(rows.iter().filter(|row| Some(&row.time) >= start));
+    }
+    selected.into_iter().collect()
 }
 
 pub fn rows(times: impl IntoIterator<Item = i64>) -> Vec<Row> {
@@ -116,6 +157,18 @@ fn array(rows: &[Row], column: u32) -> ArrayRef {
     }
 }
 
+/// A partial aggregate of each row by itself.
+fn partial_array(rows: &[Row], call: PartialCall) -> ArrayRef {
+    let values = array(rows, call.column);
+    match call.function() {
+        PartialFunction::Points | PartialFunction::Count => {
+            let counts = (0..rows.len()).map(|row| values.is_valid(row).then_some(1));
+            Arc::new(counts.collect::<Int64Array>())
+        }
+        PartialFunction::Sum | PartialFunction::Min | PartialFunction::Max => values,
+    }
+}
+
 /// Writes exactly the rows that the scan asks for, in batches with different dictionaries.
 pub fn write_scan(
     socket: impl Write,
@@ -128,13 +181,16 @@ pub fn write_scan(
             .columns
             .iter()
             .map(|&column| (format!("c{column}"), array(rows, column), true));
-        RecordBatch::try_from_iter_with_nullable(columns)
+        let calls = scan.partials.iter().flat_map(|partials| &partials.calls);
+        let calls = calls.map(|call| (format!("{call:?}"), partial_array(rows, *call), true));
+        RecordBatch::try_from_iter_with_nullable(columns.chain(calls))
     };
-    let selected: Vec<_> = rows
-        .iter()
-        .copied()
-        .filter(|row| row.is_in(&scan.ranges))
-        .collect();
+    let mut selected = requested_rows(rows, scan);
+    if let Some(partials) = &scan.partials {
+        for row in &mut selected {
+            *row = row.at_start_of_cell(&partials.periods);
+        }
+    }
     let mut writer = StreamWriter::try_new_buffered(socket, &batch(&[])?.schema())?;
     for rows in selected.chunks((selected.len() / 7).clamp(1, 8191)) {
         writer.write(&batch(rows)?)?;

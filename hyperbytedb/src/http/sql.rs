@@ -76,6 +76,7 @@ pub async fn handle(
     let mut response = respond(StatusCode::OK, format.content_type, result);
     if let Some(cost) = cost {
         query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);
+        query_cost::add_pushdown(response.headers_mut(), &cost.pushdown());
     }
     Ok(response)
 }

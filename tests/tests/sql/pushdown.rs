@@ -3,6 +3,7 @@
 //! `SQL_STATEMENTS` sets the number of random statements.
 
 mod conditions;
+mod shortcuts;
 mod statements;
 
 use process_tests::random::{SeededRng, seed_or};

@@ -9,4 +9,7 @@ mod open;
 mod plan;
 
 pub use cost::SERIES_PER_COST_UNIT;
-pub use direct::{DirectReader, TableColumn, TableRange, scan_table};
+pub use direct::{
+    DirectReader, NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange,
+    aggregate_table, scan_table,
+};

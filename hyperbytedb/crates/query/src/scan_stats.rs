@@ -1,6 +1,14 @@
 //! Statistics of a request's scans, for clients that request them.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
+
+/// What a scan of an SQL statement sends to the SQL engine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pushdown {
+    Rows,
+    NewestRows,
+    Aggregates,
+}
 
 /// Counters over all statements of a request.
 #[derive(Debug, Default)]
@@ -10,6 +18,8 @@ pub struct ScanStats {
     series: AtomicU64,
     rows: AtomicU64,
     bytes: AtomicU64,
+    /// A bit for each kind of [`Pushdown`].
+    pushdown: AtomicU8,
 }
 
 /// The counters at one moment.
@@ -42,6 +52,26 @@ impl ScanStats {
         self.scans.fetch_add(1, Ordering::Relaxed);
         self.files.fetch_add(files, Ordering::Relaxed);
         self.series.fetch_add(series, Ordering::Relaxed);
+    }
+
+    pub fn record_pushdown(&self, pushdown: Pushdown) {
+        self.pushdown
+            .fetch_or(1 << pushdown as u8, Ordering::Relaxed);
+    }
+
+    /// The names of the kinds of [`Pushdown`] that were used, joined by commas.
+    #[must_use]
+    pub fn pushdown(&self) -> String {
+        let used = self.pushdown.load(Ordering::Relaxed);
+        let kinds = [
+            (Pushdown::Rows, "rows"),
+            (Pushdown::NewestRows, "newest"),
+            (Pushdown::Aggregates, "aggregates"),
+        ];
+        let kinds = kinds
+            .into_iter()
+            .filter(|(kind, _)| used & (1 << *kind as u8) != 0);
+        kinds.map(|(_, name)| name).collect::<Vec<_>>().join(",")
     }
 
     /// Counts rows and bytes that were read.

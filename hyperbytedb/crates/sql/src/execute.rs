@@ -91,6 +91,7 @@ pub fn execute(
     let execution = Execution {
         process: &session.process,
         context,
+        threads: slot.threads(),
         outcome: Mutex::new(None),
         ended: Condvar::new(),
         scan_sockets: Mutex::default(),
@@ -117,6 +118,8 @@ pub fn execute(
 struct Execution<'a> {
     process: &'a EngineProcess,
     context: &'a QueryContext,
+    /// The most threads that one scan may use.
+    threads: usize,
     /// Set once, by the first thread that ends the statement.
     outcome: Mutex<Option<Result<Done, SqlError>>>,
     ended: Condvar,
@@ -192,7 +195,7 @@ impl Execution<'_> {
         request: &OpenScan,
         source: &mut ScanSource<'_>,
     ) -> Result<(), SqlError> {
-        let scan = source.open(request)?;
+        let scan = source.open(request, self.threads)?;
         let (socket, engine_socket) = UnixStream::pair().map_err(internal_error)?;
         rustix::net::sockopt::set_socket_send_buffer_size(&socket, SCAN_SOCKET_BUFFER_BYTES)
             .map_err(internal_error)?;

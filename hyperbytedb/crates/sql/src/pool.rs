@@ -140,6 +140,11 @@ impl EnginePool {
 }
 
 impl EngineSlot {
+    /// The number of threads that a statement may use.
+    pub(crate) fn threads(&self) -> usize {
+        self.pool.settings.limits.threads as usize
+    }
+
     /// Returns an idle session of `user`, or starts a new one. May block.
     pub(crate) fn check_out(&self, user: &Identity) -> Result<EngineSession, SqlError> {
         let pool = &self.pool;

@@ -1,5 +1,7 @@
 //! Serves the engine's requests for rows. Each request is validated and authorized, since the engine is not trusted.
 
+mod request;
+
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, BufWriter};
 use std::os::unix::net::UnixStream;
@@ -7,20 +9,18 @@ use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use arrow_ipc::writer::StreamWriter;
-use arrow_schema::{ArrowError, DataType, Field, Schema, TimeUnit};
+use arrow_schema::ArrowError;
 use auth::Identity;
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::read::{TableColumn, TableRange, scan_table};
-use sql_protocol::{OpenScan, ScanRange, TagCondition};
-use storage::{Engine, ReadView, SeriesFilter, TimeSpan, arrow_type};
+use query::read::{TableColumn, aggregate_table, scan_table};
+use sql_protocol::OpenScan;
+use storage::{Engine, ReadView, TimeSpan};
 
+use self::request::ScanRequest;
 use crate::catalog::{VisibleTable, read_forbidden};
 use crate::error::SqlError;
-use crate::table::{SqlColumn, table_columns};
-
-/// Splitting ranges into disjoint segments takes quadratic time. With more ranges than this, all rows are sent.
-const RANGES_MAX: usize = 1024;
+use crate::table::table_columns;
 
 /// The tables of one statement.
 pub(crate) struct ScanSource<'a> {
@@ -34,8 +34,7 @@ pub(crate) struct ScanSource<'a> {
 /// A validated request for rows.
 pub(crate) struct TableScan {
     view: Arc<ReadView>,
-    columns: Vec<TableColumn>,
-    ranges: Vec<TableRange>,
+    request: ScanRequest,
 }
 
 impl<'a> ScanSource<'a> {
@@ -52,35 +51,19 @@ impl<'a> ScanSource<'a> {
         }
     }
 
+    /// The scan may use `threads` threads.
+    ///
     /// # Errors
     /// When the request is invalid, the user may no longer read the table, or the table has changed.
-    pub fn open(&mut self, request: &OpenScan) -> Result<TableScan, SqlError> {
+    pub fn open(&mut self, request: &OpenScan, threads: usize) -> Result<TableScan, SqlError> {
         let table = *self.tables.get(&request.table_id).ok_or_else(|| {
             QueryError::Invalid(
                 "the statement reads a table that it does not name; write the table's name out"
                     .to_string(),
             )
         })?;
-        let mut indexes = HashSet::new();
-        if request.columns.is_empty() || !request.columns.iter().all(|index| indexes.insert(index))
-        {
-            return Err(SqlError::protocol("a scan needs distinct columns"));
-        }
-        let columns = request
-            .columns
-            .iter()
-            .map(|index| find_column(&table.columns, *index).cloned());
-        let ranges = if request.ranges.len() > RANGES_MAX {
-            &[ScanRange::ALL][..]
-        } else {
-            &request.ranges
-        };
-        let ranges = ranges
-            .iter()
-            .map(|range| table_range(range, &table.columns));
         Ok(TableScan {
-            columns: columns.collect::<Result<_, _>>()?,
-            ranges: ranges.collect::<Result<_, _>>()?,
+            request: ScanRequest::new(request, &table.columns, threads)?,
             view: self.view(table)?,
         })
     }
@@ -123,79 +106,42 @@ impl<'a> ScanSource<'a> {
     }
 }
 
-fn find_column(columns: &[SqlColumn], index: u32) -> Result<&TableColumn, SqlError> {
-    let column = columns.get(index as usize).map(|column| &column.source);
-    column.ok_or_else(|| SqlError::protocol(format!("there is no column {index}")))
-}
-
-fn table_range(range: &ScanRange, columns: &[SqlColumn]) -> Result<TableRange, SqlError> {
-    let to_filter = |condition: &TagCondition| {
-        let TableColumn::Tag(key) = find_column(columns, condition.column)? else {
-            return Err(SqlError::protocol(format!(
-                "column {} is not a tag",
-                condition.column
-            )));
-        };
-        let equal = |value: &String| SeriesFilter::Equal {
-            key: key.clone(),
-            value: value.clone(),
-        };
-        Ok(SeriesFilter::Or(
-            condition.values.iter().map(equal).collect(),
-        ))
-    };
-    let filters = range
-        .tags
-        .iter()
-        .map(to_filter)
-        .collect::<Result<Vec<_>, _>>()?;
-    Ok(TableRange {
-        time: TimeSpan::new(range.min_time, range.max_time),
-        series: (!filters.is_empty()).then_some(SeriesFilter::And(filters)),
-    })
-}
-
 impl TableScan {
     /// Writes the rows to `socket` as an Arrow IPC stream. The engine may close the socket when it has enough rows.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or the statement is cancelled.
     pub fn stream(&self, socket: &UnixStream, context: &QueryContext) -> Result<(), QueryError> {
-        let fields = self.columns.iter().enumerate();
-        let fields: Vec<Field> = fields
-            .map(|(index, column)| arrow_field(index, column))
-            .collect();
-        let schema = Arc::new(Schema::new(fields));
+        let Self { view, request } = self;
+        if let Some(stats) = context.scan_budget.stats() {
+            request
+                .pushdown()
+                .for_each(|kind| stats.record_pushdown(kind));
+        }
+        let mut ranges = request.ranges.clone();
+        for newest in &request.newest {
+            ranges.extend(newest.narrow(view, context)?);
+        }
+        let schema = Arc::new(request.schema());
         let mut writer = match StreamWriter::try_new(BufWriter::new(socket), &schema) {
             Ok(writer) => writer,
             Err(error) => return ignore_closed_socket(error),
         };
         let mut written = Ok(());
-        scan_table(&self.view, &self.columns, &self.ranges, context, |arrays| {
+        let write = |arrays| {
             written =
                 RecordBatch::try_new(schema.clone(), arrays).and_then(|batch| writer.write(&batch));
             written.is_ok()
-        })?;
+        };
+        match &request.partials {
+            Some(partials) => aggregate_table(view, partials, &ranges, context, write)?,
+            None => scan_table(view, &request.columns, &ranges, context, write)?,
+        }
         written
             .and_then(|()| writer.finish())
             .and_then(|()| writer.flush())
             .or_else(ignore_closed_socket)
     }
-}
-
-fn arrow_field(index: usize, column: &TableColumn) -> Field {
-    let data_type = match column {
-        TableColumn::Time => DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
-        TableColumn::Tag(_) => {
-            DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8))
-        }
-        TableColumn::Field(field) => arrow_type(field.field_type),
-    };
-    Field::new(
-        index.to_string(),
-        data_type,
-        matches!(column, TableColumn::Field(_)),
-    )
 }
 
 fn ignore_closed_socket(error: ArrowError) -> Result<(), QueryError> {

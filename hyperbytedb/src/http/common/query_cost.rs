@@ -64,6 +64,21 @@ pub fn add_headers(headers: &mut HeaderMap, stats: &ScanStatsSnapshot, elapsed: 
     }
 }
 
+/// Adds what the scans of an SQL statement have sent to the SQL engine, if it has any. Call it after [`add_headers`].
+pub fn add_pushdown(headers: &mut HeaderMap, pushdown: &str) {
+    let timing = headers.get(SERVER_TIMING).map(HeaderValue::to_str);
+    let (Some(Ok(timing)), false) = (timing, pushdown.is_empty()) else {
+        return;
+    };
+    let timing = format!("{timing}, pushdown;desc=\"{pushdown}\"");
+    let own_header = HeaderName::from_static("x-grafana-meta-add-hyperbytedb-pushdown");
+    for (name, value) in [(SERVER_TIMING, timing.as_str()), (own_header, pushdown)] {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            headers.insert(name, value);
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -31,9 +31,14 @@ pub struct TimePool(Vec<i64>);
 
 impl TimePool {
     pub fn random(rng: &mut SeededRng) -> Self {
+        Self::around(&ANCHORS, rng)
+    }
+
+    /// Instants within three days of the anchors, which are in seconds.
+    pub fn around(anchors: &[i64], rng: &mut SeededRng) -> Self {
         let instant = |_| {
             let (step, steps) = rng.pick(&[(15 * MINUTE, 24), (HOUR, 26), (DAY, 3)]);
-            rng.pick(&ANCHORS) * SECOND + (rng.below(2 * steps) as i64 - steps as i64) * step
+            rng.pick(anchors) * SECOND + (rng.below(2 * steps) as i64 - steps as i64) * step
         };
         Self((0..100).map(instant).collect())
     }
@@ -218,7 +223,16 @@ const TAG_COMPARISONS: &[&str] = &[
     "arrayExists(x -> x = @host, [<host>, <host>])",
     "lower(@host) = <host>",
     "lower(@host) IN (<host>, 'a')",
-    "@host LIKE 'a%'",
+    "@host LIKE <like>",
+    "@host LIKE <like>",
+    "@host NOT LIKE <like>",
+    "@host ILIKE <like>",
+    "match(@host, <pattern>)",
+    "match(@host, <pattern>)",
+    "NOT match(@host, <pattern>)",
+    "startsWith(@host, <host>)",
+    "endsWith(@host, <host>)",
+    "notEmpty(@host)",
     "@host = @region",
     "empty(@host)",
     "@region = <region>",
@@ -249,6 +263,44 @@ const COMBINATIONS: &[&str] = &[
     "xor(<condition>, <condition>)",
     "if(<condition>, <condition>, <condition>)",
     "ifNull(<condition>, 1)",
+];
+
+const LIKE_PATTERNS: &[&str] = &[
+    "a%",
+    "%",
+    "",
+    "_",
+    "%b",
+    "%_%_",
+    "a",
+    "%\\_S%",
+    "%\\\\%",
+    "%k\\s%",
+    "Z_rich __",
+    "%(1)%",
+    "x.%",
+    "%'%",
+];
+const REGULAR_EXPRESSIONS: &[&str] = &[
+    "^a",
+    "b$",
+    "^(a|b)$",
+    "a|^$",
+    "",
+    "^.$",
+    "^..$",
+    "^ab?$",
+    "[A-Z]",
+    "^[^a]*$",
+    "\\d{2}",
+    "^\\w+$",
+    "\\(1\\)",
+    "\\\\n$",
+    "h.*東",
+    "(?i)^a$",
+    "^(?:it|x,)",
+    "\\by",
+    "ü|,",
 ];
 
 const OPERATORS: &[&str] = &["<", "<=", ">", ">=", "<", "<=", ">", ">=", "=", "!="];
@@ -304,7 +356,11 @@ impl<'a> Generator<'a> {
             "constant" => CONSTANTS,
             "distant constant" => DISTANT_CONSTANTS,
             "source" => return self.source(depth),
-            _ => return self.token(kind),
+            "tag condition" => TAG_COMPARISONS,
+            _ => match super::shortcuts::templates(kind) {
+                Some(templates) => templates,
+                None => return self.token(kind),
+            },
         };
         self.expand(templates, qualifier, depth)
     }
@@ -317,6 +373,8 @@ impl<'a> Generator<'a> {
             "compare" => self.rng.pick(OPERATORS).to_string(),
             "zone" => literal(self.rng.pick(&ZONES)),
             "host" => literal(host),
+            "like" => literal(self.rng.pick(LIKE_PATTERNS)),
+            "pattern" => literal(self.rng.pick(REGULAR_EXPRESSIONS)),
             "region" => literal(self.rng.pick(&REGIONS)),
             "epoch" => (time / SECOND).to_string(),
             "day" => text[..10].to_string(),

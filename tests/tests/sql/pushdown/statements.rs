@@ -87,6 +87,7 @@ const STATEMENTS: &[&str] = &[
     "SELECT time, n FROM cpu WHERE host = (SELECT max(host) FROM cpu WHERE time >= (SELECT max(time) FROM mem WHERE <condition>))",
     "SELECT host, sum(v) - (SELECT sum(v) FROM cpu WHERE <condition>) FROM cpu WHERE <condition> GROUP BY host",
     "WITH (SELECT min(time) FROM mem WHERE <condition>) AS start SELECT time, n FROM mem WHERE time > start AND <condition>",
+    "SELECT * FROM <source> AS t WHERE <condition> ORDER BY time DESC, host, region, n, v LIMIT 7",
     "SELECT time, v FROM <source> AS t WHERE <condition> SETTINGS session_timezone = <zone>",
 ];
 

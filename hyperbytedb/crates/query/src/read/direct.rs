@@ -33,7 +33,10 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
 
-pub use table_scan::{TableColumn, TableRange, scan_table};
+pub use table_scan::{
+    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, aggregate_table,
+    scan_table,
+};
 
 /// Reads files and memory directly.
 pub struct DirectReader {

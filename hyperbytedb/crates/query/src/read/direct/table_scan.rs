@@ -3,13 +3,18 @@
 //! An InfluxQL scan skips the points that lack the requested fields. Here the rows must not depend on the columns, or
 //! `count(*)` would change with the select list. A point exists as long as any of its fields has a value.
 
+mod newest;
+mod partials;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, TimestampNanosecondArray};
 use points::FieldType;
-use storage::{ReadView, Rows, SeriesFilter, SeriesSet, TimeSpan, tag_array};
+use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_array};
 
+pub use self::newest::NewestPoints;
+pub use self::partials::{PartialAggregates, TablePeriod, aggregate_table};
 use super::units::{ScanUnits, has_any_value};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -42,6 +47,17 @@ struct Segment {
     series: Option<SeriesSet>,
 }
 
+impl Segment {
+    /// The part of `view` that is in both the segment and `time`.
+    fn view(&self, view: &ReadView, time: TimeSpan) -> ReadView {
+        let mut view = view.within(self.time.intersect(time));
+        if let Some(series) = &self.series {
+            view.select(series.clone());
+        }
+        view
+    }
+}
+
 /// Passes each point that lies in any of `ranges` to `visit`, once, in non-empty batches with one array for each of
 /// `columns`. Stops early if `visit` returns false.
 ///
@@ -54,38 +70,77 @@ pub fn scan_table(
     context: &QueryContext,
     mut visit: impl FnMut(Vec<ArrayRef>) -> bool,
 ) -> Result<(), QueryError> {
-    let budget = &context.scan_budget;
+    let fields = columns.iter().filter_map(|column| match column {
+        TableColumn::Field(field) => Some(field.clone()),
+        TableColumn::Time | TableColumn::Tag(_) => None,
+    });
+    let reader = PointReader::new(view, fields.collect(), context);
+    for segment in open_segments(view, ranges, context) {
+        let send = |rows: &Rows, units: &ScanUnits| Ok(visit(project(rows, columns, units)?));
+        if !reader.read(segment.view(view, TimeSpan::ALL), send)? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// Reads the points of a table, whichever fields they have.
+struct PointReader<'a> {
+    scan: Scan,
+    checks_points: bool,
+    context: &'a QueryContext,
+}
+
+impl<'a> PointReader<'a> {
+    fn new(view: &ReadView, fields: Vec<FieldRef>, context: &'a QueryContext) -> Self {
+        let checks_points = may_have_empty_points(view);
+        Self {
+            scan: field_scan(view, fields, checks_points),
+            checks_points,
+            context,
+        }
+    }
+
+    /// Passes the points of a part of the table to `visit`, in non-empty batches. Returns false as soon as that does.
+    fn read(
+        &self,
+        mut view: ReadView,
+        mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
+    ) -> Result<bool, QueryError> {
+        let (context, budget) = (self.context, &self.context.scan_budget);
+        view.keep_points_without_columns();
+        let units = ScanUnits::from_view(view, &self.scan, true, 1, budget)?;
+        for unit in &units.list {
+            context.check()?;
+            for mut rows in units.read(unit, budget)? {
+                if self.checks_points {
+                    rows = without_empty_rows(rows);
+                }
+                if !rows.is_empty() && !visit(&rows, &units)? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// The segments of a scan, which is counted in the request's statistics.
+fn open_segments(view: &ReadView, ranges: &[TableRange], context: &QueryContext) -> Vec<Segment> {
+    let segments = select_segments(view, ranges);
+    if let Some(stats) = context.scan_budget.stats() {
+        let (files, series) = count_files_and_series(view, &segments);
+        stats.record_scan(files, series);
+    }
+    segments
+}
+
+fn select_segments(view: &ReadView, ranges: &[TableRange]) -> Vec<Segment> {
     let select = |range: &TableRange| {
         let series = range.series.as_ref();
         (range.time, series.map(|filter| view.table.select(filter)))
     };
-    let segments = disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>());
-    if let Some(stats) = budget.stats() {
-        let (files, series) = count_files_and_series(view, &segments);
-        stats.record_scan(files, series);
-    }
-    let checks_points = may_have_empty_points(view);
-    let scan = field_scan(view, columns, checks_points);
-    for segment in segments {
-        let mut segment_view = view.within(segment.time);
-        segment_view.keep_points_without_columns();
-        if let Some(series) = segment.series {
-            segment_view.select(series);
-        }
-        let units = ScanUnits::from_view(segment_view, &scan, true, 1, budget)?;
-        for unit in &units.list {
-            context.check()?;
-            for mut rows in units.read(unit, budget)? {
-                if checks_points {
-                    rows = without_empty_rows(rows);
-                }
-                if !rows.is_empty() && !visit(project(&rows, columns, &units)?) {
-                    return Ok(());
-                }
-            }
-        }
-    }
-    Ok(())
+    disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>())
 }
 
 /// Splits ranges that may overlap at each of their bounds. Each segment gets the series of all ranges that cover it.
@@ -152,13 +207,8 @@ fn may_have_empty_points(view: &ReadView) -> bool {
         })
 }
 
-/// The scan of the fields among `columns`, or of all fields.
-fn field_scan(view: &ReadView, columns: &[TableColumn], all_fields: bool) -> Scan {
-    let requested = columns.iter().filter_map(|column| match column {
-        TableColumn::Field(field) => Some(field.clone()),
-        TableColumn::Time | TableColumn::Tag(_) => None,
-    });
-    let mut fields: Vec<FieldRef> = requested.collect();
+/// The scan of `fields`, or of all fields.
+fn field_scan(view: &ReadView, mut fields: Vec<FieldRef>, all_fields: bool) -> Scan {
     if all_fields {
         fields.extend(view.columns.iter().map(|column| FieldRef {
             name: column.name.clone(),
@@ -204,22 +254,36 @@ fn project(
             let times = TimestampNanosecondArray::from(rows.times.clone());
             Ok(Arc::new(times.with_timezone("UTC")) as ArrayRef)
         }
-        TableColumn::Tag(key) => Ok(units.view.table.with_series(|index| {
+        TableColumn::Tag(key) => {
             let runs = rows
                 .by_series()
-                .map(|(series, range)| (index.tag(series, key), range.len()));
-            let runs: Vec<_> = runs.collect();
-            tag_array(runs.iter().map(|(value, length)| (value.as_ref(), *length)))
-        })),
-        TableColumn::Field(FieldRef { name, field_type }) => {
-            let index = units.layout.field_index(name, *field_type);
-            let index = index.ok_or_else(|| {
-                QueryError::Internal(format!("field {name} is missing from the scan layout"))
-            })?;
-            field_array(&units.layout.fields[index], rows).map_err(|error| arrow_error(&error))
+                .map(|(series, range)| (series, range.len()));
+            Ok(tag_values(&units.view, key, runs))
         }
+        TableColumn::Field(field) => field_values(rows, field, units),
     };
     columns.iter().map(to_array).collect()
+}
+
+/// The values of a tag, for runs of rows that are given by their series and length.
+fn tag_values(
+    view: &ReadView,
+    key: &str,
+    runs: impl Iterator<Item = (SeriesId, usize)>,
+) -> ArrayRef {
+    view.table.with_series(|index| {
+        let runs = runs.map(|(series, length)| (index.tag(series, key), length));
+        let runs: Vec<_> = runs.collect();
+        tag_array(runs.iter().map(|(value, length)| (value.as_ref(), *length)))
+    })
+}
+
+fn field_values(rows: &Rows, field: &FieldRef, units: &ScanUnits) -> Result<ArrayRef, QueryError> {
+    let FieldRef { name, field_type } = field;
+    let index = units.layout.field_index(name, *field_type).ok_or_else(|| {
+        QueryError::Internal(format!("field {name} is missing from the scan layout"))
+    })?;
+    field_array(&units.layout.fields[index], rows).map_err(|error| arrow_error(&error))
 }
 
 #[cfg(test)]

@@ -87,14 +87,28 @@ impl ScanUnits {
             }
             view.select(series);
         }
+        Self::with_summaries(view, scan, fully_filtered, max_threads, budget).map(Some)
+    }
+
+    /// As [`ScanUnits::from_view`], but uses summaries where they help.
+    ///
+    /// # Errors
+    /// As [`ScanUnits::open`].
+    pub fn with_summaries(
+        view: ReadView,
+        scan: &Scan,
+        fully_filtered: bool,
+        max_threads: usize,
+        budget: &ScanBudget,
+    ) -> Result<Self, QueryError> {
         let layout = ColumnLayout::new(scan, &view);
         if fully_filtered
             && required_end(&scan.output).is_none()
             && let Some(plan) = summaries::plan(&view, &scan.output, &layout)
         {
-            return Self::from_summaries((view, layout), plan, scan, max_threads, budget).map(Some);
+            return Self::from_summaries((view, layout), plan, scan, max_threads, budget);
         }
-        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget).map(Some)
+        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget)
     }
 
     fn from_summaries(

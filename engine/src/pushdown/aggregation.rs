@@ -1,0 +1,170 @@
+//! Recognizes the aggregations in a plan that partial aggregates can serve.
+//!
+//! The scan must reach the aggregation through `Expression` and `Filter` steps alone. Every condition and key must have
+//! one value in each [cell](super::cells), and every aggregate must be a simple function of a field.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value as Json;
+use sql_protocol::{ColumnType, PartialCall, PartialFunction, Table};
+
+use super::cells::{Cells, Variation};
+use super::rows::RowSet;
+use super::step::{
+    Columns, advance, aggregate_name, column_names, is_stream, keeps_rows, kind, list,
+};
+use crate::schema::parse_stream_column_name;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Function {
+    Count,
+    Sum,
+    Avg,
+    Min,
+    Max,
+}
+
+/// A simple aggregate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Call {
+    function: Function,
+    /// The index of a field; `None` in `count()`.
+    column: Option<u32>,
+}
+
+impl Call {
+    /// `name` is in lower case. Returns `None` unless the node can compute the call's parts.
+    pub fn new(name: &str, column: Option<u32>, table: &Table) -> Option<Self> {
+        let function = match name {
+            "count" => Function::Count,
+            "sum" => Function::Sum,
+            "avg" => Function::Avg,
+            "min" => Function::Min,
+            "max" => Function::Max,
+            _ => return None,
+        };
+        let column_type = match column {
+            Some(index) => Some(table.columns.get(index as usize)?.column_type()),
+            None => None,
+        };
+        let is_simple = match column_type {
+            Some(ColumnType::Time | ColumnType::Tag) => false,
+            Some(ColumnType::Float | ColumnType::Integer | ColumnType::Unsigned) => true,
+            Some(ColumnType::Boolean | ColumnType::String) | None => function == Function::Count,
+        };
+        is_simple.then_some(Self { function, column })
+    }
+
+    /// The partial aggregates from which the call follows.
+    pub fn parts(self) -> impl Iterator<Item = PartialCall> {
+        let functions: &[PartialFunction] = match (self.function, self.column) {
+            (_, None) => &[PartialFunction::Points],
+            (Function::Count, _) => &[PartialFunction::Count],
+            (Function::Sum, _) => &[PartialFunction::Sum],
+            (Function::Avg, _) => &[PartialFunction::Sum, PartialFunction::Count],
+            (Function::Min, _) => &[PartialFunction::Min],
+            (Function::Max, _) => &[PartialFunction::Max],
+        };
+        functions.iter().map(move |&function| PartialCall {
+            function: function.into(),
+            column: self.column.unwrap_or(0),
+        })
+    }
+
+    /// The call that merges a partial aggregate, which is in the given column.
+    pub fn merging(part: PartialCall, column: u32) -> Self {
+        let function = match part.function() {
+            PartialFunction::Points | PartialFunction::Count | PartialFunction::Sum => {
+                Function::Sum
+            }
+            PartialFunction::Min => Function::Min,
+            PartialFunction::Max => Function::Max,
+        };
+        Self {
+            function,
+            column: Some(column),
+        }
+    }
+
+    /// An expression with the call's value and type, given the names of the columns that hold its [parts](Self::parts).
+    pub fn merge_expression(self, names: &[String]) -> String {
+        let first = &names[0];
+        match self.function {
+            Function::Count => format!("toUInt64(ifNull(sum({first}), 0))"),
+            Function::Sum => format!("sum({first})"),
+            // Like `avg`, this adds integers in 64 bits.
+            Function::Avg => format!("toFloat64(sum({first})) / sum({})", names[1]),
+            Function::Min => format!("min({first})"),
+            Function::Max => format!("max({first})"),
+        }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Aggregation {
+    pub calls: BTreeSet<Call>,
+    pub cells: Cells,
+    pub rows: RowSet,
+}
+
+impl Aggregation {
+    /// Describes a step that consumes `rows` of a table, if it is such an aggregation.
+    pub fn of(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
+        let ("Aggregating", [child]) = (kind(step), list(step, "Plans")) else {
+            return None;
+        };
+        let mut cells = Cells::default();
+        let columns = trace(child, table, &mut cells)?;
+        for key in step["Keys"].as_array()? {
+            cells.make_uniform(columns.get(key.as_str()?)?)?;
+        }
+        let call = |aggregate: &Json| {
+            let argument = match list(aggregate, "Arguments") {
+                [] => None,
+                [name] => Some(columns.get(name.as_str()?)?),
+                _ => return None,
+            };
+            match (aggregate_name(aggregate), argument) {
+                (name, None) => Call::new(name, None, table),
+                (name, Some(Variation::Field(column))) => Call::new(name, Some(*column), table),
+                // ClickHouse turns `count` into this if nothing else uses the field.
+                ("sum", Some(Variation::HasValue(column))) => {
+                    Call::new("count", Some(*column), table)
+                }
+                _ => None,
+            }
+        };
+        let calls = list(step, "Aggregates").iter().map(call);
+        let calls = calls.collect::<Option<BTreeSet<_>>>()?;
+        (!calls.is_empty() && cells.are_worthwhile()).then(|| Self {
+            calls,
+            cells,
+            rows: rows.clone(),
+        })
+    }
+}
+
+/// Follows the columns from the scan up to `step`, and shrinks the cells until each filter treats a cell as a whole.
+fn trace<'p>(step: &'p Json, table: &Table, cells: &mut Cells) -> Option<Columns<'p, Variation>> {
+    if is_stream(step) {
+        let column = |name: &'p str| {
+            let (_, index) = parse_stream_column_name(name)?;
+            let variation = match table.columns.get(index as usize)?.column_type() {
+                ColumnType::Time => Variation::Time(1),
+                ColumnType::Tag => Variation::Uniform,
+                _ => Variation::Field(index),
+            };
+            Some((name, variation))
+        };
+        return column_names(step).map(column).collect();
+    }
+    let child = list(step, "Plans").first().filter(|_| keeps_rows(step))?;
+    let inputs = trace(child, table, cells)?;
+    let (columns, condition) = advance(step, &inputs, |action, arguments| {
+        cells.compute(action, arguments)
+    });
+    if let Some(condition) = condition {
+        cells.make_uniform(&condition)?;
+    }
+    Some(columns)
+}

@@ -1,0 +1,147 @@
+//! Lets the node compute partial aggregates, which the statement then merges.
+//!
+//! The statement's own plan shows which [aggregations](super::aggregation) qualify. `rewrite::partials` replaces their
+//! tables by streams of partial aggregates, and their calls by merges. Conditions and keys stay as they are, so
+//! ClickHouse still decides which cells count and to which group they belong. The new text is planned as well, and is
+//! used only if its plan does the same as the first and gives the same columns.
+
+use std::collections::BTreeSet;
+
+use sql_protocol::{Column, ColumnType, OpenScan, PartialCall, PartialFunction, Partials, Table};
+
+use super::aggregation::{Aggregation, Call};
+use super::cells::Cells;
+use super::{ScanPlan, subquery};
+
+/// A table with a further column for each partial aggregate.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PartialTable {
+    /// It has an id of its own, which the node does not know.
+    pub table: Table,
+    source_id: u32,
+    parts: Vec<PartialCall>,
+}
+
+impl PartialTable {
+    pub(crate) fn new(id: u32, source: &Table, calls: &BTreeSet<Call>) -> Self {
+        let parts: BTreeSet<_> = calls.iter().flat_map(|call| call.parts()).collect();
+        let column = |part: &PartialCall| Column {
+            name: column_name(*part),
+            column_type: match part.function() {
+                PartialFunction::Points | PartialFunction::Count => ColumnType::Integer.into(),
+                _ => source.columns[part.column as usize].column_type,
+            },
+        };
+        let mut table = Table {
+            id,
+            ..source.clone()
+        };
+        table.columns.extend(parts.iter().map(column));
+        Self {
+            table,
+            source_id: source.id,
+            parts: parts.into_iter().collect(),
+        }
+    }
+
+    /// The expression that replaces a call.
+    pub(crate) fn merge_expression(call: Call) -> String {
+        call.merge_expression(&call.parts().map(column_name).collect::<Vec<_>>())
+    }
+
+    /// The partial aggregates with the indexes of their columns.
+    fn part_columns(&self) -> impl Iterator<Item = (PartialCall, u32)> {
+        let first = (self.table.columns.len() - self.parts.len()) as u32;
+        self.parts.iter().copied().zip(first..)
+    }
+
+    /// Returns true if `merged` computes from this table what `original` computes from the source.
+    fn is_equivalent(&self, merged: &Aggregation, original: &Aggregation) -> bool {
+        let merge = |part: PartialCall| {
+            let (_, column) = self.part_columns().find(|(known, _)| *known == part)?;
+            Some(Call::merging(part, column))
+        };
+        let parts = original.calls.iter().flat_map(|call| call.parts());
+        let merges: Option<BTreeSet<_>> = parts.map(merge).collect();
+        merges.as_ref() == Some(&merged.calls)
+            && merged.cells == original.cells
+            && merged.rows == original.rows
+    }
+}
+
+fn column_name(part: PartialCall) -> String {
+    let function = format!("{:?}", part.function()).to_lowercase();
+    format!("_partial_{function}_{}", part.column)
+}
+
+/// How to ask the node for the rows of a [`PartialTable`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PartialScan {
+    source_id: u32,
+    part_columns: Vec<(PartialCall, u32)>,
+    cells: Cells,
+}
+
+impl PartialScan {
+    /// Turns a request for columns of the partial table into one for its source. The columns must be ascending.
+    pub fn translate(&self, request: &mut OpenScan) {
+        let parts = self.part_columns.iter();
+        let requested = parts.filter(|(_, column)| request.columns.contains(column));
+        let calls: Vec<_> = requested.map(|(part, _)| *part).collect();
+        (request.columns).truncate(request.columns.len() - calls.len());
+        request.table_id = self.source_id;
+        request.partials = Some(Partials {
+            calls,
+            periods: self.cells.periods(),
+        });
+    }
+}
+
+impl ScanPlan {
+    fn aggregations(&self, table_id: u32) -> impl Iterator<Item = &Aggregation> {
+        let scan = self.tables.get(&table_id).into_iter();
+        scan.flat_map(|scan| scan.aggregations.iter().flatten())
+    }
+
+    /// Returns true if a table has an aggregation that qualifies, and that needs no other calls than these.
+    pub(crate) fn can_merge(&self, table_id: u32, calls: &BTreeSet<Call>) -> bool {
+        // The ends of cells must not move between planning and running.
+        !self.clock.is_read
+            && (self.aggregations(table_id)).any(|aggregation| aggregation.calls.is_subset(calls))
+    }
+
+    /// Completes the plan of a rewritten query. Returns `None` unless it does the same as `original`.
+    #[must_use]
+    pub fn with_partials(mut self, original: &Self, partials: &[PartialTable]) -> Option<Self> {
+        let mut names = self.result.iter().map(|(name, _)| name);
+        if self.result != original.result || names.any(|name| subquery::is_stand_in(name)) {
+            return None;
+        }
+        for partial in partials {
+            let scan = self.tables.get(&partial.table.id)?;
+            let mut cells = Cells::default();
+            for merged in &scan.aggregations {
+                let merged = merged.as_ref()?;
+                let mut originals = original.aggregations(partial.source_id);
+                originals.find(|original| partial.is_equivalent(merged, original))?;
+                cells.refine(&merged.cells);
+            }
+            let part_columns: Vec<_> = partial.part_columns().collect();
+            let is_served = |&index: &u32| {
+                let column_type = partial.table.columns[index as usize].column_type();
+                matches!(column_type, ColumnType::Time | ColumnType::Tag)
+                    || part_columns.iter().any(|(_, column)| *column == index)
+            };
+            if !scan.columns.iter().all(is_served) || !cells.are_worthwhile() {
+                return None;
+            }
+            let scan = PartialScan {
+                source_id: partial.source_id,
+                part_columns,
+                cells,
+            };
+            self.partials.insert(partial.table.id, scan);
+        }
+        Some(self)
+    }
+}

@@ -1,0 +1,228 @@
+//! Validates the engine's request for rows, and translates it for the reader.
+
+use std::collections::HashSet;
+
+use arrow_schema::{DataType, Field, Schema, TimeUnit};
+use points::FieldType;
+use query::expression::compile_regex;
+use query::read::{NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange};
+use query::scan::{AggregateCall, AggregateFunction, BucketInterval};
+use query::scan_stats::Pushdown;
+use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange};
+use storage::{SeriesFilter, TimeSpan, ValuePattern, arrow_type};
+
+use crate::error::SqlError;
+use crate::table::SqlColumn;
+
+/// Splitting ranges into disjoint segments takes quadratic time. With more ranges than this, all rows are sent.
+const RANGES_MAX: usize = 1024;
+const PERIODS_MAX: usize = 1024;
+/// A scan compiles only so many patterns, and ignores the others.
+const PATTERNS_MAX: usize = 128;
+
+pub(super) struct ScanRequest {
+    pub columns: Vec<TableColumn>,
+    pub ranges: Vec<TableRange>,
+    pub newest: Vec<NewestPoints>,
+    pub partials: Option<PartialAggregates>,
+}
+
+impl ScanRequest {
+    pub fn new(request: &OpenScan, table: &[SqlColumn], threads: usize) -> Result<Self, SqlError> {
+        let calls = request.partials.as_ref().map_or(&[][..], |p| &p.calls);
+        let distinct_calls: HashSet<_> = calls.iter().map(|c| (c.function(), c.column)).collect();
+        let distinct_columns: HashSet<_> = request.columns.iter().collect();
+        let count = request.columns.len() + calls.len();
+        if count == 0 || distinct_columns.len() + distinct_calls.len() < count {
+            return Err(SqlError::protocol("a scan needs distinct columns"));
+        }
+        let columns = (request.columns.iter()).map(|index| find_column(table, *index).cloned());
+        let mut scan = Self {
+            columns: columns.collect::<Result<_, _>>()?,
+            ranges: Vec::new(),
+            newest: Vec::new(),
+            partials: None,
+        };
+        scan.add_ranges(request, table)?;
+        if let Some(partials) = &request.partials {
+            let has_field = (scan.columns.iter()).any(|key| matches!(key, TableColumn::Field(_)));
+            if has_field || partials.periods.len() > PERIODS_MAX {
+                return Err(SqlError::protocol("partial aggregates have invalid cells"));
+            }
+            let calls = calls.iter().map(|call| aggregate_call(*call, table));
+            scan.partials = Some(PartialAggregates {
+                keys: scan.columns.clone(),
+                calls: calls.collect::<Result<_, _>>()?,
+                periods: partials.periods.iter().map(table_period).collect(),
+                max_threads: threads.max(1),
+            });
+        }
+        Ok(scan)
+    }
+
+    fn add_ranges(&mut self, request: &OpenScan, table: &[SqlColumn]) -> Result<(), SqlError> {
+        let mut translator = RangeTranslator {
+            table,
+            patterns: 0,
+            has_widened: false,
+        };
+        let newest_ranges = request.newest.iter().map(|rows| rows.ranges.len().max(1));
+        if request.ranges.len() + newest_ranges.sum::<usize>() > RANGES_MAX {
+            self.ranges = translator.ranges(&[ScanRange::ALL])?;
+            return Ok(());
+        }
+        self.ranges = translator.ranges(&request.ranges)?;
+        for newest in &request.newest {
+            let ranges = translator.ranges(&newest.ranges)?;
+            if translator.has_widened {
+                // The newest points might be among those that the engine discards.
+                self.ranges.extend(ranges);
+            } else {
+                let count = newest.count.max(1) as usize;
+                self.newest.push(NewestPoints { ranges, count });
+            }
+        }
+        Ok(())
+    }
+
+    pub fn pushdown(&self) -> impl Iterator<Item = Pushdown> {
+        let plain = match self.partials {
+            Some(_) => Pushdown::Aggregates,
+            None => Pushdown::Rows,
+        };
+        let plain = (!self.ranges.is_empty()).then_some(plain);
+        let newest = (!self.newest.is_empty()).then_some(Pushdown::NewestRows);
+        plain.into_iter().chain(newest)
+    }
+
+    /// The columns of the stream, which are named by their positions.
+    pub fn schema(&self) -> Schema {
+        let columns = self.columns.iter().map(|column| match column {
+            TableColumn::Time => {
+                let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
+                (time, false)
+            }
+            TableColumn::Tag(_) => {
+                let tag = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
+                (tag, false)
+            }
+            TableColumn::Field(field) => (arrow_type(field.field_type), true),
+        });
+        let calls = self.partials.iter().flat_map(|partials| &partials.calls);
+        let calls = calls.map(|call| match call {
+            Some(call) if call.function != AggregateFunction::Count => {
+                (arrow_type(call.field.field_type), true)
+            }
+            _ => (DataType::Int64, true),
+        });
+        let field = |(index, (data_type, is_nullable)): (usize, (DataType, bool))| {
+            Field::new(index.to_string(), data_type, is_nullable)
+        };
+        Schema::new(
+            columns
+                .chain(calls)
+                .enumerate()
+                .map(field)
+                .collect::<Vec<_>>(),
+        )
+    }
+}
+
+fn find_column(columns: &[SqlColumn], index: u32) -> Result<&TableColumn, SqlError> {
+    let column = columns.get(index as usize).map(|column| &column.source);
+    column.ok_or_else(|| SqlError::protocol(format!("there is no column {index}")))
+}
+
+/// `None` counts the points.
+fn aggregate_call(
+    call: PartialCall,
+    table: &[SqlColumn],
+) -> Result<Option<AggregateCall>, SqlError> {
+    let function = match call.function() {
+        PartialFunction::Points => return Ok(None),
+        PartialFunction::Count => AggregateFunction::Count,
+        PartialFunction::Sum => AggregateFunction::Sum,
+        PartialFunction::Min => AggregateFunction::Min,
+        PartialFunction::Max => AggregateFunction::Max,
+    };
+    match find_column(table, call.column)? {
+        TableColumn::Field(field)
+            if function == AggregateFunction::Count
+                || !matches!(field.field_type, FieldType::String | FieldType::Boolean) =>
+        {
+            Ok(Some(AggregateCall {
+                function,
+                field: field.clone(),
+                with_time: false,
+            }))
+        }
+        _ => Err(SqlError::protocol(format!(
+            "column {} cannot be aggregated",
+            call.column
+        ))),
+    }
+}
+
+fn table_period(period: &Period) -> TablePeriod {
+    TablePeriod {
+        time: TimeSpan::new(period.min_time, period.max_time),
+        buckets: (period.bucket_ns > 0).then_some(BucketInterval {
+            every: period.bucket_ns,
+            offset: 0,
+        }),
+    }
+}
+
+struct RangeTranslator<'a> {
+    table: &'a [SqlColumn],
+    /// The number of patterns so far.
+    patterns: usize,
+    /// Whether a condition was left out. The engine applies it anyway.
+    has_widened: bool,
+}
+
+impl RangeTranslator<'_> {
+    fn ranges(&mut self, ranges: &[ScanRange]) -> Result<Vec<TableRange>, SqlError> {
+        ranges.iter().map(|range| self.range(range)).collect()
+    }
+
+    fn range(&mut self, range: &ScanRange) -> Result<TableRange, SqlError> {
+        let mut filters = Vec::new();
+        for condition in &range.tags {
+            let TableColumn::Tag(key) = find_column(self.table, condition.column)? else {
+                return Err(SqlError::protocol(format!(
+                    "column {} is not a tag",
+                    condition.column
+                )));
+            };
+            let equal = |value: &String| SeriesFilter::Equal {
+                key: key.clone(),
+                value: value.clone(),
+            };
+            let filter = match &condition.pattern {
+                Some(pattern) => self.pattern_filter(key, pattern),
+                None => Some(SeriesFilter::Or(
+                    condition.values.iter().map(equal).collect(),
+                )),
+            };
+            self.has_widened |= filter.is_none();
+            filters.extend(filter.map(|filter| filter.negated_unless(!condition.is_negated)));
+        }
+        Ok(TableRange {
+            time: TimeSpan::new(range.min_time, range.max_time),
+            series: (!filters.is_empty()).then_some(SeriesFilter::And(filters)),
+        })
+    }
+
+    /// `None` if the pattern is invalid or too large, or one too many. ClickHouse reports an invalid one.
+    fn pattern_filter(&mut self, key: &str, pattern: &str) -> Option<SeriesFilter> {
+        self.patterns += 1;
+        if self.patterns > PATTERNS_MAX {
+            return None;
+        }
+        Some(SeriesFilter::Match {
+            key: key.to_string(),
+            pattern: ValuePattern::new(compile_regex(pattern).ok()?),
+        })
+    }
+}
