@@ -10,6 +10,6 @@ mod plan;
 
 pub use cost::SERIES_PER_COST_UNIT;
 pub use direct::{
-    DirectReader, NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange,
-    aggregate_table, scan_table,
+    DirectReader, NewestPoints, PartialAggregates, SeriesPoints, SeriesScan, SeriesStream,
+    TableColumn, TablePeriod, TableRange, aggregate_table, scan_table,
 };

@@ -15,6 +15,7 @@ mod page_filter;
 mod pieces;
 mod ranges;
 mod rows;
+mod series;
 mod slots;
 mod statistics;
 mod summaries;
@@ -33,6 +34,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
 
+pub use series::{SeriesPoints, SeriesScan, SeriesStream};
 pub use table_scan::{
     NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, aggregate_table,
     scan_table,
