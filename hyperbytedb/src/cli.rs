@@ -59,6 +59,7 @@ enum Command {
     Restore(restore::RestoreCommand),
     Recover(restore::RecoverCommand),
     ResetPassword(password::ResetPasswordCommand),
+    Token(commands::token::TokenCommand),
     Health(health::HealthCommand),
     Query(query::QueryCommand),
     Sql(commands::sql::SqlCommand),
@@ -199,6 +200,7 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Config {
             subcommand: ConfigCommand::Convert { file, out },
         }) => return convert::run(file, out.as_deref()),
+        Some(Command::Token(token)) => return commands::token::run(token),
         Some(Command::Compact(compact)) => return compact::run(compact),
         Some(Command::Backup(command)) => return backup::run(command, config),
         Some(Command::Query(query)) => return query::run(query),

@@ -107,6 +107,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "auth", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
         "query", "replication", "sql", "storage",
     ]),
+    ("api-v2", &["auth", "query", "replication", "services", "storage"]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
     ("iceberg-node", &[
@@ -181,6 +182,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         .filter(|name| transitive_dependencies(name).contains("storage"))
         .collect();
     let expected = BTreeSet::from([
+        "api-v2",
         "auth",
         "commands",
         "continuous-queries",

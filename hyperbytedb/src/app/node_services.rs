@@ -180,6 +180,11 @@ impl NodeServices {
             write: AuthorizeLayer.layer(self.write.clone()),
             query: self.query.clone(),
             reads: self.reads.clone(),
+            management: api_v2::Management {
+                engine: components.engine.clone(),
+                changes: components.schema_changer(),
+            },
+            authenticator: self.authenticator.clone(),
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
             statistics: components.statistics.clone(),

@@ -7,6 +7,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use api_v2::Management;
+use auth::Authenticator;
 use bytes::Bytes;
 use continuous_queries::ContinuousQueryList;
 use daemon::worker::PanickedWorkers;
@@ -39,6 +41,8 @@ use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, query, remote_read, remote_write, write};
+use super::v2::errors::ForV2Client;
+use super::v2::management;
 use super::v2::{buckets, delete};
 use super::{console, iceberg_catalog, replicate, sql, v3};
 
@@ -52,6 +56,8 @@ pub struct RouteBackends {
     pub reads: ReadService,
     /// For routes that make a change and authorize it themselves.
     pub query: QueryService,
+    pub management: Management,
+    pub authenticator: Arc<Authenticator>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
@@ -96,6 +102,11 @@ pub fn check_head(
     let (identity, parameters) = (&admission.identity, &admission.parameters);
     let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
+    let is_list_of_buckets =
+        route.action == RouteAction::BucketsV2 && request.method == Method::GET;
+    if route.action == RouteAction::Management || is_list_of_buckets {
+        management::require_user(identity)?;
+    }
     if request.method != Method::POST {
         return Ok(());
     }
@@ -105,16 +116,20 @@ pub fn check_head(
         RouteAction::Write | RouteAction::Import => {
             write::check(parameters, identity, engine).map(|_| ())
         }
-        RouteAction::WriteV2 => write::check_v2(parameters, identity, engine).map(|_| ()),
+        RouteAction::WriteV2 => {
+            write::check_v2(parameters, identity, admission.is_v2_client, engine).map(|_| ())
+        }
         RouteAction::WriteV3 => {
             v3::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
         RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
-        RouteAction::DeleteV2 => delete::check(parameters, identity, engine).map(|_| ()),
+        RouteAction::DeleteV2 => {
+            delete::check(parameters, identity, admission.is_v2_client, engine).map(|_| ())
+        }
         RouteAction::PrometheusWrite => {
             remote_write::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
-        RouteAction::PrometheusRead => remote_read::check(parameters, identity).map(|_| ()),
+        RouteAction::PrometheusRead => remote_read::check(parameters, identity, engine).map(|_| ()),
         _ => Ok(()),
     }
 }
@@ -178,11 +193,32 @@ impl RouteBackends {
             let response = self.dispatch(route, request, unknown_page).await;
             response.unwrap_or_else(|error| error.to_response(format))
         };
+        if request.is_v2_client && !response.status().is_success() {
+            response.extensions_mut().insert(ForV2Client);
+        }
         let headers = &request.headers;
         if let Some(origin) = headers.get(ORIGIN) {
             cors::allow_origin(origin.clone(), response.headers_mut());
         }
         Ok(compress(response, headers))
+    }
+
+    /// Serves a management route of InfluxDB 2.x. Those for buckets also have the answers of 1.x.
+    async fn manage(
+        &self,
+        action: RouteAction,
+        request: &mut HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
+        let is_v1 = !management::wants_v2_buckets(request);
+        match action {
+            RouteAction::BucketsV2 if is_v1 => {
+                buckets::handle_collection(&self.query, request, &self.engine).await
+            }
+            RouteAction::BucketV2 if is_v1 => {
+                buckets::handle_item(&self.query, request, &self.engine).await
+            }
+            _ => management::handle(&self.management, request).await,
+        }
     }
 
     /// Handlers that wait are boxed, because otherwise the future of every request would have to reserve space for the
@@ -200,7 +236,7 @@ impl RouteBackends {
         }
         match route.action {
             RouteAction::Query => {
-                let (service, row_limit) = (&self.reads, self.max_row_limit);
+                let (service, row_limit) = ((&self.reads, engine), self.max_row_limit);
                 Box::pin(query::handle(
                     service,
                     request,
@@ -221,16 +257,20 @@ impl RouteBackends {
             }
             RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
             RouteAction::DeleteV2 => Box::pin(delete::handle(queries, request, engine)).await,
-            RouteAction::BucketsV2 => {
-                Box::pin(buckets::handle_collection(queries, request, engine)).await
+            RouteAction::BucketsV2
+            | RouteAction::BucketV2
+            | RouteAction::Management
+            | RouteAction::Setup => Box::pin(self.manage(route.action, request)).await,
+            RouteAction::SignIn => {
+                Box::pin(management::sign_in(&self.authenticator, request)).await
             }
-            RouteAction::BucketV2 => Box::pin(buckets::handle_item(queries, request, engine)).await,
+            RouteAction::SignOut => management::sign_out(&self.authenticator, request),
             RouteAction::PrometheusWrite => {
                 let service = self.write.unguarded();
                 Box::pin(remote_write::handle(service, request, engine)).await
             }
             RouteAction::PrometheusRead => {
-                Box::pin(remote_read::handle(&self.reads, request)).await
+                Box::pin(remote_read::handle(&self.reads, request, engine)).await
             }
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),

@@ -50,6 +50,11 @@ pub enum RouteAction {
     DeleteV2,
     BucketsV2,
     BucketV2,
+    /// A route of the crate `api-v2` that InfluxDB 1.x does not have.
+    Management,
+    Setup,
+    SignIn,
+    SignOut,
     PrometheusWrite,
     PrometheusRead,
     Session,
@@ -146,6 +151,14 @@ impl Route {
         Self {
             access: RouteAccess::Admins,
             ..Self::new(path, methods, action)
+        }
+    }
+
+    /// A management route of InfluxDB 2.x.
+    const fn management(path: &'static str, methods: &'static str) -> Self {
+        Self {
+            duty: Some(Duty::ReadSchema),
+            ..Self::new(path, methods, RouteAction::Management)
         }
     }
 

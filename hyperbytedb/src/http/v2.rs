@@ -2,3 +2,5 @@
 
 pub mod buckets;
 pub mod delete;
+pub mod errors;
+pub mod management;

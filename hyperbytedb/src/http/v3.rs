@@ -109,7 +109,7 @@ fn check_may_create(identity: &Identity, database: &str) -> Result<(), HttpError
         return Ok(());
     }
     Err(HttpError::Auth(AuthError::AdminRequired {
-        name: identity.name().unwrap_or_default().to_string(),
+        name: identity.display_name(),
         path: format!("creating the missing database {database:?}"),
     }))
 }

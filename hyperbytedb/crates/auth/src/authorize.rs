@@ -2,6 +2,7 @@
 
 use influxql::ast::{Query, Statement};
 use observability::secrets::redact_urls_in;
+use storage::Action;
 
 use super::Identity;
 use super::privileges::{RequiredPrivilege, required_privileges};
@@ -39,6 +40,34 @@ pub enum Forbidden {
         verb: &'static str,
         database: String,
     },
+}
+
+impl Forbidden {
+    pub(crate) fn statement(identity: &Identity, statement: &Statement, privilege: String) -> Self {
+        Forbidden::Statement {
+            user: identity.display_name(),
+            statement: redact_urls_in(&statement.to_string()),
+            privilege,
+        }
+    }
+
+    /// The error for points that may not be read or written. `database` is the name that the client used.
+    #[must_use]
+    pub fn points(identity: &Identity, action: Action, database: &str) -> Self {
+        let verb = match action {
+            Action::Read => "read from",
+            Action::Write => "write to",
+        };
+        let database = database.to_string();
+        match identity {
+            Identity::User(_) => Forbidden::Database {
+                user: identity.display_name(),
+                verb,
+                database,
+            },
+            _ => Forbidden::UserRequired { verb, database },
+        }
+    }
 }
 
 /// Checks all statements of a request before the first one is executed.
@@ -86,11 +115,7 @@ pub fn authorize_statement(
             ),
         };
         if !is_granted {
-            return Err(Forbidden::Statement {
-                user: identity.display_name(),
-                statement: redact_urls_in(&statement.to_string()),
-                privilege,
-            });
+            return Err(Forbidden::statement(identity, statement, privilege));
         }
     }
     Ok(())
@@ -115,7 +140,12 @@ pub fn may_see_query(identity: &Identity, query: &Query, database: &str) -> bool
 /// # Errors
 /// When the user lacks the privilege.
 pub fn may_write(identity: &Identity, database: &str) -> Result<(), Forbidden> {
-    check_access(identity, identity.can_write(database), "write to", database)
+    check_access(
+        identity,
+        identity.can_write(database),
+        Action::Write,
+        database,
+    )
 }
 
 /// Checks that a user may read from a database.
@@ -123,27 +153,37 @@ pub fn may_write(identity: &Identity, database: &str) -> Result<(), Forbidden> {
 /// # Errors
 /// When the user lacks the privilege.
 pub fn may_read(identity: &Identity, database: &str) -> Result<(), Forbidden> {
-    check_access(identity, identity.can_read(database), "read from", database)
+    check_access(
+        identity,
+        identity.can_read(database),
+        Action::Read,
+        database,
+    )
+}
+
+/// Checks that a user may read or write a policy. For `None`, any policy will do, so the default must be checked later.
+///
+/// # Errors
+/// When the user lacks the right.
+pub fn may_use_policy(
+    identity: &Identity,
+    action: Action,
+    (database, policy): (&str, Option<&str>),
+) -> Result<(), Forbidden> {
+    let is_granted = identity.can_use_policy(action, database, policy);
+    check_access(identity, is_granted, action, database)
 }
 
 fn check_access(
     identity: &Identity,
     is_granted: bool,
-    verb: &'static str,
+    action: Action,
     database: &str,
 ) -> Result<(), Forbidden> {
     if is_granted {
         return Ok(());
     }
-    let database = database.to_string();
-    match identity {
-        Identity::User(_) => Err(Forbidden::Database {
-            user: identity.display_name(),
-            verb,
-            database,
-        }),
-        _ => Err(Forbidden::UserRequired { verb, database }),
-    }
+    Err(Forbidden::points(identity, action, database))
 }
 
 #[cfg(test)]

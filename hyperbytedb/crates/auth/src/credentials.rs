@@ -46,8 +46,14 @@ impl Credentials {
             return Ok(credentials.clone());
         }
         parse_query_string(query)
-            .or_else(|| parse_header(authorization(&request.headers)?))
+            .or_else(|| Self::from_headers(&request.headers))
             .ok_or(AuthError::Missing)
+    }
+
+    /// The credentials in the header `Authorization`.
+    #[must_use]
+    pub fn from_headers(headers: &HeaderMap) -> Option<Self> {
+        parse_header(authorization(headers)?)
     }
 }
 

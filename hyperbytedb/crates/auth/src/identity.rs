@@ -282,7 +282,7 @@ impl Identity {
         }
     }
 
-    fn can_use_database(&self, action: Action, database: &str) -> bool {
+    pub(crate) fn can_use_database(&self, action: Action, database: &str) -> bool {
         match self {
             Identity::User(user) if !user.admin => {
                 privilege_allows(user.privileges.get(database), action)

@@ -6,7 +6,10 @@
 //!
 //! The authentication layer records the sender's identity before a request reaches any service. A request without a
 //! recorded identity counts as `Anonymous`, which may do nothing. Queries and writes pass through the authorization
-//! layer; any other code that reads or writes points must call `may_read` or `may_write`.
+//! layer; any other code that reads or writes points must call `may_read`, `may_write` or `may_use_policy`.
+//!
+//! A token is an identity with its user's name but rights of its own, which may cover single policies. Checks of whole
+//! databases deny such a token, so code that does not know policies lets nobody in.
 
 mod authorize;
 mod credentials;
@@ -18,13 +21,14 @@ mod permit;
 pub mod privileges;
 mod public_routes;
 mod rights;
+mod scope;
 mod sessions;
 mod slots;
 mod token;
 mod users;
 
 pub use authorize::{
-    Forbidden, authorize, authorize_statement, may_read, may_see_query, may_write,
+    Forbidden, authorize, authorize_statement, may_read, may_see_query, may_use_policy, may_write,
 };
 pub use credentials::{Credentials, SESSION_COOKIE, header_token, session_key};
 pub use error::AuthError;
@@ -33,6 +37,7 @@ pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_pas
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
 pub use rights::Rights;
+pub use scope::{RequestNames, Scope, ScopedStatement, default_policy_name, is_about_points};
 pub use slots::{FairSlots, Slot, SlotShare};
 pub use token::{generate_id, generate_token, hash_token, is_token_hash};
 pub use users::{AuthSettings, Authenticator, RehashedPassword};

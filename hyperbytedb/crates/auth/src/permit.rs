@@ -7,13 +7,16 @@
 //! is pinned, which records the database that the name refers to. A change is applied only if the pins are still valid,
 //! and rows are sent only if the pins were valid after the read.
 
+use std::sync::Arc;
+
 use influxql::ast::Statement;
 use query::error::QueryError;
 use query::kind::{StatementEffect, statement_kind};
-use storage::{DatabasePin, Engine, Schema};
+use storage::{Action, DatabasePin, Engine, Schema, StorageError};
 
 use super::authorize::authorize_statement;
 use super::privileges::{RequiredPrivilege, required_privileges};
+use super::scope::{RequestNames, Scope, ScopeBuilder};
 use super::{Forbidden, Identity};
 
 /// The permission to execute one statement.
@@ -23,6 +26,8 @@ pub struct Permit {
     pub identity: Identity,
     /// Empty for admins, who may access any database.
     pub pins: Vec<DatabasePin>,
+    /// Set if the statement uses a mapping, or was authorized for single policies. It must then run only as this says.
+    pub scope: Option<Arc<Scope>>,
 }
 
 impl Permit {
@@ -32,17 +37,18 @@ impl Permit {
         Self {
             identity,
             pins: Vec::new(),
+            scope: None,
         }
     }
 
-    /// Authorizes a statement against the current schema. `database` is the default for names without one.
+    /// Authorizes a statement against the current schema.
     ///
     /// # Errors
     /// When the user no longer has a required privilege.
     pub fn issue(
         identity: &Identity,
         statement: &Statement,
-        database: &str,
+        names: RequestNames<'_>,
         schema: &Schema,
     ) -> Result<Self, Forbidden> {
         let identity = identity.refreshed(schema);
@@ -51,8 +57,12 @@ impl Permit {
             Identity::Anonymous if schema.has_admin() => {
                 return Err(Forbidden::AdminCreated);
             }
-            _ => return Ok(Self::unpinned(identity)),
+            _ => return Self::unchecked(identity, statement, names, schema),
         };
+        if let Some(permit) = Self::scoped(&identity, statement, names, schema)? {
+            return Ok(permit);
+        }
+        let database = names.database;
         authorize_statement(&identity, statement, database)?;
         let pins = if lists_readable_databases(statement) {
             let databases = user.privileges.keys();
@@ -67,16 +77,75 @@ impl Permit {
             });
             pins.collect()
         };
-        Ok(Self { identity, pins })
+        Ok(Self {
+            identity,
+            pins,
+            scope: None,
+        })
     }
 
-    /// Checks that the names still refer to the databases that the statement was authorized for.
+    /// A permit for an identity that is known to be allowed everything. It only resolves mappings.
+    ///
+    /// # Errors
+    /// When a delete from mapped names has a source that is no measurement.
+    pub fn unchecked(
+        identity: Identity,
+        statement: &Statement,
+        names: RequestNames<'_>,
+        schema: &Schema,
+    ) -> Result<Self, Forbidden> {
+        Ok(
+            match Self::scoped(&Identity::Server, statement, names, schema)? {
+                Some(permit) => Self { identity, ..permit },
+                None => Self::unpinned(identity),
+            },
+        )
+    }
+
+    /// Returns `None` if the statement needs no scope.
+    fn scoped(
+        identity: &Identity,
+        statement: &Statement,
+        names: RequestNames<'_>,
+        schema: &Schema,
+    ) -> Result<Option<Self>, Forbidden> {
+        let Some(builder) = ScopeBuilder::for_statement(identity, statement, names, schema) else {
+            return Ok(None);
+        };
+        let scope = builder.build(statement).map_err(|(action, name)| {
+            let privilege = match action {
+                Action::Read => format!("READ on {name}"),
+                Action::Write => format!("WRITE on {name}"),
+            };
+            Forbidden::statement(identity, statement, privilege)
+        })?;
+        let databases = scope.buckets.iter().map(|(_, database, _)| database);
+        let pins = databases
+            .chain(&scope.databases)
+            .map(|name| schema.pin(name));
+        Ok(Some(Self {
+            identity: identity.clone(),
+            pins: pins.collect(),
+            scope: Some(Arc::new(scope)),
+        }))
+    }
+
+    /// Checks that the names still refer to the databases and buckets that the statement was authorized for.
     ///
     /// # Errors
     /// When one of them was renamed or dropped.
     pub fn verify(&self, engine: &Engine) -> Result<(), QueryError> {
         for pin in &self.pins {
             engine.with_schema(|schema| schema.check_pin(pin))?;
+        }
+        for (id, database, policy) in self.scope.iter().flat_map(|scope| &scope.buckets) {
+            let is_same = engine.with_schema(|schema| {
+                let bucket = schema.bucket_by_id(*id);
+                bucket.is_some_and(|bucket| bucket.policy.name == *policy)
+            });
+            if !is_same {
+                return Err(StorageError::DatabaseReplaced(database.clone()).into());
+            }
         }
         Ok(())
     }

@@ -28,3 +28,4 @@ mod shell;
 pub mod sql;
 pub mod store;
 mod synced_file;
+pub mod token;

@@ -2,6 +2,7 @@
 
 mod engine;
 mod table_series;
+mod visible;
 
 use std::borrow::Cow;
 
@@ -13,6 +14,7 @@ use crate::expression::column_type;
 use crate::scan::{FieldType, TableName, TimeSpan};
 
 pub use engine::EngineSchema;
+pub use visible::{VisibleDatabases, VisiblePolicy};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PolicyInfo {

@@ -73,7 +73,7 @@ impl<'a> ScanSource<'a> {
         let (name, user) = self
             .storage
             .with_schema(|schema| (visible.table.name(), self.user.refreshed(schema)));
-        if !user.can_read(&name.database) {
+        if !user.can_use_policy(storage::Action::Read, &name.database, Some(&name.policy)) {
             return Err(read_forbidden(&user, &name.database));
         }
         let is_same_table = |view: &ReadView| Arc::ptr_eq(&view.table, &visible.table);

@@ -30,10 +30,10 @@ pub async fn handle(
         return preview(read_upload(request).await?).await;
     }
     let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
-    check_current_name(
-        request.parameters.get("db").unwrap_or_default(),
-        &target.database,
-    )?;
+    let requested = request.parameters.get("db").unwrap_or_default();
+    if engine.with_schema(|schema| schema.mappings_of(requested).next().is_none()) {
+        check_current_name(requested, &target.database)?;
+    }
     let is_dry_run = request.parameters.flag("dry_run")?;
     let upload = read_upload(request).await?;
     if is_dry_run {

@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
-use storage::Engine;
+use storage::{Action, Engine};
 
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, json};
@@ -19,8 +19,8 @@ pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -
             .map(|name| {
                 json!({
                     "name": name,
-                    "read": identity.can_read(name),
-                    "write": identity.can_write(name),
+                    "read": identity.can_use_policy(Action::Read, name, None),
+                    "write": identity.can_use_policy(Action::Write, name, None),
                 })
             })
             .collect();

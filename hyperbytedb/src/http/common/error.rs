@@ -3,6 +3,7 @@
 //! Use 4xx only for a request that can never succeed, because agents drop the batch when they get a 4xx. A request that
 //! may succeed later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on any other body.
 
+use api_v2::{ApiError, ErrorCode};
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
 use http_server::layers::{
@@ -107,6 +108,12 @@ pub enum HttpError {
     Replication(#[from] ReplicationError),
     #[error("{0}")]
     Write(#[from] WriteError),
+    /// A partial write of a client of InfluxDB 2.x.
+    #[error("failure writing points to database: {0}")]
+    PartialV2(WriteError),
+    /// An error that only clients of InfluxDB 2.x get.
+    #[error("{0}")]
+    V2(#[from] ApiError),
     #[error("{0}")]
     Query(#[from] QueryError),
     #[error("{0}")]
@@ -207,6 +214,8 @@ impl HttpError {
             }
             HttpError::Replication(error) => replication_status(error),
             HttpError::Write(error) => write_status(error),
+            HttpError::PartialV2(_) => StatusCode::UNPROCESSABLE_ENTITY,
+            HttpError::V2(error) => error.code.status(),
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Sql(error) => sql_status(error),
             HttpError::IcebergCatalog(error) => catalog_status(error),
@@ -220,6 +229,10 @@ impl HttpError {
             self,
             HttpError::Write(WriteError::Storage(StorageError::DatabaseNotFound(_)))
                 | HttpError::DeleteTarget(_)
+                | HttpError::V2(ApiError {
+                    code: ErrorCode::NotFound,
+                    ..
+                })
         )
     }
 
@@ -230,6 +243,10 @@ impl HttpError {
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
             | HttpError::Sql(SqlError::Forbidden(_))
+            | HttpError::V2(ApiError {
+                code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
+                ..
+            })
             | HttpError::Write(WriteError::Forbidden(_)) => "privileges",
             HttpError::Auth(_) => "credentials",
             HttpError::Origin(_) => "origin",
@@ -260,7 +277,8 @@ impl HttpError {
         match self {
             HttpError::Write(
                 WriteError::Parse { rejected, .. } | WriteError::Partial { rejected, .. },
-            ) => Some(*rejected as u64),
+            )
+            | HttpError::PartialV2(WriteError::Partial { rejected, .. }) => Some(*rejected as u64),
             HttpError::Write(WriteError::Lines(lines)) => Some(lines.count as u64),
             _ => None,
         }
@@ -290,6 +308,9 @@ impl HttpError {
         let message = self.to_string();
         let (content_type, body) = format.encode_error(&message);
         let mut response = respond(status, content_type, body);
+        if let HttpError::V2(error) = self {
+            response.extensions_mut().insert(error.code);
+        }
         let headers = response.headers_mut();
         if let Ok(value) = HeaderValue::from_bytes(to_header_text(&message).as_bytes()) {
             headers.insert(ERROR_MESSAGE_HEADER, value);

@@ -25,6 +25,8 @@ const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 #[derive(Debug, Clone)]
 pub struct Admission {
     pub identity: Identity,
+    /// True if a token or a session of this node was presented, even while authentication is off.
+    pub is_v2_client: bool,
     pub parameters: RequestParameters,
 }
 
@@ -36,6 +38,8 @@ pub struct HttpRequest {
     pub parameters: RequestParameters,
     /// The identity of the sender.
     pub identity: Identity,
+    /// See [`Admission::is_v2_client`].
+    pub is_v2_client: bool,
     /// The request id in logs.
     pub id: Option<RequestId>,
     /// True if an authenticated peer has already accepted this data.
@@ -53,11 +57,13 @@ impl HttpRequest {
         let (mut head, body) = request.into_parts();
         let admission = head.extensions.remove().unwrap_or_else(|| Admission {
             identity: Identity::default(),
+            is_v2_client: false,
             parameters: RequestParameters::from_request(&head),
         });
         Self {
             parameters: admission.parameters,
             identity: admission.identity,
+            is_v2_client: admission.is_v2_client,
             id: head.extensions.get::<RequestId>().cloned(),
             replicated: head.extensions.get::<Replicated>().is_some(),
             method: head.method,

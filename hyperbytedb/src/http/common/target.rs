@@ -1,8 +1,9 @@
 //! The target of a request: a database and one of its policies.
 
-use auth::{Identity, may_write};
+use api_v2::{ApiError, ErrorCode};
+use auth::{Forbidden, Identity, may_write};
 use services::write::WriteError;
-use storage::Engine;
+use storage::{Action, Bucket, Engine, OldNamePolicy, StorageError};
 
 use super::error::HttpError;
 use super::request::RequestParameters;
@@ -66,16 +67,90 @@ impl RequestTarget {
     /// # Errors
     /// When the user lacks the privilege, or the database does not exist.
     pub fn authorize_write(self, identity: &Identity, engine: &Engine) -> Result<Self, HttpError> {
-        match engine.write_target(&self.database) {
-            Ok(database) if identity.can_write(&database) => Ok(Self { database, ..self }),
-            lookup => {
-                // Check the privilege before reporting a failed lookup, so that unprivileged users cannot find out
-                // whether a database exists. For an old name, the check passes only if the request began before the
-                // rename.
-                may_write(identity, &self.database)?;
-                lookup.map_err(WriteError::Storage)?;
-                Ok(self)
+        let now_ns = engine.now_ns();
+        let lookup = engine.with_schema(|schema| {
+            let database = schema.write_target(&self.database, now_ns)?;
+            let is_writable = |bucket: Bucket<'_>| identity.can_use_bucket(Action::Write, &bucket);
+            let is_allowed = identity.can_write(&database.name)
+                || database
+                    .bucket(self.policy.as_deref())
+                    .is_some_and(is_writable);
+            Ok::<_, StorageError>(is_allowed.then(|| database.name.clone()))
+        });
+        if let Ok(Some(database)) = lookup {
+            return Ok(Self { database, ..self });
+        }
+        // Check the privilege before reporting a failed lookup, so that unprivileged users cannot find out whether a
+        // database exists. For an old name, the check passes only if the request began before the rename.
+        may_write(identity, &self.database)?;
+        lookup.map_err(WriteError::Storage)?;
+        Ok(self)
+    }
+
+    /// Returns the bucket to which a mapping leads these names, or `None` if no mapping uses the database name or the
+    /// names lead nowhere.
+    ///
+    /// # Errors
+    /// When the user lacks the right on that bucket.
+    pub fn resolve_mapping(
+        &self,
+        action: Action,
+        identity: &Identity,
+        engine: &Engine,
+    ) -> Result<Option<Self>, HttpError> {
+        engine.with_schema(|schema| {
+            let bucket = schema.mappings_of(&self.database).next();
+            match bucket.and_then(|_| schema.resolve_names(&self.database, self.policy.as_deref()))
+            {
+                Some(bucket) if !identity.can_use_bucket(action, &bucket) => {
+                    Err(Forbidden::points(identity, action, &self.database).into())
+                }
+                bucket => Ok(bucket.map(Self::from)),
             }
+        })
+    }
+
+    /// Resolves the parameter `bucket` of a client of InfluxDB 2.x, which is an id or a name, and checks that the client
+    /// may write to it. `refusal` is InfluxDB's message if not.
+    ///
+    /// # Errors
+    /// When there is no such bucket, or the right is missing. As in InfluxDB a token learns which, but a user does not.
+    pub fn writable_bucket(
+        parameters: &RequestParameters,
+        (identity, refusal): (&Identity, &str),
+        old_names: OldNamePolicy,
+        engine: &Engine,
+    ) -> Result<Self, HttpError> {
+        let (text, now_ns) = (
+            parameters.get("bucket").unwrap_or_default(),
+            engine.now_ns(),
+        );
+        let (database, policy) = text.split_once('/').unwrap_or((text, ""));
+        engine.with_schema(|schema| {
+            let forwarded = || {
+                let target = schema.write_target(database, now_ns).ok();
+                target
+                    .filter(|_| old_names == OldNamePolicy::Forward)?
+                    .bucket(Some(policy))
+            };
+            match schema.bucket(text).or_else(forwarded) {
+                Some(bucket) if identity.can_use_bucket(Action::Write, &bucket) => {
+                    Ok(Self::from(bucket))
+                }
+                None if identity.token_id().is_some() || identity.can_write(database) => Err(
+                    ApiError::new(ErrorCode::NotFound, format!("bucket {text:?} not found")).into(),
+                ),
+                _ => Err(ApiError::new(ErrorCode::Forbidden, refusal).into()),
+            }
+        })
+    }
+}
+
+impl From<Bucket<'_>> for RequestTarget {
+    fn from(bucket: Bucket<'_>) -> Self {
+        Self {
+            database: bucket.database.name.clone(),
+            policy: Some(bucket.policy.name.clone()),
         }
     }
 }

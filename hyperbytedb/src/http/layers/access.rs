@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use api_v2::{ApiError, ErrorCode};
 use auth::{
     AuthError, AuthenticatedUser, Authenticator, Credentials, Forbidden, Identity, PublicRoutes,
 };
@@ -12,7 +13,7 @@ use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
 use replication::{Cluster, Duty};
 use services::monitor::Statistics;
-use storage::Engine;
+use storage::{Engine, Schema};
 
 use crate::http::common::cors;
 use crate::http::common::error::HttpError;
@@ -20,7 +21,9 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{Admission, RequestParameters};
 use crate::http::common::response::ResponseBody;
 use crate::http::dispatch::{check_head, count_request, count_response};
-use crate::http::route_table::{self, RouteAccess};
+use crate::http::route_table::{self, RouteAccess, RouteAction};
+use crate::http::v1::write::WRITE_REFUSAL;
+use crate::http::v2::errors::ForV2Client;
 
 /// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
@@ -68,17 +71,36 @@ impl HttpGate {
             return Ok(Identity::Server);
         }
         let access = required_access(path, &request.method, self.public_routes);
+        let action = || route_table::find(path).map(|route| route.action);
         if access == RouteAccess::Public {
+            if action() == Some(RouteAction::Setup) && !self.engine.with_schema(Schema::has_admin) {
+                // The set-up creates the first admin, so it must wait just as long as `CREATE USER`.
+                let identity = self.identify_user(request).await;
+                if let Err(error @ HttpError::Auth(AuthError::NoAdminYet(_))) = identity {
+                    return Err(error);
+                }
+            }
             return Ok(Identity::Anonymous);
         }
-        let identity = self.identify_user(request).await?;
+        let identity = self
+            .identify_user(request)
+            .await
+            .map_err(|error| match error {
+                HttpError::Auth(AuthError::InactiveToken)
+                    if matches!(action(), Some(RouteAction::WriteV2 | RouteAction::DeleteV2)) =>
+                {
+                    let message = format!("{WRITE_REFUSAL}: token is inactive");
+                    ApiError::new(ErrorCode::Forbidden, message).into()
+                }
+                other => other,
+            })?;
         if access == RouteAccess::Users || identity.is_admin() {
             return Ok(identity);
         }
         Err(match identity.name() {
             None => Forbidden::NoAdmin.into(),
-            Some(name) => AuthError::AdminRequired {
-                name: name.to_string(),
+            Some(_) => AuthError::AdminRequired {
+                name: identity.display_name(),
                 path: path.to_string(),
             }
             .into(),
@@ -87,6 +109,19 @@ impl HttpGate {
 }
 
 impl HttpGate {
+    /// While authentication is off, a made-up token changes nothing: agents that have always sent one would otherwise
+    /// lose whole batches to one broken line.
+    fn is_v2_client(&self, identity: &Identity, request: &Parts) -> bool {
+        if self.authenticator.is_enabled() {
+            return identity.has_v2_login();
+        }
+        let is_unused = self
+            .engine
+            .with_schema(|schema| schema.organization.is_unused());
+        let query = || query_string(&request.uri, &request.extensions);
+        !is_unused && self.authenticator.has_v2_login(request, query())
+    }
+
     /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
     /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
@@ -158,6 +193,7 @@ impl AuthGate<ResponseBody> for HttpGate {
             reject(request, &error, false)
         })?;
         let admission = Admission {
+            is_v2_client: self.is_v2_client(&identity, request),
             identity,
             parameters: RequestParameters::from_request(request),
         };
@@ -175,7 +211,10 @@ impl AuthGate<ResponseBody> for HttpGate {
         result.map_err(|error| {
             count_request(request.uri.path(), &request.method, &self.statistics);
             let pretty = admission.parameters.get("pretty") == Some("true");
-            let response = reject(request, &error, pretty);
+            let mut response = reject(request, &error, pretty);
+            if admission.is_v2_client {
+                response.extensions_mut().insert(ForV2Client);
+            }
             count_response(response.status(), &self.statistics);
             response
         })?;

@@ -16,6 +16,7 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
 use crate::http::iceberg_catalog;
 use crate::http::v1::remote_write;
+use crate::http::v2::errors::V2ErrorForm;
 
 /// Wraps services in [`HandleError`].
 #[derive(Debug, Clone, Copy)]
@@ -65,6 +66,7 @@ where
             is_http1: request.version() <= Version::HTTP_11,
             origin: headers.get(ORIGIN).cloned(),
             expects_counts: remote_write::expects_counts(&request),
+            v2_form: V2ErrorForm::of(&request),
         };
         FinishFuture::new(self.inner.call(request), context)
     }
@@ -81,6 +83,7 @@ pub struct ErrorContext {
     origin: Option<HeaderValue>,
     /// True for remote write 2.0, whose responses say how much was written even if a layer has rejected the request.
     expects_counts: bool,
+    v2_form: Option<V2ErrorForm>,
 }
 
 impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext {
@@ -90,6 +93,9 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
         let mut response = result
             .unwrap_or_else(|error| self.to_response(&HttpError::from_layer_error(error.into())));
         iceberg_catalog::rewrite_error(&self.uri, &mut response);
+        if let Some(form) = self.v2_form {
+            form.rewrite(self.uri.path(), &mut response);
+        }
         if self.expects_counts {
             remote_write::complete_counts(response.headers_mut());
         }

@@ -95,7 +95,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         class: RequestClass::Write,
         counter: Some(|statistics| &statistics.write_requests),
         description: "Writes line protocol for InfluxDB 2.x clients. The `bucket` parameter has the form `database` or \
-        `database/policy`. `precision` is `ns`, `us`, `ms` or `s`. `org` is ignored.",
+        `database/policy`; with [a token](tokens.md#what-a-token-changes) it can also be an id. `precision` is `ns`, \
+        `us`, `ms` or `s`. `org` is ignored.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
         ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
     },
@@ -114,7 +115,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         description: "`GET` lists the retention policies of all databases as buckets. The `name` parameter selects a \
         single bucket. To paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the \
-        previous page). `POST` creates a retention policy, and also creates the database if it does not exist.",
+        previous page). `POST` creates a retention policy, and also creates the database if it does not exist. With \
+        a token, [buckets](tokens.md#buckets) can have plain names, and their ids are 16 hexadecimal digits.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
@@ -122,7 +124,8 @@ curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
         ..Route::new("/api/v2/buckets", "GET, POST", RouteAction::BucketsV2)
     },
     Route {
-        description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points.",
+        description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points. \
+        With a token, `PATCH` also changes `name` and `description`.",
         example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
     '{"retentionRules": [{"everySeconds": 63072000}]}'
 curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
@@ -132,6 +135,58 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
             "GET, PATCH, DELETE",
             RouteAction::BucketV2,
         )
+    },
+    Route {
+        access: RouteAccess::Public,
+        description: "`GET` says whether the set-up is `allowed`, which it is while there is no admin. `POST` creates \
+        the admin `username` with `password`, an operator `token` (generated unless given) and the first `bucket` with \
+        `retentionPeriodSeconds`, and names the organization `org`. It does not turn authentication on.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/setup""#,
+        ..Route::new("/api/v2/setup", "GET, POST", RouteAction::Setup)
+    },
+    Route {
+        description: "Lists the one organization. If `org` or `orgID` names another, the status is 404.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/orgs""#,
+        ..Route::management("/api/v2/orgs", "GET")
+    },
+    Route {
+        description: "Returns the organization.",
+        ..Route::management("/api/v2/orgs/{id}", "GET")
+    },
+    Route {
+        description: "Returns the user who sent the request, or to whom its token belongs.",
+        ..Route::management("/api/v2/me", "GET")
+    },
+    Route {
+        description: "`GET` lists the [tokens](tokens.md) without their text; `user` and `userID` filter the list. \
+        `POST` creates one with `permissions`, and optionally `description`, `status` and `userID`. Only this \
+        response contains the text.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/authorizations""#,
+        ..Route::management("/api/v2/authorizations", "GET, POST")
+    },
+    Route {
+        description: "`GET` returns a token, `PATCH` changes its `status` or `description`, and `DELETE` revokes it.",
+        ..Route::management("/api/v2/authorizations/{id}", "GET, PATCH, DELETE")
+    },
+    Route {
+        description: "`GET` lists the [mappings](tokens.md#mappings); `db`, `rp`, `bucketID` and `default` filter the \
+        list. `POST` creates one from `bucketID`, `database`, `retention_policy` and `default`.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/dbrps?db=home""#,
+        ..Route::management("/api/v2/dbrps", "GET, POST")
+    },
+    Route {
+        description: "`GET` returns a mapping, `PATCH` changes its `retention_policy` or `default`, and `DELETE` \
+        removes it.",
+        ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE")
+    },
+    Route {
+        description: "Takes a user and password in the `Authorization` header, and sets the cookie of a \
+        [session](tokens.md#sessions).",
+        ..Route::new("/api/v2/signin", "POST", RouteAction::SignIn)
+    },
+    Route {
+        description: "Ends the session of the cookie.",
+        ..Route::new("/api/v2/signout", "POST", RouteAction::SignOut)
     },
     Route {
         class: RequestClass::Write,

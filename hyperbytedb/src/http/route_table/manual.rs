@@ -5,10 +5,11 @@ use super::ROUTES;
 const DOCUMENT_HEADER: &str = "\
 # HTTP API
 
-HyperbyteDB serves the InfluxDB 1.x API and the write routes of the 2.x and 3.x APIs.
+HyperbyteDB serves the InfluxDB 1.x API, the main routes of the 2.x API, and the write route of the 3.x API.
 [compatibility.md](compatibility.md) lists the differences. Send credentials in the `Authorization` header (`Basic`,
-`Token user:password` or `Bearer user:password`) or in the parameters `u` and `p`. Errors are JSON objects with an
-`error` member.
+`Token user:password` or `Bearer user:password`) or in the parameters `u` and `p`. A [token](tokens.md) can take the place
+of `user:password`, or of the password. Errors are JSON objects with an `error` member; those of the 2.x routes
+[may have `code` and `message`](tokens.md#what-a-token-changes).
 Browser requests from [other web origins](security.md#web-pages) get 403.
 
 This page is generated from `hyperbytedb/src/http/route_table/entries.rs`.

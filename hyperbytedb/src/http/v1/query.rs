@@ -9,6 +9,7 @@ use influxql::{Params, parse_query_with_params};
 use query::encode::{EncodeOptions, Epoch};
 use services::statement_summary::StatementRecorder;
 use services::statements::{QueryRequest, ReadResponse, ReadService};
+use storage::Engine;
 
 use super::params::parse_bound_params;
 use super::read_only;
@@ -47,7 +48,7 @@ fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError>
 /// When parameters are missing or invalid, the query cannot be parsed, or it would make a change that the request must
 /// not make. Errors in executing an individual statement are reported in the response body instead.
 pub async fn handle(
-    service: &ReadService,
+    (service, engine): (&ReadService, &Arc<Engine>),
     request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
@@ -102,6 +103,7 @@ pub async fn handle(
         max_row_limit > 0 && !chunked && !is_async && !needs_all_rows(&request.headers);
     let request = QueryRequest {
         identity: request.identity.clone(),
+        engine: engine.clone(),
         id: request.id.clone(),
         query: Arc::new(query),
         database: parameters.get("db").unwrap_or_default().to_string(),

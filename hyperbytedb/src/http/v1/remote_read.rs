@@ -5,6 +5,7 @@ use hyper::StatusCode;
 use hyper::header::{CONTENT_ENCODING, HeaderValue};
 use services::prometheus::{RemoteRead, decode};
 use services::statements::ReadService;
+use storage::{Action, Engine};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -18,9 +19,19 @@ use crate::http::common::target::RequestTarget;
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
+    engine: &Engine,
 ) -> Result<RequestTarget, HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
-    may_read(identity, &target.database)?;
+    if let Some(mapped) = target.resolve_mapping(Action::Read, identity, engine)? {
+        return Ok(mapped);
+    }
+    let has_policy = engine.with_schema(|schema| {
+        let bucket = schema.resolve_names(&target.database, target.policy.as_deref());
+        bucket.is_some_and(|bucket| identity.can_use_bucket(Action::Read, &bucket))
+    });
+    if !has_policy {
+        may_read(identity, &target.database)?;
+    }
     Ok(target)
 }
 
@@ -31,8 +42,9 @@ pub fn check(
 pub async fn handle(
     service: &ReadService,
     request: &mut HttpRequest,
+    engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let target = check(&request.parameters, &request.identity)?;
+    let target = check(&request.parameters, &request.identity, engine)?;
     let read = RemoteRead {
         message: decode(&request.take_body(), request.max_decompressed_bytes())?,
         identity: request.identity.clone(),

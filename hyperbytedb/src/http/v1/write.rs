@@ -11,7 +11,7 @@ use services::subscriber::DELIVERED_BY_HEADER;
 use services::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
-use storage::{Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
+use storage::{Action, Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
 use tower::{Service, ServiceExt};
 
 use crate::http::common::error::HttpError;
@@ -21,6 +21,8 @@ use crate::http::common::target::RequestTarget;
 
 /// The header that marks an import of historical data from another database.
 pub const IMPORT_HEADER: HeaderName = HeaderName::from_static("x-hyperbytedb-import");
+/// The message of InfluxDB 2.x for a missing right.
+pub const WRITE_REFUSAL: &str = "insufficient permissions for write";
 /// Parsed once, because a `&str` name is parsed on each lookup.
 const DELIVERED_BY: HeaderName = HeaderName::from_static(DELIVERED_BY_HEADER);
 
@@ -69,7 +71,12 @@ pub async fn handle_v2(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let validated = check_v2(&request.parameters, &request.identity, engine)?;
+    let validated = check_v2(
+        &request.parameters,
+        &request.identity,
+        request.is_v2_client,
+        engine,
+    )?;
     store(service, request, validated).await
 }
 
@@ -80,23 +87,25 @@ pub async fn handle_v2(
 pub fn check_v2(
     parameters: &RequestParameters,
     identity: &Identity,
+    is_v2_client: bool,
     engine: &Engine,
 ) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let target = authorize_target(
-        RequestTarget::from_bucket_param(parameters)?,
-        parameters,
-        identity,
-        engine,
-    )?;
+    let target = if is_v2_client {
+        let old_names = parse_forward_param(parameters)?;
+        RequestTarget::writable_bucket(parameters, (identity, WRITE_REFUSAL), old_names, engine)?
+    } else {
+        let requested = RequestTarget::from_bucket_param(parameters)?;
+        authorize_real_target(requested, parameters, identity, engine)?
+    };
     let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
     Ok((target, precision, consistency))
 }
 
 /// Returns true if the write was forwarded by the server that is being migrated.
 fn is_migration_copy(identity: &Identity) -> bool {
-    identity.name() == Some(COPY_USER)
+    identity.name() == Some(COPY_USER) && identity.token_id().is_none()
 }
 
 /// Returns how a write belongs to a migration: forwarded by the old server, or copied by a migration run. Returns
@@ -121,12 +130,25 @@ fn migration_role(
     }
 }
 
-/// Authorizes a write. If it uses the old name of a renamed database, it is redirected to the current name, or rejected
-/// if `forward=false`.
+/// Authorizes a write to the names of 1.x, which a mapping may lead to another bucket.
 ///
 /// # Errors
 /// When the user may not write there, the database does not exist, or its old name is rejected.
 pub fn authorize_target(
+    requested: RequestTarget,
+    parameters: &RequestParameters,
+    identity: &Identity,
+    engine: &Engine,
+) -> Result<RequestTarget, HttpError> {
+    match requested.resolve_mapping(Action::Write, identity, engine)? {
+        Some(mapped) => Ok(mapped),
+        None => authorize_real_target(requested, parameters, identity, engine),
+    }
+}
+
+/// Authorizes a write. If it uses the old name of a renamed database, it is redirected to the current name, or rejected
+/// if `forward=false`.
+fn authorize_real_target(
     requested: RequestTarget,
     parameters: &RequestParameters,
     identity: &Identity,
@@ -166,23 +188,26 @@ async fn store(
     request: &mut HttpRequest,
     (target, precision, consistency): (RequestTarget, Precision, ConsistencyLevel),
 ) -> Result<HttpResponse, HttpError> {
-    let format = body_format(&request.headers)?;
+    let format = match body_format(&request.headers)? {
+        BodyFormat::LineProtocol if request.is_v2_client => BodyFormat::LineProtocolV2,
+        format => format,
+    };
     let body = request.decompressed_body().await?;
     let origin = match request.headers.contains_key(IMPORT_HEADER) {
         _ if request.replicated => WriteOrigin::Forwarded,
         true if request.identity.is_admin() => WriteOrigin::Imported,
         true => {
             return Err(HttpError::from(AuthError::AdminRequired {
-                name: request.identity.name().unwrap_or_default().to_string(),
+                name: request.identity.display_name(),
                 path: IMPORT_HEADER.to_string(),
             }));
         }
         false => WriteOrigin::Local,
     };
-    let database = match (origin, request.parameters.get("db")) {
-        // Imports keep the name that they were sent to: a migration must not be redirected to a renamed database.
-        (WriteOrigin::Imported, Some(name)) => name.to_string(),
-        _ => target.database,
+    let target = match (origin, request.parameters.get("db")) {
+        // Imports keep the names that they were sent to: neither a rename nor a mapping may redirect a migration.
+        (WriteOrigin::Imported, Some(_)) => RequestTarget::from_db_params(&request.parameters)?,
+        _ => target,
     };
     let migrated = migration_role(request, origin)?;
     let identity = match migrated {
@@ -196,7 +221,7 @@ async fn store(
             migrated,
             origin,
             delivered_by: delivered_by(&request.headers),
-            database,
+            database: target.database,
             policy: target.policy,
             old_names: parse_forward_param(&request.parameters)?,
             precision,
@@ -204,7 +229,11 @@ async fn store(
             format,
             body,
         })
-        .await?;
+        .await
+        .map_err(|error| match error {
+            WriteError::Partial { .. } if request.is_v2_client => HttpError::PartialV2(error),
+            other => other.into(),
+        })?;
     Ok(no_content())
 }
 

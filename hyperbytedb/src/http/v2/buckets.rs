@@ -1,7 +1,7 @@
 //! `/api/v2/buckets`: presents each retention policy of each database as a bucket of InfluxDB 2.x. The name of a
-//! bucket, which is also its id, is `database/policy`.
+//! bucket, which is also its id, is `database/policy`. These are the answers of InfluxDB 1.x, for clients without a token.
 
-use auth::{Identity, authorize, may_read};
+use auth::{Identity, authorize, may_use_policy};
 use hyper::{Method, StatusCode};
 use influxql::ast::{
     AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
@@ -11,7 +11,7 @@ use query::error::QueryError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use services::statements::QueryService;
-use storage::{Database, Engine, Policy};
+use storage::{Action, Bucket, Database, Engine, Policy};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -131,7 +131,7 @@ pub async fn handle_item(
     let id = route_table::id_segment(request.uri.path());
     let (database, policy) = parse_bucket_id(&percent_decode_str(id).decode_utf8_lossy())?;
     if request.method == Method::GET {
-        may_read(&request.identity, &database)?;
+        may_use_policy(&request.identity, Action::Read, (&database, Some(&policy)))?;
         return Ok(json(
             StatusCode::OK,
             &find_bucket(engine, &database, &policy)?,
@@ -233,10 +233,14 @@ fn list(
     };
     let buckets: Option<Vec<Value>> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
-        let databases = databases.filter(|database| identity.can_see(&database.name));
-        let mut policies = databases.flat_map(|database| {
+        let policies = databases.flat_map(|database| {
             let policies = database.policies.iter();
             policies.map(move |policy| (database, policy))
+        });
+        let mut policies = policies.filter(|(database, policy)| {
+            let can_use =
+                |action| identity.can_use_policy(action, &database.name, Some(&policy.name));
+            can_use(Action::Read) || can_use(Action::Write)
         });
         if let Some(cursor) = &cursor {
             policies.find(|(database, policy)| matches_target(cursor, database, policy))?;
@@ -265,10 +269,10 @@ fn matches_target(target: &RequestTarget, database: &Database, policy: &Policy) 
 }
 
 fn bucket_json(database: &Database, policy: &Policy) -> Value {
-    let name = format!("{}/{}", database.name, policy.name);
+    let bucket = Bucket { database, policy };
     json!({
-        "id": name,
-        "name": name,
+        "id": format!("{}/{}", database.name, policy.name),
+        "name": bucket.name(),
         "orgID": "",
         "rp": policy.name,
         "schemaType": "implicit",

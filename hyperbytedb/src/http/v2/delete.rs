@@ -1,5 +1,6 @@
 //! `POST /api/v2/delete`: deletes the points of a bucket by time range and tags.
 
+use api_v2::{ApiError, ErrorCode};
 use auth::{Identity, may_write};
 use chrono::DateTime;
 use hyper::{Response, StatusCode};
@@ -11,7 +12,7 @@ use influxql::parse_query;
 use query::error::QueryError;
 use serde::Deserialize;
 use services::statements::QueryService;
-use storage::Engine;
+use storage::{Action, Engine, OldNamePolicy};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
@@ -20,6 +21,8 @@ use crate::http::common::target::RequestTarget;
 
 /// The key that refers to the measurement in InfluxDB 2.x predicates.
 const MEASUREMENT_KEY: &str = "_measurement";
+/// The key that refers to a field. InfluxDB 2.x cannot delete by it either.
+const FIELD_KEY: &str = "_field";
 /// A pattern that matches any measurement.
 const MATCH_ALL_REGEX: &str = "^";
 
@@ -29,14 +32,22 @@ const MATCH_ALL_REGEX: &str = "^";
 struct DeleteRequest {
     /// RFC 3339, inclusive.
     start: String,
-    /// RFC 3339, exclusive.
+    /// RFC 3339. Inclusive for clients of 2.x, otherwise exclusive.
     stop: String,
     /// `tag="value" AND …`; if empty, all points match.
-    predicate: String,
+    predicate: Option<String>,
+    #[serde(skip)]
+    is_v2_client: bool,
+}
+
+impl DeleteRequest {
+    fn predicate(&self) -> &str {
+        self.predicate.as_deref().unwrap_or_default()
+    }
 }
 
 /// Deletes points. If the bucket name includes a policy, only that policy is affected. Otherwise all policies are, as
-/// with `DELETE`.
+/// with `DELETE`; for a client of 2.x, a bucket is always one policy.
 ///
 /// # Errors
 /// When a check fails. The checks run in this order: privileges, bucket, body, times, predicate. The messages are those
@@ -46,10 +57,16 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let target = check(&request.parameters, &request.identity, engine)?;
+    let target = check(
+        &request.parameters,
+        &request.identity,
+        request.is_v2_client,
+        engine,
+    )?;
     let body = request.take_body();
-    let spec: DeleteRequest = serde_json::from_slice(&body)
+    let mut spec: DeleteRequest = serde_json::from_slice(&body)
         .map_err(|error| HttpError::Delete(format!("cannot parse request body: {error}")))?;
+    spec.is_v2_client = request.is_v2_client;
     let delete = build_statement(&spec, target.policy.as_deref())?;
     let (identity, database) = (request.identity.clone(), target.database.clone());
     let result = service
@@ -62,12 +79,14 @@ pub async fn handle(
             target.policy.as_deref().unwrap_or_default(),
             spec.start,
             spec.stop,
-            spec.predicate,
+            spec.predicate(),
         )),
         other => HttpError::Query(other),
     })?;
     let mut response = Response::new(ResponseBody::empty());
-    *response.status_mut() = StatusCode::OK;
+    if request.is_v2_client {
+        *response.status_mut() = StatusCode::NO_CONTENT;
+    }
     Ok(response)
 }
 
@@ -78,14 +97,22 @@ pub async fn handle(
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
+    is_v2_client: bool,
     engine: &Engine,
 ) -> Result<RequestTarget, HttpError> {
+    if is_v2_client {
+        let client = (identity, "insufficient permissions to delete");
+        return RequestTarget::writable_bucket(parameters, client, OldNamePolicy::Reject, engine);
+    }
     let target = RequestTarget::from_bucket_param(parameters).map_err(|error| match error {
         HttpError::Bucket(message) => HttpError::DeleteTarget(format!("bucket: {message}")),
         other => other,
     })?;
     // Checked first, so that users without the privilege cannot find out whether a database or policy exists.
-    may_write(identity, &target.database)?;
+    let policy = target.policy.as_deref();
+    if policy.is_none() || !identity.can_use_policy(Action::Write, &target.database, policy) {
+        may_write(identity, &target.database)?;
+    }
     check_target_exists(&target, engine)?;
     Ok(target)
 }
@@ -112,20 +139,25 @@ fn check_target_exists(target: &RequestTarget, engine: &Engine) -> Result<(), Ht
 }
 
 fn build_statement(spec: &DeleteRequest, policy: Option<&str>) -> Result<DeleteSeries, HttpError> {
+    let before_stop = if spec.is_v2_client {
+        BinaryOp::LtEq
+    } else {
+        BinaryOp::Lt
+    };
     let mut conditions = vec![
         time_condition(BinaryOp::GtEq, parse_time("start", &spec.start)?),
-        time_condition(BinaryOp::Lt, parse_time("stop", &spec.stop)?),
+        time_condition(before_stop, parse_time("stop", &spec.stop)?),
     ];
     let mut measurement = None;
-    if !spec.predicate.is_empty() {
+    if !spec.predicate().is_empty() {
         let parse_error = |error: &dyn std::fmt::Display| {
             HttpError::Delete(format!(
                 "cannot parse predicate {:?}: {error}",
-                spec.predicate
+                spec.predicate()
             ))
         };
         // Parse the predicate as part of a whole query, so that any trailing text is detected.
-        let parsed = parse_query(&format!("DELETE WHERE {}", spec.predicate))
+        let parsed = parse_query(&format!("DELETE WHERE {}", spec.predicate()))
             .map_err(|error| parse_error(&error))?;
         let [Statement::Delete(delete)] = parsed.statements.as_slice() else {
             return Err(parse_error(&"unexpected text after the condition"));
@@ -189,6 +221,11 @@ fn split_conjunction(
                     }
                     *measurement = Some(value.clone());
                 }
+                (Expr::VarRef { name, .. }, _) if name == FIELD_KEY && spec.is_v2_client => {
+                    let message =
+                        "delete by field is not supported: use ALTER MEASUREMENT … DROP FIELD";
+                    return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
+                }
                 _ => conditions.push(expr),
             }
             Ok(())
@@ -198,7 +235,9 @@ fn split_conjunction(
             ..
         } => Err(HttpError::Delete(format!(
             "predicate only supports equality operators and conjunctions. start: {:?}, stop: {:?}, predicate: {:?}",
-            spec.start, spec.stop, spec.predicate
+            spec.start,
+            spec.stop,
+            spec.predicate()
         ))),
         other => {
             conditions.push(other.take());
@@ -249,7 +288,8 @@ mod tests {
         let spec = DeleteRequest {
             start: "1970-01-01T00:00:00Z".to_string(),
             stop: "1970-01-01T00:00:01.5Z".to_string(),
-            predicate: predicate.to_string(),
+            predicate: Some(predicate.to_string()),
+            is_v2_client: false,
         };
         match build_statement(&spec, None) {
             Ok(delete) => Ok(Statement::Delete(delete).to_string()),

@@ -6,13 +6,15 @@
 
 use auth::Identity;
 use iceberg::CatalogEntry;
-use storage::Database;
+use storage::{Action, Database};
 
 struct DatabaseAccess {
     name: String,
     created: u64,
     default_policy: String,
+    /// True if all policies may be read, also those that were dropped since the export.
     is_readable: bool,
+    readable_policies: Vec<String>,
 }
 
 /// A snapshot of what one user may read.
@@ -28,6 +30,11 @@ impl ReadPrivileges {
             created: database.created.0,
             default_policy: database.default_policy.clone(),
             is_readable: user.can_read(&database.name),
+            readable_policies: database
+                .buckets()
+                .filter(|bucket| user.can_use_bucket(Action::Read, bucket))
+                .map(|bucket| bucket.policy.name.clone())
+                .collect(),
         });
         Self {
             is_admin: user.is_admin(),
@@ -37,14 +44,18 @@ impl ReadPrivileges {
 
     /// Only admins may read the tables of a database that no longer exists.
     pub fn can_read(&self, entry: &CatalogEntry) -> bool {
-        self.is_admin || self.owner(entry).is_some_and(|owner| owner.is_readable)
+        self.is_admin
+            || self.owner(entry).is_some_and(|owner| {
+                owner.is_readable || owner.readable_policies.contains(&entry.policy)
+            })
     }
 
     /// The policy that the name of the entry's database stands for: the default of the database that has the name now,
     /// unless it is hidden from the user, or else that of the entry's own database.
     pub fn default_policy(&self, entry: &CatalogEntry) -> Option<&str> {
         let current = self.named(&entry.database);
-        let database = current.filter(|database| database.is_readable);
+        let database = current
+            .filter(|database| database.is_readable || !database.readable_policies.is_empty());
         Some(&database.or_else(|| self.owner(entry))?.default_policy)
     }
 

@@ -4,38 +4,89 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, Table, TagListing, TimeSpan, tag_pairs};
+use storage::{Engine, Policy, Schema, Table, TagListing, TimeSpan, tag_pairs};
 
 use crate::error::QueryError;
 use crate::scan::TableName;
 use crate::schema::table_series::{ROW_STEPS, TableSeries};
 use crate::schema::{
-    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
+    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest, VisibleDatabases,
 };
 use crate::shard::{WEEK_NS, shard_range};
 
 /// A [`SchemaView`] over the storage engine.
 pub struct EngineSchema {
     engine: Arc<Engine>,
+    /// If set, only these policies exist, and only under these names.
+    visible: Option<VisibleDatabases>,
 }
 
 impl EngineSchema {
     #[must_use]
     pub fn new(engine: Arc<Engine>) -> Self {
-        Self { engine }
+        Self {
+            engine,
+            visible: None,
+        }
+    }
+
+    /// A view of only some policies.
+    #[must_use]
+    pub fn restricted(engine: Arc<Engine>, visible: VisibleDatabases) -> Self {
+        Self {
+            engine,
+            visible: Some(visible),
+        }
+    }
+
+    /// The tables of one policy or of all. `find` gives the candidates in a real database.
+    fn find_tables(
+        &self,
+        (database, policy): (&str, Option<&str>),
+        find: impl Fn(&Schema, &str) -> Vec<Arc<Table>>,
+    ) -> Vec<Arc<Table>> {
+        let in_policy = |database: &str, policy: Option<&str>| {
+            let mut tables = self.engine.with_schema(|schema| find(schema, database));
+            tables.retain(|table| policy.is_none_or(|policy| table.policy() == policy));
+            tables
+        };
+        let Some(visible) = &self.visible else {
+            return in_policy(database, policy);
+        };
+        let policies = visible.get(database).into_iter().flatten();
+        let policies = policies.filter(|visible| policy.is_none_or(|name| visible.name == name));
+        // Several names may lead to one policy.
+        let targets: BTreeSet<_> = policies.map(|visible| &visible.target).collect();
+        let tables = targets.into_iter();
+        tables
+            .flat_map(|(database, policy)| in_policy(database, Some(policy)))
+            .collect()
     }
 
     fn tables(&self, database: &str, policy: Option<&str>) -> Vec<Arc<Table>> {
-        let mut tables = self
-            .engine
-            .with_schema(|schema| schema.tables(Some(database)));
-        tables.retain(|table| policy.is_none_or(|policy| table.policy() == policy));
-        tables
+        self.find_tables((database, policy), |schema, database| {
+            schema.tables(Some(database))
+        })
     }
 
-    fn measurement_tables(&self, database: &str, measurement: &str) -> Vec<Arc<Table>> {
-        self.engine
-            .with_schema(|schema| schema.measurement_tables(database, measurement))
+    fn measurement_tables(
+        &self,
+        names: (&str, Option<&str>),
+        measurement: &str,
+    ) -> Vec<Arc<Table>> {
+        self.find_tables(names, |schema, database| {
+            schema.measurement_tables(database, measurement)
+        })
+    }
+
+    /// The real names of a table's database and policy.
+    fn target<'a>(&'a self, name: &'a TableName) -> Option<(&'a str, &'a str)> {
+        let Some(visible) = &self.visible else {
+            return Some((&name.database, &name.policy));
+        };
+        let mut policies = visible.get(&name.database)?.iter();
+        let (database, policy) = &policies.find(|policy| policy.name == name.policy)?.target;
+        Some((database, policy))
     }
 
     /// The selected series of each table that has any. For a `listing`, they may be only enough to produce it.
@@ -47,31 +98,28 @@ impl EngineSchema {
         listing: Option<TagListing<'_>>,
     ) -> Result<Vec<TableSeries<'a>>, QueryError> {
         let mut selected = Vec::new();
-        for table in self.measurement_tables(database, measurement) {
-            if selection
-                .policy
-                .is_none_or(|policy| table.policy() == policy)
-            {
-                selected.extend(TableSeries::select(
-                    &self.engine,
-                    table,
-                    selection,
-                    listing,
-                )?);
-            }
+        for table in self.measurement_tables((database, selection.policy), measurement) {
+            selected.extend(TableSeries::select(
+                &self.engine,
+                table,
+                selection,
+                listing,
+            )?);
         }
         Ok(selected)
     }
 
     fn find_table(&self, name: &TableName) -> Option<Arc<Table>> {
+        let target = self.target(name)?;
         self.engine
-            .with_schema(|schema| schema.table(name).cloned())
+            .with_schema(|schema| schema.find_table(target, &name.measurement).cloned())
     }
 
     fn shard_duration(&self, name: &TableName) -> i64 {
         self.engine.with_schema(|schema| {
-            let database = schema.databases.get(&name.database);
-            let policy = database.and_then(|database| database.policy(Some(&name.policy)).ok());
+            let policy = self
+                .target(name)
+                .and_then(|target| find_policy(schema, target));
             policy.map_or(WEEK_NS, |policy| policy.shard_duration_ns)
         })
     }
@@ -83,21 +131,25 @@ impl SchemaView for EngineSchema {
     }
 
     fn databases(&self) -> Vec<String> {
+        if let Some(visible) = &self.visible {
+            return visible.keys().cloned().collect();
+        }
         self.engine
             .with_schema(|schema| schema.databases.keys().cloned().collect())
     }
 
     fn policies(&self, database: &str) -> Option<Vec<PolicyInfo>> {
         self.engine.with_schema(|schema| {
+            if let Some(visible) = &self.visible {
+                let policies = visible.get(database)?.iter().filter_map(|visible| {
+                    let policy = find_policy(schema, (&visible.target.0, &visible.target.1))?;
+                    Some(policy_info(&visible.name, policy, visible.is_default))
+                });
+                return Some(policies.collect());
+            }
             let database = schema.databases.get(database)?;
-            let policies = database.policies.iter().map(|policy| PolicyInfo {
-                name: policy.name.clone(),
-                duration_ns: policy.duration_ns,
-                shard_duration_ns: policy.shard_duration_ns,
-                future_limit_ns: policy.future_limit_ns,
-                past_limit_ns: policy.past_limit_ns,
-                replication: policy.replication,
-                default: policy.name == database.default_policy,
+            let policies = database.policies.iter().map(|policy| {
+                policy_info(&policy.name, policy, policy.name == database.default_policy)
             });
             Some(policies.collect())
         })
@@ -114,10 +166,8 @@ impl SchemaView for EngineSchema {
     }
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
-        let tables = self.measurement_tables(database, name);
-        let in_policy = |table: &&Arc<Table>| policy.is_none_or(|policy| table.policy() == policy);
-        let mut matching = tables.iter().filter(in_policy);
-        matching.any(|table| table.series_count() > 0)
+        let tables = self.measurement_tables((database, policy), name);
+        tables.iter().any(|table| table.series_count() > 0)
     }
 
     fn table(&self, name: &TableName) -> Option<TableInfo> {
@@ -128,7 +178,7 @@ impl SchemaView for EngineSchema {
         }
         // InfluxDB's index holds the tags of a measurement across all its policies.
         let mut tag_keys = BTreeSet::new();
-        for table in self.measurement_tables(&name.database, &name.measurement) {
+        for table in self.measurement_tables((&name.database, None), &name.measurement) {
             tag_keys.extend(table.tag_keys());
         }
         Some(TableInfo {
@@ -305,6 +355,22 @@ impl SchemaView for EngineSchema {
             }
         }
         Ok(values.len())
+    }
+}
+
+fn find_policy<'a>(schema: &'a Schema, (database, policy): (&str, &str)) -> Option<&'a Policy> {
+    schema.databases.get(database)?.policy(Some(policy)).ok()
+}
+
+fn policy_info(name: &str, policy: &Policy, default: bool) -> PolicyInfo {
+    PolicyInfo {
+        name: name.to_string(),
+        duration_ns: policy.duration_ns,
+        shard_duration_ns: policy.shard_duration_ns,
+        future_limit_ns: policy.future_limit_ns,
+        past_limit_ns: policy.past_limit_ns,
+        replication: policy.replication,
+        default,
     }
 }
 

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use auth::{Forbidden, Identity, may_read};
+use auth::{Forbidden, Identity, may_use_policy};
 use http_server::layers::RequestId;
 use influxql::ast::{Query, Statement};
 use query::error::QueryError;
+use storage::Action;
 
 use super::read::{build_select, execute_read};
 use super::{PrometheusError, ReadRequest, encode};
@@ -48,7 +49,8 @@ impl Read for RemoteRead {
     }
 
     fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
-        may_read(&self.identity, &self.database)
+        let names = (self.database.as_str(), self.policy.as_deref());
+        may_use_policy(&self.identity, Action::Read, names)
     }
 
     async fn reserve(&self, pools: &SlotPools) -> Result<Option<QueryPermit>, PrometheusError> {

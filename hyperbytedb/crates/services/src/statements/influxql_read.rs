@@ -2,13 +2,16 @@
 
 use std::sync::Arc;
 
-use auth::{Forbidden, Identity, authorize, authorize_statement};
+use auth::{
+    Forbidden, Identity, Permit, RequestNames, authorize, authorize_statement, is_about_points,
+};
 use http_server::layers::RequestId;
 use influxql::ast::{Query, Statement};
 use query::encode::Encode;
 use query::kind::{StatementEffect, reads_schema, statement_kind};
 use query::scan_stats::ScanStats;
 use replication::Duty;
+use storage::Engine;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::admission::QueryPermit;
@@ -27,6 +30,8 @@ pub type EncoderFactory = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
 /// A parsed request.
 pub struct QueryRequest {
     pub identity: Identity,
+    /// Resolves the names for authorization.
+    pub engine: Arc<Engine>,
     /// The request id in logs.
     pub id: Option<RequestId>,
     pub query: Arc<Query>,
@@ -46,6 +51,25 @@ pub struct QueryRequest {
     pub is_strict: bool,
     /// Collects scan statistics, if the client requested them.
     pub scan_stats: Option<Arc<ScanStats>>,
+}
+
+impl QueryRequest {
+    pub(super) fn names(&self) -> RequestNames<'_> {
+        RequestNames {
+            database: &self.database,
+            policy: self.policy.as_deref(),
+            uses_mappings: true,
+        }
+    }
+
+    /// Returns true if a statement that privileges on its database names do not allow is allowed on the buckets behind
+    /// them.
+    fn is_allowed_on_buckets(&self, statement: &Statement) -> bool {
+        self.engine.with_schema(|schema| {
+            let permit = Permit::issue(&self.identity, statement, self.names(), schema);
+            permit.is_ok_and(|permit| permit.scope.is_some())
+        })
+    }
 }
 
 impl Read for QueryRequest {
@@ -73,7 +97,12 @@ impl Read for QueryRequest {
         let mut statements = self.query.statements.iter();
         statements.try_for_each(|statement| match statement {
             Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
-            _ => authorize_statement(identity, statement, &self.database),
+            // As in InfluxDB 2.x, a token's missing right on points is an error of that statement, when it runs.
+            _ if identity.token_id().is_some() && is_about_points(statement) => Ok(()),
+            _ => match authorize_statement(identity, statement, &self.database) {
+                Err(_) if self.is_allowed_on_buckets(statement) => Ok(()),
+                outcome => outcome,
+            },
         })
     }
 

@@ -94,24 +94,33 @@ impl<'a> IntoWriter<'a> {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
             WriteDestination::pinned(pin, target.retention_policy.clone())
         });
-        let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
-        execute_into(select, schema, reader, context, &mut |part| {
-            if let Some(destination) = &mut self.destination {
-                destination.options.widen_integers |= part.widens_integers;
-            }
-            let output = part.output.with_row_counter(row_counter.clone());
-            for chunk in output.chunks {
-                context.check()?;
-                if let Some(permit) = self.permit {
-                    permit.verify(&service.engine)?;
+        let schema = self.permit.map_or_else(
+            || service.schema.clone(),
+            |permit| service.schema_for(permit),
+        );
+        execute_into(
+            select,
+            schema.as_ref(),
+            service.reader.as_ref(),
+            context,
+            &mut |part| {
+                if let Some(destination) = &mut self.destination {
+                    destination.options.widen_integers |= part.widens_integers;
                 }
-                let table = chunk_to_table(target, &chunk?, &output.written_tags);
-                if !table.fields.is_empty() {
-                    self.push(table)?;
+                let output = part.output.with_row_counter(row_counter.clone());
+                for chunk in output.chunks {
+                    context.check()?;
+                    if let Some(permit) = self.permit {
+                        permit.verify(&service.engine)?;
+                    }
+                    let table = chunk_to_table(target, &chunk?, &output.written_tags);
+                    if !table.fields.is_empty() {
+                        self.push(table)?;
+                    }
                 }
-            }
-            Ok(())
-        })
+                Ok(())
+            },
+        )
     }
 
     fn push(&mut self, table: Table) -> Result<(), QueryError> {

@@ -13,7 +13,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use auth::Permit;
+use auth::{Identity, Permit};
 use bytes::Bytes;
 use influxql::ast::{MeasurementName, Query, Source, Statement};
 use query::context::QueryContext;
@@ -23,7 +23,7 @@ use query::execute::execute_statement;
 use query::kind::{StatementEffect, StatementExecutor, statement_kind};
 use query::output::{SeriesChunk, StatementOutput};
 use query::scan_budget::ScanBudget;
-use storage::long_work;
+use storage::{Schema, long_work};
 
 use super::error::StatementError;
 use super::influxql_read::QueryRequest;
@@ -228,8 +228,13 @@ impl<'a> RequestExecution<'a> {
     fn context(&self) -> QueryContext {
         let (max_rows, deadline) = self.inline_limits.unzip();
         let budget = ScanBudget::new(max_rows).with_inline_deadline(deadline);
+        // A scope has already hidden what may not be seen, and shows the rest under names that rights do not know.
+        let access = match self.permit.scope {
+            Some(_) => Identity::Server,
+            None => self.permit.identity.clone(),
+        };
         QueryContext {
-            access: Arc::new(self.permit.identity.clone()),
+            access: Arc::new(access),
             policy: self.request.policy.clone(),
             scan_budget: Arc::new(budget.with_stats(self.request.scan_stats.clone())),
             ..self.running.context(self.service)
@@ -307,11 +312,14 @@ impl<'a> RequestExecution<'a> {
             self.service
                 .refresh_privileges(identity, &self.request.query.statements)?;
         }
-        if id == 0 || identity.name().is_some() && !identity.is_admin() {
-            self.permit = self
-                .service
-                .permit(identity, statement, &self.request.database)?;
-        }
+        let names = self.request.names();
+        self.permit = if id == 0 || identity.name().is_some() && !identity.is_admin() {
+            self.service.permit(identity, statement, names)?
+        } else {
+            let issue =
+                |schema: &Schema| Permit::unchecked(identity.clone(), statement, names, schema);
+            self.service.engine.with_schema(issue)?
+        };
         Ok(())
     }
 
@@ -323,6 +331,11 @@ impl<'a> RequestExecution<'a> {
     ) -> Result<(), QueryError> {
         let service = self.service;
         context.check()?;
+        let schema = service.schema_for(&self.permit);
+        let scope = self.permit.scope.clone();
+        let statement = scope
+            .as_ref()
+            .map_or(statement, |scope| scope.to_run(statement));
         let qualified = self.qualify_statement(statement, context)?;
         let statement = qualified.as_ref();
         let messages = &self.messages(statement);
@@ -343,8 +356,7 @@ impl<'a> RequestExecution<'a> {
                     into::written_count_output(into::store(service, select, &self.permit, context)?)
                 }
                 _ => {
-                    let (schema, reader) = (service.schema.as_ref(), service.reader.as_ref());
-                    execute_statement(statement, schema, reader, context)?
+                    execute_statement(statement, schema.as_ref(), service.reader.as_ref(), context)?
                 }
             },
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use auth::{Forbidden, Identity, Permit};
+use auth::{Forbidden, Identity, Permit, RequestNames, ScopedStatement};
 use influxql::ast::{CreateDatabase, DeleteSeries, Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -13,7 +13,7 @@ use query::kind::{StatementExecutor, statement_kind};
 use query::output::SeriesChunk;
 use query::scan::ScanReader;
 use query::scan_budget::ScanBudget;
-use query::schema::SchemaView;
+use query::schema::{EngineSchema, SchemaView};
 use replication::{Duty, SchemaChanger};
 use storage::Engine;
 use tokio::runtime::Handle;
@@ -153,14 +153,19 @@ impl QueryService {
     ) -> Result<(), QueryError> {
         let (origin, context) = (running.request.origin(), running.context(self));
         let statement = Statement::Select(Box::new(select.clone()));
-        let permit = self.permit(origin.identity, &statement, origin.database)?;
+        let permit = self.permit(origin.identity, &statement, real_names(origin.database))?;
         running.list_as(RunningText::InfluxQl(Arc::new(Query {
             statements: vec![statement.clone()],
         })));
         let tracker = running.recorder.begin(&statement, origin.database);
         run_recorded(tracker, &context, |rows| {
-            let (schema, reader) = (self.schema.as_ref(), self.reader.as_ref());
-            let output = execute_select(select, schema, reader, &context)?;
+            let (schema, reader) = (self.schema_for(&permit), self.reader.as_ref());
+            // A scope names the policy in full, so that a change of the default cannot redirect the read.
+            let select = match permit.scope.as_ref().map(|scope| scope.to_run(&statement)) {
+                Some(Statement::Select(scoped)) => &**scoped,
+                _ => select,
+            };
+            let output = execute_select(select, schema.as_ref(), reader, &context)?;
             for chunk in output.with_row_counter(rows.clone()).chunks {
                 permit.verify(&self.engine)?;
                 visit(chunk?)?;
@@ -227,7 +232,7 @@ impl QueryService {
         database: String,
     ) -> Result<(), QueryError> {
         self.refresh_privileges(identity, std::slice::from_ref(statement))?;
-        let permit = self.permit(identity, statement, &database)?;
+        let permit = self.permit(identity, statement, real_names(&database))?;
         let context = self.context(database, None, Arc::default());
         self.apply(statement, &permit, &context).map(drop)
     }
@@ -259,18 +264,26 @@ impl QueryService {
         &self,
         identity: &Identity,
         statement: &Statement,
-        database: &str,
+        names: RequestNames<'_>,
     ) -> Result<Permit, Forbidden> {
-        if *identity == Identity::Server {
-            return Ok(Permit::unpinned(Identity::Server));
-        }
         self.engine.with_schema(|schema| match statement {
             // `kill` itself checks whose request it is.
             Statement::KillQuery { .. } if identity.name().is_some() => {
                 Ok(Permit::unpinned(identity.refreshed(schema)))
             }
-            _ => Permit::issue(identity, statement, database, schema),
+            _ => Permit::issue(identity, statement, names, schema),
         })
+    }
+
+    /// The part of the schema that a statement may see.
+    pub(super) fn schema_for(&self, permit: &Permit) -> Arc<dyn SchemaView> {
+        match &permit.scope {
+            Some(scope) => Arc::new(EngineSchema::restricted(
+                self.engine.clone(),
+                scope.visible.clone(),
+            )),
+            None => self.schema.clone(),
+        }
     }
 
     /// Executes an internal statement of the server on the calling thread and discards its result.
@@ -325,7 +338,19 @@ impl QueryService {
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
             accepts_unsigned: self.write.accepts_unsigned(),
         };
-        schema::apply(statement, schema_context, context, &permit.identity)
+        let scoped = permit.scope.as_ref().map(|scope| &scope.statement);
+        let Some(ScopedStatement::Deletes(deletes)) = scoped else {
+            return schema::apply(statement, schema_context, context, &permit.identity);
+        };
+        for (database, delete) in deletes {
+            permit.verify(&self.engine)?;
+            let context = QueryContext {
+                database: database.clone(),
+                ..context.clone()
+            };
+            schema::apply(delete, schema_context, &context, &permit.identity)?;
+        }
+        Ok(Vec::new())
     }
 
     /// The execution context of an internal statement.
@@ -380,6 +405,15 @@ impl QueryService {
             }
             other => return schema::show(other, &self.engine, &self.shards, identity),
         })
+    }
+}
+
+/// The names of a request that has resolved its mappings already, or cannot use any.
+fn real_names(database: &str) -> RequestNames<'_> {
+    RequestNames {
+        database,
+        policy: None,
+        uses_mappings: false,
     }
 }
 

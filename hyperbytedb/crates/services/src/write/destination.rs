@@ -1,8 +1,8 @@
 //! Resolves the database that a write names, and authorizes the write for that database under the same lock.
 
-use auth::{Identity, may_write};
+use auth::{Forbidden, Identity};
 use replication::ConsistencyLevel;
-use storage::{DatabasePin, MeasurementNames, OldNamePolicy, Schema, WriteOptions};
+use storage::{Action, DatabasePin, MeasurementNames, OldNamePolicy, Schema, WriteOptions};
 
 use super::error::WriteError;
 
@@ -55,11 +55,17 @@ impl WriteDestination {
             return Ok(());
         }
         let target = schema.write_target(&self.database, now_ns);
+        let target = target.ok();
         let current_name = target.map_or(self.database.as_str(), |database| &database.name);
         if !identity.can_write(current_name) {
-            // Check the requested name first, so that the error does not reveal the new one.
-            may_write(&identity, &self.database)?;
-            may_write(&identity, current_name)?;
+            let bucket = target.and_then(|database| database.bucket(self.policy.as_deref()));
+            let bucket = bucket.filter(|bucket| identity.can_use_bucket(Action::Write, bucket));
+            // The error has the requested name, so that it does not reveal the new one.
+            let bucket = bucket
+                .ok_or_else(|| Forbidden::points(&identity, Action::Write, &self.database))?;
+            // Neither another default nor a new policy of this name may get the points.
+            self.policy = Some(bucket.policy.name.clone());
+            self.options.policy_created = Some(bucket.policy.created);
         }
         if rejects_old_names {
             check_current_name(&self.database, current_name)?;

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
-use auth::{Forbidden, Identity, may_write};
+use auth::{Forbidden, Identity, may_use_policy};
 use bytes::Bytes;
 use http_server::detach::DetachOnDrop;
 use http_server::layers::Authorizable;
@@ -12,7 +12,9 @@ use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
 use replication::{Cluster, ConsistencyLevel, Duty};
-use storage::{Engine, MeasurementNames, MigratedWrite, OldNamePolicy, WriteOrigin, WriteReport};
+use storage::{
+    Action, Engine, MeasurementNames, MigratedWrite, OldNamePolicy, WriteOrigin, WriteReport,
+};
 use tokio::runtime::Handle;
 use tower::Service;
 use tracing::Instrument;
@@ -58,6 +60,8 @@ pub enum BodyFormat {
     /// Line protocol from an export of HyperbyteDB. A node has accepted these points before, so they may have unsigned
     /// integers and, if an admin sends them, lie outside the write window.
     ExportedLines,
+    /// Line protocol with the rules of InfluxDB 2.x: it may have unsigned integers, and a broken line rejects all.
+    LineProtocolV2,
     /// Line protocol with the rules of InfluxDB 3, which include unsigned integers.
     LineProtocolV3(V3Options),
     /// Columns in MessagePack.
@@ -70,7 +74,8 @@ impl Authorizable for WriteRequest {
     type Rejection = Forbidden;
 
     fn check(&self) -> Result<(), Forbidden> {
-        may_write(&self.identity, &self.database)
+        let names = (self.database.as_str(), self.policy.as_deref());
+        may_use_policy(&self.identity, Action::Write, names)
     }
 }
 
@@ -287,14 +292,14 @@ impl WriteState {
             allow_stored_names: request.origin == WriteOrigin::Imported,
         };
         let batch = match request.format {
-            BodyFormat::LineProtocol | BodyFormat::ExportedLines => {
+            BodyFormat::LineProtocol | BodyFormat::LineProtocolV2 | BodyFormat::ExportedLines => {
                 let options = DecodeOptions {
                     precision: request.precision,
                     default_time_ns,
                     max_points: self.max_points,
                     allow_unsigned: self.accepts_unsigned
                         || request.migrated.is_some()
-                        || request.format == BodyFormat::ExportedLines,
+                        || request.format != BodyFormat::LineProtocol,
                 };
                 return Ok(decode_with_aliases(&request.body, &options, &aliases));
             }
@@ -341,6 +346,12 @@ impl WriteState {
         let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
+        }
+        if request.format == BodyFormat::LineProtocolV2 && decoded.failed_lines > 0 {
+            return Err(WriteError::Parse {
+                reason: decoded.error_text().unwrap_or_default(),
+                rejected: decoded.lines,
+            });
         }
         if decoded.points == 0 {
             return write_result(request.format, &mut decoded, None);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use auth::{Forbidden, Identity};
 use percent_encoding::percent_decode_str;
 use query::error::QueryError;
-use storage::{Engine, Schema, Table};
+use storage::{Action, Engine, Schema, Table};
 
 use super::QualifiedName;
 use super::scope::StatementScope;
@@ -127,12 +127,11 @@ fn readable_databases<'a>(
     user: &Identity,
 ) -> BTreeMap<String, PolicyDatabase<'a>> {
     let mut names = BTreeMap::new();
-    for database in schema
-        .databases
-        .values()
-        .filter(|database| user.can_read(&database.name))
-    {
-        for policy in &database.policies {
+    for database in schema.databases.values() {
+        let readable = database
+            .buckets()
+            .filter(|bucket| user.can_use_bucket(Action::Read, bucket));
+        for policy in readable.map(|bucket| bucket.policy) {
             let target = |is_listed| PolicyDatabase {
                 database: &database.name,
                 policy: &policy.name,
@@ -181,7 +180,7 @@ fn current_database(
 
 pub(crate) fn read_forbidden(user: &Identity, database: &str) -> SqlError {
     SqlError::Forbidden(Forbidden::Database {
-        user: user.name().unwrap_or_default().to_string(),
+        user: user.display_name(),
         verb: "read from",
         database: database.to_string(),
     })

@@ -7,8 +7,8 @@ use url::form_urlencoded;
 
 const REDACTED: &str = "[REDACTED]";
 
-/// The parameters that hold a password: InfluxDB's and ClickHouse's.
-const PASSWORD_PARAMETERS: [&str; 2] = ["p", "password"];
+/// The parameters that hold a password or a token: InfluxDB's and ClickHouse's.
+const PASSWORD_PARAMETERS: [&str; 3] = ["p", "password", "token"];
 /// The parameters that hold statements.
 const STATEMENT_PARAMETERS: [&str; 2] = ["q", "query"];
 

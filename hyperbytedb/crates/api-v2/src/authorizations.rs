@@ -1,0 +1,264 @@
+//! `authorizations`: the tokens. As in InfluxDB, each action needs a permission for the token and one for its user.
+
+use auth::{Identity, generate_id, generate_token, hash_token};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{
+    Action, OrganizationChange, OrganizationError, ResourceId, ResourceType, Schema, StorageError,
+    Token, User,
+};
+
+use crate::organization::{check_parameters, own_user};
+use crate::permissions::{PermissionBody, check_grantor, permission_json};
+use crate::request::{check_length, non_empty, unauthorized};
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
+    parse_id,
+};
+
+/// The maximum number of permissions of a token. Each request with the token resolves them.
+const MAX_PERMISSIONS: usize = 2000;
+
+/// The members that a `PATCH` can change.
+#[derive(Deserialize)]
+struct TokenUpdate {
+    status: Option<String>,
+    description: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct NewToken {
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    #[serde(rename = "userID")]
+    user_id: Option<String>,
+    user: Option<String>,
+    permissions: Option<Vec<PermissionBody>>,
+    #[serde(flatten)]
+    state: TokenUpdate,
+}
+
+impl TokenUpdate {
+    /// Checks the members and returns whether the token is to be active, if they say so.
+    fn check(&self) -> Result<Option<bool>, ApiError> {
+        check_length("description", self.description.as_ref())?;
+        match non_empty(self.status.as_ref()) {
+            None => Ok(None),
+            Some("active") => Ok(Some(true)),
+            Some("inactive") => Ok(Some(false)),
+            Some(_) => Err(ApiError::invalid("status must be active or inactive")),
+        }
+    }
+}
+
+pub(crate) fn token_json(token: &Token, schema: &Schema, reader: &Identity) -> Value {
+    let permissions = token.permissions.iter();
+    let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
+    json!({
+        "id": token.id,
+        "token": "",
+        "status": if token.is_active { "active" } else { "inactive" },
+        "description": token.description,
+        "orgID": schema.organization.id(),
+        "org": schema.organization.name(),
+        "userID": user_id(token, schema),
+        "user": token.user,
+        "permissions": permissions.collect::<Vec<_>>(),
+        "links": { "self": format!("/api/v2/authorizations/{}", token.id) },
+        "createdAt": format_time(token.created_ns),
+        "updatedAt": format_time(token.updated_ns),
+    })
+}
+
+fn user_id(token: &Token, schema: &Schema) -> Option<ResourceId> {
+    schema.user(&token.user).ok().map(User::id)
+}
+
+fn require(
+    identity: &Identity,
+    action: Action,
+    token: &Token,
+    schema: &Schema,
+) -> Result<(), ApiError> {
+    let needed = [
+        (ResourceType::Authorizations, Some(token.id)),
+        (ResourceType::Users, user_id(token, schema)),
+    ];
+    match needed
+        .into_iter()
+        .find(|(resource, id)| !identity.can_manage(action, *resource, *id))
+    {
+        Some((resource, id)) => Err(unauthorized(action, resource, id)),
+        None => Ok(()),
+    }
+}
+
+fn find<'a>(
+    id: ResourceId,
+    action: Action,
+    identity: &Identity,
+    schema: &'a Schema,
+) -> Result<&'a Token, ApiError> {
+    let token = schema
+        .organization
+        .token(id)
+        .ok_or(OrganizationError::TokenNotFound)?;
+    require(identity, action, token, schema)?;
+    Ok(token)
+}
+
+/// As in InfluxDB, the list has no pages.
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let (id, owner_id) = (request.id_parameter("id")?, request.id_parameter("userID")?);
+    let (owner, hash) = (
+        request.parameter("user"),
+        request.parameter("token").map(hash_token),
+    );
+    node.read(request, |schema, identity| {
+        check_parameters(request, schema)?;
+        let mut tokens: Vec<&Token> = schema.organization.tokens.values().collect();
+        tokens.retain(|token| {
+            id.is_none_or(|id| id == token.id)
+                && owner.is_none_or(|owner| owner == token.user)
+                && owner_id.is_none_or(|id| Some(id) == user_id(token, schema))
+                && hash.as_ref().is_none_or(|hash| *hash == token.hash)
+                && require(identity, Action::Read, token, schema).is_ok()
+        });
+        tokens.sort_by_key(|token| (token.created_ns, token.id));
+        let tokens = tokens
+            .into_iter()
+            .map(|token| token_json(token, schema, identity));
+        Ok(ApiResponse::ok(json!({
+            "links": { "self": "/api/v2/authorizations" },
+            "authorizations": tokens.collect::<Vec<_>>(),
+        })))
+    })
+}
+
+pub(crate) fn get(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    node.read(request, |schema, identity| {
+        let token = find(id, Action::Read, identity, schema)?;
+        Ok(ApiResponse::ok(token_json(token, schema, identity)))
+    })
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    request.require(Action::Write, ResourceType::Authorizations, None)?;
+    let body: NewToken = request.json()?;
+    let is_active = body.state.check()?.unwrap_or(true);
+    let permissions = body.permissions.as_deref().unwrap_or_default();
+    if !(1..=MAX_PERMISSIONS).contains(&permissions.len()) {
+        let message = format!("authorization must include permissions, at most {MAX_PERMISSIONS}");
+        return Err(ApiError::invalid(message));
+    }
+    let (text, now_ns) = (generate_token(), node.engine.now_ns());
+    let (token, mut json) = node.read(request, |schema, identity| {
+        check_organization(&schema.organization, non_empty(body.org_id.as_ref()))?;
+        let (user, is_limited_by_user) = choose_user(&body, identity, schema)?;
+        let permissions = permissions
+            .iter()
+            .map(|permission| permission.grant(identity, schema));
+        let token = Token {
+            id: generate_id(),
+            hash: hash_token(&text),
+            user: user.name.clone(),
+            is_limited_by_user,
+            is_active,
+            description: body.state.description.clone().unwrap_or_default(),
+            permissions: permissions.collect::<Result<_, _>>()?,
+            created_ns: now_ns,
+            updated_ns: now_ns,
+        };
+        require(identity, Action::Write, &token, schema)?;
+        let json = token_json(&token, schema, identity);
+        Ok::<_, ApiError>((token, json))
+    })?;
+    node.apply(OrganizationChange::PutToken(token))?;
+    json["token"] = text.into();
+    Ok(ApiResponse::created(json))
+}
+
+/// Returns the user of a new token, and whether that user's rights limit it. They do if the token's rights come from
+/// that user, so that whoever loses a right cannot keep it in a token. Only an admin can give a token to another user.
+fn choose_user<'a>(
+    body: &NewToken,
+    creator: &Identity,
+    schema: &'a Schema,
+) -> Result<(&'a User, bool), ApiError> {
+    let own = own_user(creator, schema);
+    let user = match (
+        non_empty(body.user_id.as_ref()),
+        non_empty(body.user.as_ref()),
+    ) {
+        (Some(id), _) => {
+            let id = parse_id(id)?;
+            schema.users.iter().find(|user| user.id() == id)
+        }
+        (None, Some(name)) => schema.user(name).ok(),
+        (None, None) => Some(own.clone()?),
+    };
+    match (user, own) {
+        (Some(user), Ok(own)) if user.name == own.name => {
+            let parent = creator
+                .token_id()
+                .and_then(|id| schema.organization.token(id));
+            Ok((user, parent.is_none_or(|parent| parent.is_limited_by_user)))
+        }
+        _ if !creator.is_admin() => Err(ApiError::new(
+            ErrorCode::Unauthorized,
+            "only an admin may create a token for another user",
+        )),
+        (Some(user), _) => Ok((user, user.admin)),
+        (None, _) => Err(StorageError::UserNotFound.into()),
+    }
+}
+
+/// As in InfluxDB, the permissions of a token never change.
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let (id, body): (_, TokenUpdate) = (parse_id(id)?, request.json()?);
+    let is_active = body.check()?;
+    node.read(request, |schema, identity| {
+        let token = find(id, Action::Write, identity, schema)?;
+        // To activate a token is to grant its permissions again.
+        let mut granted = token
+            .permissions
+            .iter()
+            .filter(|_| is_active == Some(true) && !token.is_active);
+        granted.try_for_each(|permission| check_grantor(identity, permission))
+    })?;
+    node.apply(OrganizationChange::UpdateToken {
+        id,
+        is_active,
+        description: body.description,
+        updated_ns: node.engine.now_ns(),
+    })?;
+    node.read(request, |schema, identity| {
+        let token = schema
+            .organization
+            .token(id)
+            .ok_or(OrganizationError::TokenNotFound)?;
+        Ok(ApiResponse::ok(token_json(token, schema, identity)))
+    })
+}
+
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    node.read(request, |schema, identity| {
+        find(id, Action::Write, identity, schema).map(drop)
+    })?;
+    node.apply(OrganizationChange::DropToken(id))?;
+    Ok(ApiResponse::no_content())
+}

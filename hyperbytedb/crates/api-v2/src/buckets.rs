@@ -1,0 +1,345 @@
+//! `buckets`. A bucket is a retention policy, so changing, renaming and deleting one are the usual schema changes.
+
+use auth::Identity;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use services::organization::{new_bucket, split_bucket_name};
+use services::statements::rename_database;
+use storage::{
+    Action, Bucket, BucketLabel, DatabasePin, OrganizationChange, OrganizationError, PolicyChange,
+    ResourceId, ResourceType, Schema, SchemaChange,
+};
+
+use crate::organization::check_parameters;
+use crate::request::{check_length, non_empty, unauthorized};
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization,
+    format_time, parse_id,
+};
+
+const NS_PER_SECOND: i64 = 1_000_000_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct BucketBody {
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    name: Option<String>,
+    description: Option<String>,
+    retention_rules: Option<Vec<RetentionRule>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct RetentionRule {
+    pub every_seconds: Option<i64>,
+    pub shard_group_duration_seconds: Option<i64>,
+}
+
+impl RetentionRule {
+    pub(crate) fn to_options(&self) -> Result<PolicyChange, ApiError> {
+        let nanoseconds = |member: &str, seconds: Option<i64>| {
+            let convert = |seconds: i64| {
+                let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
+                duration.ok_or_else(|| {
+                    ApiError::invalid(format!("{member} is out of range: {seconds}"))
+                })
+            };
+            seconds.map(convert).transpose()
+        };
+        // 0 lets the server choose.
+        let shard_seconds = self
+            .shard_group_duration_seconds
+            .filter(|seconds| *seconds != 0);
+        Ok(PolicyChange {
+            duration_ns: nanoseconds("everySeconds", self.every_seconds)?,
+            shard_duration_ns: nanoseconds("shardGroupDurationSeconds", shard_seconds)?,
+            ..PolicyChange::default()
+        })
+    }
+}
+
+impl BucketBody {
+    fn parse(request: &ApiRequest) -> Result<Self, ApiError> {
+        let body: Self = request.json()?;
+        check_length("name", body.name.as_ref())?;
+        check_length("description", body.description.as_ref())?;
+        Ok(body)
+    }
+
+    fn options(&self) -> Result<PolicyChange, ApiError> {
+        match self.retention_rules.as_deref().unwrap_or_default() {
+            [] => Ok(PolicyChange::default()),
+            [rule] => rule.to_options(),
+            _ => Err(ApiError::new(
+                ErrorCode::Unprocessable,
+                "buckets cannot have more than one retention rule",
+            )),
+        }
+    }
+}
+
+pub(crate) fn bucket_json(bucket: &Bucket<'_>, schema: &Schema) -> Value {
+    let (id, organization) = (bucket.id(), schema.organization.id());
+    let created = format_time(bucket.policy.created.time_ns());
+    json!({
+        "id": id,
+        "orgID": organization,
+        "type": "user",
+        "name": bucket.name(),
+        "description": bucket.description(),
+        "retentionRules": [{
+            "type": "expire",
+            "everySeconds": bucket.policy.duration_ns / NS_PER_SECOND,
+            "shardGroupDurationSeconds": bucket.policy.shard_duration_ns / NS_PER_SECOND,
+        }],
+        "createdAt": created,
+        "links": {
+            "self": format!("/api/v2/buckets/{id}"),
+            "org": format!("/api/v2/orgs/{organization}"),
+            "write": format!("/api/v2/write?org={organization}&bucket={id}"),
+        },
+        "labels": [],
+    })
+}
+
+/// Finds a bucket as applications do before they create it: a plain name is free unless a bucket occupies it.
+fn find_by_name<'a>(name: &str, schema: &'a Schema) -> Option<Bucket<'a>> {
+    let bucket = schema.bucket_by_name(name);
+    bucket.filter(|bucket| name.contains('/') || bucket.occupies_plain_name())
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
+    let name = request.parameter("name");
+    node.read(request, |schema, identity| {
+        let names_organization = check_parameters(request, schema)?;
+        let mut buckets: Vec<Bucket<'_>> = match name {
+            Some(name) => find_by_name(name, schema).into_iter().collect(),
+            None => schema.buckets().collect(),
+        };
+        // As in InfluxDB, a token learns that a bucket exists even if it may not read it. Agents that may only write
+        // would otherwise try to create theirs.
+        let exists = !buckets.is_empty() && identity.token_id().is_some();
+        buckets.retain(|bucket| {
+            identity.can_use_bucket(Action::Read, bucket) && id.is_none_or(|id| id == bucket.id())
+        });
+        if let Some(name) = name.filter(|_| names_organization && buckets.is_empty() && !exists) {
+            let message = format!("bucket {name:?} not found");
+            return Err(ApiError::new(ErrorCode::NotFound, message));
+        }
+        let (buckets, links) = page.select(buckets, Bucket::id);
+        let buckets = buckets.iter().map(|bucket| {
+            let mut json = bucket_json(bucket, schema);
+            // A default policy has two names, and applications search the list for the one that they asked for.
+            if let Some(name) = name {
+                json["name"] = name.into();
+            }
+            json
+        });
+        let buckets: Vec<Value> = buckets.collect();
+        Ok(ApiResponse::ok(
+            json!({ "links": links, "buckets": buckets }),
+        ))
+    })
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    request.require(Action::Write, ResourceType::Buckets, None)?;
+    let body = BucketBody::parse(request)?;
+    let mut bucket = new_bucket(body.name.as_deref().unwrap_or_default(), body.options()?)?;
+    node.engine.with_schema(|schema| {
+        check_organization(&schema.organization, non_empty(body.org_id.as_ref()))
+    })?;
+    bucket.label.description = body.description.unwrap_or_default();
+    let id = bucket.label.id;
+    node.apply(OrganizationChange::CreateBucket(bucket))?;
+    Ok(ApiResponse::created(current_json(node, id)?))
+}
+
+fn current_json(node: &Management, id: ResourceId) -> Result<Value, ApiError> {
+    node.engine
+        .with_schema(|schema| Ok(bucket_json(&find(id, schema)?, schema)))
+}
+
+pub(crate) fn find(id: ResourceId, schema: &Schema) -> Result<Bucket<'_>, ApiError> {
+    Ok(schema
+        .bucket_by_id(id)
+        .ok_or(OrganizationError::BucketNotFound)?)
+}
+
+/// Checks that the points of a bucket may be read or written.
+pub(crate) fn require_points(
+    identity: &Identity,
+    action: Action,
+    bucket: &Bucket<'_>,
+) -> Result<(), ApiError> {
+    if identity.can_use_bucket(action, bucket) {
+        return Ok(());
+    }
+    Err(unauthorized(
+        action,
+        ResourceType::Buckets,
+        Some(bucket.id()),
+    ))
+}
+
+pub(crate) fn get(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    node.read(request, |schema, identity| {
+        let bucket = find(id, schema)?;
+        require_points(identity, Action::Read, &bucket)?;
+        Ok(ApiResponse::ok(bucket_json(&bucket, schema)))
+    })
+}
+
+/// The changes that a `PATCH` makes. All are checked before the first is made.
+struct UpdatePlan {
+    pin: DatabasePin,
+    changes: Vec<SchemaChange>,
+    new_database: Option<String>,
+}
+
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    let (body, now_ns) = (BucketBody::parse(request)?, node.engine.now_ns());
+    let plan = node.engine.with_schema(|schema| {
+        let bucket = find(id, schema)?;
+        request.require(Action::Write, ResourceType::Buckets, Some(id))?;
+        plan_update(&bucket, &body, schema, now_ns)
+    })?;
+    let changes = node.changes.pinned(std::slice::from_ref(&plan.pin));
+    for change in &plan.changes {
+        changes.apply(change)?;
+    }
+    if let Some(to) = &plan.new_database {
+        // The old name is free at once, since applications swap buckets by renaming them.
+        rename_database((&plan.pin.name, to), 0, &changes)?;
+    }
+    Ok(ApiResponse::ok(current_json(node, id)?))
+}
+
+fn plan_update(
+    bucket: &Bucket<'_>,
+    body: &BucketBody,
+    schema: &Schema,
+    now_ns: i64,
+) -> Result<UpdatePlan, ApiError> {
+    let (database, policy) = (&bucket.database.name, &bucket.policy.name);
+    let mut changes = Vec::new();
+    let mut options = body.options()?;
+    if !bucket.policy.matches(&options) {
+        let is_shorter_than_shard = |ns: i64| ns != 0 && ns < bucket.policy.shard_duration_ns;
+        if options.duration_ns.is_some_and(is_shorter_than_shard) {
+            options.shard_duration_ns.get_or_insert(0);
+        }
+        let mut altered = bucket.database.clone();
+        altered.alter_policy(policy, &options, now_ns)?;
+        changes.push(SchemaChange::AlterPolicy {
+            database: database.clone(),
+            name: policy.clone(),
+            policy: options,
+        });
+    }
+    let new_name = non_empty(body.name.as_ref()).filter(|name| *name != bucket.name());
+    let new_database = new_name
+        .map(|name| check_rename(bucket, name, schema, now_ns))
+        .transpose()?;
+    let label = BucketLabel {
+        id: bucket.id(),
+        has_plain_name: new_name.map_or(bucket.has_plain_name(), |name| !name.contains('/')),
+        description: body
+            .description
+            .as_deref()
+            .unwrap_or(bucket.description())
+            .to_string(),
+    };
+    if (label.has_plain_name, label.description.as_str())
+        != (bucket.has_plain_name(), bucket.description())
+    {
+        changes.push(SchemaChange::Organization(
+            OrganizationChange::LabelBucket {
+                database: database.clone(),
+                policy: policy.clone(),
+                label,
+            },
+        ));
+    }
+    Ok(UpdatePlan {
+        pin: schema.pin(database),
+        changes,
+        new_database: new_database
+            .filter(|new| new != database)
+            .map(str::to_string),
+    })
+}
+
+/// Returns the name that the bucket's database must have. A policy can neither be renamed nor move to another database.
+fn check_rename<'a>(
+    bucket: &Bucket<'_>,
+    name: &'a str,
+    schema: &Schema,
+    now_ns: i64,
+) -> Result<&'a str, ApiError> {
+    let (database, policy) = split_bucket_name(name)?;
+    let moves = database != bucket.database.name;
+    let is_taken = find_by_name(name, schema).is_some_and(|other| other.id() != bucket.id());
+    if is_taken {
+        return Err(ApiError::new(
+            ErrorCode::Conflict,
+            "bucket name is not unique",
+        ));
+    }
+    let obstacle = if !policy.map_or(bucket.is_default(), |policy| policy == bucket.policy.name) {
+        "a retention policy cannot be renamed"
+    } else if moves && bucket.database.policies.len() > 1 {
+        "its database has other retention policies, which would be renamed too"
+    } else if moves
+        && schema
+            .write_target(database, now_ns)
+            .is_ok_and(|other| other.name != bucket.database.name)
+    {
+        "another database has that name, or still receives the writes to it"
+    } else {
+        return Ok(database);
+    };
+    let message = format!(
+        "cannot rename bucket {:?} to {name:?}: {obstacle}",
+        bucket.name()
+    );
+    Err(ApiError::new(ErrorCode::Unprocessable, message))
+}
+
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    let (pin, change) = node.engine.with_schema(|schema| {
+        let Bucket { database, policy } = find(id, schema)?;
+        request.require(Action::Write, ResourceType::Buckets, Some(id))?;
+        // An empty database would keep the name from being taken by a rename.
+        let change = if database.policies.len() == 1 && database.continuous_queries.is_empty() {
+            SchemaChange::DropDatabase {
+                name: database.name.clone(),
+            }
+        } else {
+            SchemaChange::DropPolicy {
+                database: database.name.clone(),
+                name: policy.name.clone(),
+            }
+        };
+        Ok::<_, ApiError>((schema.pin(&database.name), change))
+    })?;
+    node.changes.pinned(&[pin]).apply(&change)?;
+    Ok(ApiResponse::no_content())
+}

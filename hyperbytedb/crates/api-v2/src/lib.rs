@@ -1,0 +1,82 @@
+//! The management routes of InfluxDB 2.x, below `/api/v2/`. The HTTP layers have authenticated a request before it gets
+//! here; each handler checks the rights itself.
+
+mod authorizations;
+mod buckets;
+mod error;
+mod mappings;
+mod organization;
+mod page;
+mod permissions;
+mod request;
+
+use std::sync::Arc;
+
+use auth::Identity;
+use hyper::Method;
+use replication::SchemaChanger;
+use storage::{Engine, OrganizationChange, Schema, SchemaChange};
+
+pub use error::{ApiError, ErrorCode};
+pub use organization::check_organization;
+pub use page::Page;
+pub use request::{ApiRequest, ApiResponse, format_time, parse_id};
+
+/// Serves the management routes.
+#[derive(Clone)]
+pub struct Management {
+    pub engine: Arc<Engine>,
+    pub changes: SchemaChanger,
+}
+
+impl Management {
+    /// Serves a request on the calling thread, which must be allowed to block.
+    ///
+    /// # Errors
+    /// When the request is invalid, a right is missing, or the cluster cannot agree on a change now.
+    pub fn handle(&self, mut request: ApiRequest) -> Result<ApiResponse, ApiError> {
+        if request.method != Method::GET && request.path != "setup" {
+            // A lagging node must not let a revoked token make a change for all nodes.
+            self.changes.catch_up_for_change()?;
+            request.identity = self
+                .engine
+                .with_schema(|schema| request.identity.refreshed(schema));
+        }
+        let request = &request;
+        let segments: Vec<&str> = request.path.split('/').collect();
+        match (request.method.as_str(), segments.as_slice()) {
+            ("GET", ["setup"]) => Ok(organization::setup_status(self)),
+            ("POST", ["setup"]) => organization::set_up(self, request),
+            ("GET", ["me"]) => organization::me(self, request),
+            ("GET", ["orgs"]) => organization::list(self, request),
+            ("GET", ["orgs", id]) => organization::get(self, request, id),
+            ("GET", ["buckets"]) => buckets::list(self, request),
+            ("POST", ["buckets"]) => buckets::create(self, request),
+            ("GET", ["buckets", id]) => buckets::get(self, request, id),
+            ("PATCH", ["buckets", id]) => buckets::update(self, request, id),
+            ("DELETE", ["buckets", id]) => buckets::delete(self, request, id),
+            ("GET", ["authorizations"]) => authorizations::list(self, request),
+            ("POST", ["authorizations"]) => authorizations::create(self, request),
+            ("GET", ["authorizations", id]) => authorizations::get(self, request, id),
+            ("PATCH", ["authorizations", id]) => authorizations::update(self, request, id),
+            ("DELETE", ["authorizations", id]) => authorizations::delete(self, request, id),
+            ("GET", ["dbrps"]) => mappings::list(self, request),
+            ("POST", ["dbrps"]) => mappings::create(self, request),
+            ("GET", ["dbrps", id]) => mappings::get(self, request, id),
+            ("PATCH", ["dbrps", id]) => mappings::update(self, request, id),
+            ("DELETE", ["dbrps", id]) => mappings::delete(self, request, id),
+            _ => Err(ApiError::new(ErrorCode::NotFound, "path not found")),
+        }
+    }
+
+    /// Runs `read` on the schema with the rights that the sender has in it.
+    fn read<T>(&self, request: &ApiRequest, read: impl FnOnce(&Schema, &Identity) -> T) -> T {
+        self.engine
+            .with_schema(|schema| read(schema, &request.identity.refreshed(schema)))
+    }
+
+    fn apply(&self, change: OrganizationChange) -> Result<(), ApiError> {
+        self.engine.check_change(&change)?;
+        Ok(self.changes.apply(&SchemaChange::Organization(change))?)
+    }
+}

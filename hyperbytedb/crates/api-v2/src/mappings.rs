@@ -1,0 +1,231 @@
+//! `dbrps`: the names under which clients of 1.x reach buckets. A bucket's own names count as a virtual mapping with the
+//! bucket's id.
+
+use auth::{Identity, generate_id};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use services::statements::check_name;
+use storage::{
+    Action, Bucket, Mapping, OrganizationChange, OrganizationError, ResourceId, ResourceType,
+    Schema,
+};
+
+use crate::buckets::{self, require_points};
+use crate::organization::check_parameters;
+use crate::request::{check_length, non_empty};
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, parse_id,
+};
+
+#[derive(Deserialize)]
+struct MappingBody {
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    org: Option<String>,
+    #[serde(rename = "bucketID")]
+    bucket_id: Option<String>,
+    database: Option<String>,
+    retention_policy: Option<String>,
+    default: Option<bool>,
+}
+
+/// A stored or a virtual mapping. `is_default` says whether it is the default in effect.
+struct Entry<'a> {
+    mapping: Mapping,
+    bucket: Bucket<'a>,
+    is_virtual: bool,
+}
+
+/// All mappings, and the own names of each bucket unless a mapping hides them.
+fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
+    let stored = schema
+        .mappings()
+        .map(|(mapping, bucket)| (mapping.clone(), bucket, false));
+    let own = schema.buckets().filter_map(|bucket| {
+        let mapping = Mapping {
+            id: bucket.id(),
+            database: bucket.database.name.clone(),
+            policy: bucket.policy.name.clone(),
+            is_default: false,
+            bucket: bucket.id(),
+        };
+        let is_hidden = schema
+            .mappings_of(&mapping.database)
+            .any(|(other, _)| other.policy == mapping.policy);
+        (!is_hidden).then_some((mapping, bucket, true))
+    });
+    stored.chain(own).map(|(mut mapping, bucket, is_virtual)| {
+        mapping.is_default =
+            auth::default_policy_name(&mapping.database, schema) == Some(mapping.policy.as_str());
+        Entry {
+            mapping,
+            bucket,
+            is_virtual,
+        }
+    })
+}
+
+fn find(id: ResourceId, schema: &Schema) -> Result<Entry<'_>, ApiError> {
+    let entry = entries(schema).find(|entry| entry.mapping.id == id);
+    Ok(entry.ok_or(OrganizationError::MappingNotFound)?)
+}
+
+impl Entry<'_> {
+    fn to_json(&self, schema: &Schema) -> Value {
+        json!({
+            "id": self.mapping.id,
+            "database": self.mapping.database,
+            "retention_policy": self.mapping.policy,
+            "default": self.mapping.is_default,
+            "virtual": self.is_virtual,
+            "orgID": schema.organization.id(),
+            "bucketID": self.mapping.bucket,
+        })
+    }
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let (id, bucket) = (
+        request.id_parameter("id")?,
+        request.id_parameter("bucketID")?,
+    );
+    let (database, policy) = (request.parameter("db"), request.parameter("rp"));
+    let is_default = request.flag("default")?;
+    node.read(request, |schema, identity| {
+        check_parameters(request, schema)?;
+        let selected = entries(schema).filter(|entry| {
+            let mapping = &entry.mapping;
+            identity.can_use_bucket(Action::Read, &entry.bucket)
+                && id.is_none_or(|id| id == mapping.id)
+                && bucket.is_none_or(|id| id == mapping.bucket)
+                && database.is_none_or(|name| name == mapping.database)
+                && policy.is_none_or(|name| name == mapping.policy)
+                && is_default.is_none_or(|is_default| is_default == mapping.is_default)
+        });
+        let content: Vec<Value> = selected.map(|entry| entry.to_json(schema)).collect();
+        Ok(ApiResponse::ok(json!({ "content": content })))
+    })
+}
+
+pub(crate) fn get(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let id = parse_id(id)?;
+    node.read(request, |schema, identity| {
+        let entry = find(id, schema)?;
+        require_points(identity, Action::Read, &entry.bucket)?;
+        Ok(ApiResponse::ok(json!({ "content": entry.to_json(schema) })))
+    })
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    request.require(Action::Write, ResourceType::Dbrp, None)?;
+    let body: MappingBody = request.json()?;
+    let mapping = Mapping {
+        id: generate_id(),
+        database: valid_name("database", body.database.as_ref())?,
+        policy: valid_name("retention_policy", body.retention_policy.as_ref())?,
+        is_default: body.default.unwrap_or(false),
+        bucket: parse_id(body.bucket_id.as_deref().unwrap_or_default())?,
+    };
+    let organization = non_empty(body.org_id.as_ref()).or(non_empty(body.org.as_ref()));
+    node.engine
+        .with_schema(|schema| check_organization(&schema.organization, organization))?;
+    Ok(ApiResponse::created(put(node, request, mapping)?))
+}
+
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let mut mapping = find_changeable(node, request, id)?;
+    let body: MappingBody = request.json()?;
+    if body.retention_policy.is_some() {
+        mapping.policy = valid_name("retention_policy", body.retention_policy.as_ref())?;
+    }
+    mapping.is_default = body.default.unwrap_or(mapping.is_default);
+    Ok(ApiResponse::ok(
+        json!({ "content": put(node, request, mapping)? }),
+    ))
+}
+
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: &str,
+) -> Result<ApiResponse, ApiError> {
+    let mapping = find_changeable(node, request, id)?;
+    node.apply(OrganizationChange::DropMapping(mapping.id))?;
+    Ok(ApiResponse::no_content())
+}
+
+fn valid_name(member: &str, name: Option<&String>) -> Result<String, ApiError> {
+    check_length(member, name)?;
+    let name = name.filter(|name| check_name(name).is_ok());
+    name.cloned()
+        .ok_or_else(|| ApiError::invalid(format!("{member} is missing or is not a valid name")))
+}
+
+fn find_changeable(node: &Management, request: &ApiRequest, id: &str) -> Result<Mapping, ApiError> {
+    let id = parse_id(id)?;
+    request.require(Action::Write, ResourceType::Dbrp, Some(id))?;
+    let now_ns = node.engine.now_ns();
+    node.read(request, |schema, identity| {
+        let entry = find(id, schema)?;
+        check_rights(&entry.mapping, identity, schema, now_ns)?;
+        if entry.is_virtual {
+            return Err(ApiError::invalid(
+                "a virtual mapping follows the name of its bucket: change the bucket",
+            ));
+        }
+        Ok(entry.mapping)
+    })
+}
+
+fn put(node: &Management, request: &ApiRequest, mut mapping: Mapping) -> Result<Value, ApiError> {
+    let (id, now_ns) = (mapping.id, node.engine.now_ns());
+    node.read(request, |schema, identity| {
+        // As in InfluxDB, the first mapping of a name is its default, and stays so when others are added.
+        mapping.is_default |= schema.resolve_names(&mapping.database, None).is_none();
+        check_rights(&mapping, identity, schema, now_ns)
+    })?;
+    node.apply(OrganizationChange::PutMapping(mapping))?;
+    node.engine
+        .with_schema(|schema| Ok(find(id, schema)?.to_json(schema)))
+}
+
+/// A mapping can divert the points that others write under its database name. Whoever changes one must therefore have
+/// all rights on the other buckets under that name.
+fn check_rights(
+    mapping: &Mapping,
+    identity: &Identity,
+    schema: &Schema,
+    now_ns: i64,
+) -> Result<(), ApiError> {
+    require_points(
+        identity,
+        Action::Write,
+        &buckets::find(mapping.bucket, schema)?,
+    )?;
+    let own = schema.write_target(&mapping.database, now_ns).ok();
+    let mapped = schema
+        .mappings_of(&mapping.database)
+        .map(|(_, bucket)| bucket);
+    let mut others = own.into_iter().flat_map(|own| own.buckets()).chain(mapped);
+    let has_all = others.all(|other| {
+        other.id() == mapping.bucket
+            || identity.can_use_bucket(Action::Read, &other)
+                && identity.can_use_bucket(Action::Write, &other)
+    });
+    if has_all {
+        return Ok(());
+    }
+    let message = format!(
+        "the name {:?} also leads to other buckets: mapping it requires the right to read and write them",
+        mapping.database
+    );
+    Err(ApiError::new(ErrorCode::Unauthorized, message))
+}

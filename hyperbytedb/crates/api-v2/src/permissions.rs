@@ -1,0 +1,122 @@
+//! Permissions in InfluxDB's JSON.
+
+use auth::Identity;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{Action, Permission, PermissionScope, ResourceType, Schema};
+
+use crate::request::{describe_right, non_empty};
+use crate::{ApiError, ErrorCode, check_organization, parse_id};
+
+#[derive(Deserialize)]
+pub(crate) struct PermissionBody {
+    action: Action,
+    resource: ResourceBody,
+}
+
+#[derive(Deserialize)]
+struct ResourceBody {
+    #[serde(rename = "type")]
+    kind: ResourceType,
+    id: Option<String>,
+    /// InfluxDB ignores it, and so grants all buckets to a client that meant one. Here it selects that bucket.
+    name: Option<String>,
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    org: Option<String>,
+}
+
+impl PermissionBody {
+    /// Resolves a permission that `grantor` wants to give to a token.
+    pub(crate) fn grant(
+        &self,
+        grantor: &Identity,
+        schema: &Schema,
+    ) -> Result<Permission, ApiError> {
+        let (action, resource) = (self.action, &self.resource);
+        let organization = non_empty(resource.org_id.as_ref()).or(non_empty(resource.org.as_ref()));
+        check_organization(&schema.organization, organization)?;
+        let not_found =
+            |name: &str| ApiError::new(ErrorCode::NotFound, format!("bucket {name:?} not found"));
+        let is_bucket = resource.kind == ResourceType::Buckets;
+        let id = match (
+            non_empty(resource.id.as_ref()),
+            non_empty(resource.name.as_ref()),
+        ) {
+            (Some(id), _) => Some(parse_id(id)?),
+            (None, Some(name)) if is_bucket => {
+                Some(schema.bucket(name).ok_or_else(|| not_found(name))?.id())
+            }
+            (None, Some(_)) => {
+                return Err(ApiError::invalid(
+                    "only a bucket can be given by name: send its id",
+                ));
+            }
+            (None, None) => None,
+        };
+        let permission = Permission {
+            action,
+            resource: resource.kind,
+            scope: match (id, organization) {
+                (Some(id), _) => PermissionScope::One(id),
+                (None, Some(_)) => PermissionScope::Organization,
+                (None, None) => PermissionScope::All,
+            },
+        };
+        check_grantor(grantor, &permission)?;
+        match id {
+            Some(id) if is_bucket && schema.bucket_by_id(id).is_none() => {
+                Err(not_found(&id.to_string()))
+            }
+            _ => Ok(permission),
+        }
+    }
+}
+
+/// Checks that nobody passes on more than they have.
+pub(crate) fn check_grantor(grantor: &Identity, permission: &Permission) -> Result<(), ApiError> {
+    if grantor.has_permission(permission) {
+        return Ok(());
+    }
+    let id = match permission.scope {
+        PermissionScope::One(id) => Some(id),
+        PermissionScope::All | PermissionScope::Organization => None,
+    };
+    let right = describe_right(permission.action, permission.resource, id);
+    let message = format!("permission {right} is not allowed: {right} is unauthorized");
+    Err(ApiError::new(ErrorCode::Forbidden, message))
+}
+
+/// A bucket's name is included if `reader` has a right on it.
+pub(crate) fn permission_json(
+    permission: &Permission,
+    schema: &Schema,
+    reader: &Identity,
+) -> Value {
+    let mut resource = json!({ "type": permission.resource });
+    let is_in_organization = match permission.scope {
+        PermissionScope::All => false,
+        PermissionScope::Organization => true,
+        PermissionScope::One(id) => {
+            resource["id"] = json!(id);
+            let bucket = schema.bucket_by_id(id).filter(|bucket| {
+                permission.resource == ResourceType::Buckets
+                    && [Action::Read, Action::Write]
+                        .into_iter()
+                        .any(|action| reader.can_use_bucket(action, bucket))
+            });
+            if let Some(bucket) = bucket {
+                resource["name"] = bucket.name().into();
+            }
+            !matches!(
+                permission.resource,
+                ResourceType::Orgs | ResourceType::Users
+            )
+        }
+    };
+    if is_in_organization {
+        resource["orgID"] = json!(schema.organization.id());
+        resource["org"] = schema.organization.name().into();
+    }
+    json!({ "action": permission.action, "resource": resource })
+}

@@ -1,0 +1,155 @@
+//! Requests and responses, without their transport.
+
+use auth::Identity;
+use chrono::{DateTime, SecondsFormat};
+use hyper::body::Bytes;
+use hyper::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use storage::{Action, ResourceId, ResourceType};
+
+use crate::{ApiError, ErrorCode};
+
+/// The maximum length of a description or another free text. They all stay in memory and in every backup.
+const MAX_TEXT_BYTES: usize = 4096;
+
+/// A request whose sender is authenticated.
+pub struct ApiRequest {
+    pub method: Method,
+    /// The part of the path after `/api/v2/`, not yet percent-decoded.
+    pub path: String,
+    /// The parameters in the URL.
+    pub parameters: Vec<(String, String)>,
+    pub body: Bytes,
+    pub identity: Identity,
+}
+
+impl ApiRequest {
+    /// The value of a parameter, unless it is missing or empty.
+    #[must_use]
+    pub fn parameter(&self, name: &str) -> Option<&str> {
+        let mut parameters = self.parameters.iter();
+        let found = parameters.find(|(key, value)| key == name && !value.is_empty());
+        found.map(|(_, value)| value.as_str())
+    }
+
+    /// # Errors
+    /// When the parameter is given but is no id.
+    pub fn id_parameter(&self, name: &str) -> Result<Option<ResourceId>, ApiError> {
+        self.parameter(name).map(parse_id).transpose()
+    }
+
+    /// # Errors
+    /// When the parameter is given but is neither `true` nor `false`.
+    pub fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
+        let parse = |text: &str| text.to_ascii_lowercase().parse();
+        let flag = self.parameter(name).map(parse).transpose();
+        flag.map_err(|_| ApiError::invalid(format!("{name} must be true or false")))
+    }
+
+    /// Parses the body. Unknown members are ignored, since clients send whole objects back.
+    ///
+    /// # Errors
+    /// When the body is not JSON of this shape.
+    pub fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        serde_json::from_slice(&self.body)
+            .map_err(|error| ApiError::invalid(format!("failed to unmarshal json: {error}")))
+    }
+
+    /// Checks that the sender may read or change a resource; without an id, that it may create one.
+    ///
+    /// # Errors
+    /// When it may not ([`ErrorCode::Unauthorized`]).
+    pub fn require(
+        &self,
+        action: Action,
+        resource: ResourceType,
+        id: Option<ResourceId>,
+    ) -> Result<(), ApiError> {
+        if self.identity.can_manage(action, resource, id) {
+            return Ok(());
+        }
+        Err(unauthorized(action, resource, id))
+    }
+}
+
+/// Names a right as InfluxDB does, such as `read:buckets/ID`.
+pub(crate) fn describe_right(
+    action: Action,
+    resource: ResourceType,
+    id: Option<ResourceId>,
+) -> String {
+    let [action, resource] = [json!(action), json!(resource)];
+    let [action, resource] = [&action, &resource].map(|word| word.as_str().unwrap_or_default());
+    match id {
+        Some(id) => format!("{action}:{resource}/{id}"),
+        None => format!("{action}:{resource}"),
+    }
+}
+
+pub(crate) fn unauthorized(
+    action: Action,
+    resource: ResourceType,
+    id: Option<ResourceId>,
+) -> ApiError {
+    let right = describe_right(action, resource, id);
+    ApiError::new(ErrorCode::Unauthorized, format!("{right} is unauthorized"))
+}
+
+/// A successful response.
+pub struct ApiResponse {
+    pub status: StatusCode,
+    pub body: Option<Value>,
+}
+
+impl ApiResponse {
+    #[must_use]
+    pub fn ok(body: Value) -> Self {
+        Self {
+            status: StatusCode::OK,
+            body: Some(body),
+        }
+    }
+
+    #[must_use]
+    pub fn created(body: Value) -> Self {
+        Self {
+            status: StatusCode::CREATED,
+            body: Some(body),
+        }
+    }
+
+    #[must_use]
+    pub fn no_content() -> Self {
+        Self {
+            status: StatusCode::NO_CONTENT,
+            body: None,
+        }
+    }
+}
+
+/// # Errors
+/// When `text` is not 16 hexadecimal digits.
+pub fn parse_id(text: &str) -> Result<ResourceId, ApiError> {
+    ResourceId::parse(text)
+        .ok_or_else(|| ApiError::invalid("id must have a length of 16 hexadecimal digits"))
+}
+
+/// Formats nanoseconds since 1970 as RFC 3339.
+#[must_use]
+pub fn format_time(nanoseconds: i64) -> String {
+    DateTime::from_timestamp_nanos(nanoseconds).to_rfc3339_opts(SecondsFormat::AutoSi, true)
+}
+
+/// Clients send an empty text for a member that is not set.
+pub(crate) fn non_empty(text: Option<&String>) -> Option<&str> {
+    text.map(String::as_str).filter(|text| !text.is_empty())
+}
+
+pub(crate) fn check_length(member: &str, text: Option<&String>) -> Result<(), ApiError> {
+    if text.is_some_and(|text| text.len() > MAX_TEXT_BYTES) {
+        let message = format!("{member} is longer than {MAX_TEXT_BYTES} bytes");
+        return Err(ApiError::invalid(message));
+    }
+    Ok(())
+}

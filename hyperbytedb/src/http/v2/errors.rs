@@ -1,0 +1,70 @@
+//! Gives errors the form of InfluxDB 2.x, whichever layer produced them.
+
+use api_v2::ErrorCode;
+use auth::{header_token, session_key};
+use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::{HeaderMap, Request, StatusCode};
+use serde_json::json;
+
+use super::management::BASE_PATH;
+use crate::http::common::error::ERROR_MESSAGE_HEADER;
+use crate::http::common::response::HttpResponse;
+use crate::http::route_table::{self, RouteAction};
+
+const ERROR_CODE_HEADER: &str = "x-platform-error-code";
+
+/// Marks the response to a request that was authenticated by a token or a session.
+#[derive(Debug, Clone, Copy)]
+pub struct ForV2Client;
+
+/// Returns true if the headers hold something like a token or a session. Outer layers cannot know more.
+pub fn looks_like_v2_client(headers: &HeaderMap) -> bool {
+    header_token(headers).is_some_and(|token| !token.contains(':'))
+        || session_key(headers).is_some()
+}
+
+/// What decides the form of the errors of a request below `/api/v2/`.
+#[derive(Debug, Clone, Copy)]
+pub struct V2ErrorForm {
+    has_token: bool,
+}
+
+impl V2ErrorForm {
+    /// Returns `None` for other paths.
+    pub fn of<B>(request: &Request<B>) -> Option<Self> {
+        request.uri().path().starts_with(BASE_PATH).then(|| Self {
+            has_token: looks_like_v2_client(request.headers()),
+        })
+    }
+
+    /// The routes that InfluxDB 1.x has too keep its form unless the client has a token or lacks credentials, and always
+    /// keep the member `error`. The others must not have that member, which confuses the Go client.
+    pub fn rewrite(self, path: &str, response: &mut HttpResponse) {
+        let status = response.status();
+        if status.as_u16() < 400 || response.headers().contains_key(ERROR_CODE_HEADER) {
+            return;
+        }
+        let is_only_v2 = route_table::find(path).is_some_and(|route| {
+            use RouteAction::{Management, Setup, SignIn, SignOut};
+            matches!(route.action, Management | Setup | SignIn | SignOut)
+        });
+        let is_v2_client = self.has_token || response.extensions().get::<ForV2Client>().is_some();
+        if !is_only_v2 && !is_v2_client && status != StatusCode::UNAUTHORIZED {
+            return;
+        }
+        let code = response.extensions().get::<ErrorCode>().copied();
+        let code = code.unwrap_or_else(|| ErrorCode::for_status(status)).text();
+        let message = match response.headers().get(ERROR_MESSAGE_HEADER) {
+            Some(message) => String::from_utf8_lossy(message.as_bytes()).into_owned(),
+            None => format!("{path}: {code}"),
+        };
+        let mut body = json!({ "code": code, "message": message });
+        if !is_only_v2 {
+            body["error"] = message.into();
+        }
+        *response.body_mut() = format!("{body}\n").into();
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        headers.insert(ERROR_CODE_HEADER, HeaderValue::from_static(code));
+    }
+}

@@ -1,0 +1,111 @@
+//! Connects the management routes of InfluxDB 2.x to HTTP, and signs users in and out.
+
+use api_v2::{ApiError, ApiRequest, ErrorCode, Management};
+use auth::{
+    AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token, session_key,
+};
+use hyper::header::{HeaderValue, SET_COOKIE};
+
+use super::errors::looks_like_v2_client;
+use crate::http::common::error::HttpError;
+use crate::http::common::request::HttpRequest;
+use crate::http::common::response::{HttpResponse, json, no_content};
+use crate::http::route_table;
+
+/// The prefix of all routes of InfluxDB 2.x.
+pub const BASE_PATH: &str = "/api/v2/";
+
+/// Serves a management route.
+///
+/// # Errors
+/// When the request is invalid, a right is missing, or a change cannot be made now.
+pub async fn handle(
+    management: &Management,
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    let body = request.decompressed_body().await?;
+    let parameters = request.parameters.iter();
+    let path = request.uri.path().strip_prefix(BASE_PATH);
+    let request = ApiRequest {
+        method: request.method.clone(),
+        path: path.unwrap_or_default().to_string(),
+        parameters: parameters
+            .map(|(name, value)| (name.to_string(), value.to_string()))
+            .collect(),
+        body,
+        identity: request.identity.clone(),
+    };
+    // It takes no query slot, so that a token can be revoked while its queries hold them all.
+    let management = management.clone();
+    let task = tokio::task::spawn_blocking(move || management.handle(request));
+    let response = task.await.map_err(|_| HttpError::Internal)??;
+    Ok(response
+        .body
+        .map_or_else(no_content, |body| json(response.status, &body)))
+}
+
+/// Returns true if a request for buckets gets the answers of InfluxDB 2.x rather than those of 1.x. While
+/// authentication is off, any token will do, since applications need plain names to start. An id of the form
+/// `database/policy` exists only in 1.x.
+pub fn wants_v2_buckets(request: &HttpRequest) -> bool {
+    let id = route_table::id_segment(request.uri.path());
+    let is_v1_id = id.to_ascii_lowercase().contains("%2f") || id.contains('/');
+    let is_open = request.identity == Identity::Server;
+    !is_v1_id && (request.is_v2_client || is_open && looks_like_v2_client(&request.headers))
+}
+
+/// Rejects a client of a node that has no admin yet.
+///
+/// # Errors
+/// When the client is anonymous.
+pub fn require_user(identity: &Identity) -> Result<(), HttpError> {
+    if *identity == Identity::Anonymous {
+        let message =
+            "unauthorized access: create an admin first, for example with POST /api/v2/setup";
+        return Err(ApiError::new(ErrorCode::Unauthorized, message).into());
+    }
+    Ok(())
+}
+
+/// `POST /api/v2/signin`.
+///
+/// # Errors
+/// When the request has no correct password in its headers.
+pub async fn sign_in(
+    authenticator: &Authenticator,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    require_user(&request.identity)?;
+    let credentials = Credentials::from_headers(&request.headers).ok_or(AuthError::Missing)?;
+    let key = match authenticator.sign_in(&credentials).await {
+        // Clients that sign in expect a cookie, even where none is needed.
+        Err(_) if !authenticator.is_enabled() => generate_token(),
+        key => key?,
+    };
+    Ok(with_cookie(&key, ""))
+}
+
+/// `POST /api/v2/signout`.
+///
+/// # Errors
+/// When the request has no cookie of a session.
+pub fn sign_out(
+    authenticator: &Authenticator,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    let outcome = authenticator.sign_out(session_key(&request.headers).unwrap_or_default());
+    if authenticator.is_enabled() {
+        outcome?;
+    }
+    Ok(with_cookie("", "; Max-Age=0"))
+}
+
+fn with_cookie(key: &str, lifetime: &str) -> HttpResponse {
+    let cookie = format!("{SESSION_COOKIE}={key}; Path=/api/; HttpOnly; SameSite=Strict{lifetime}");
+    let mut response = no_content();
+    // A key is base64, which is valid in a header.
+    if let Ok(cookie) = HeaderValue::try_from(cookie) {
+        response.headers_mut().insert(SET_COOKIE, cookie);
+    }
+    response
+}
