@@ -153,7 +153,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     })?;
     bucket.label.description = body.description.unwrap_or_default();
     let id = bucket.label.id;
-    node.apply(OrganizationChange::CreateBucket(bucket))?;
+    node.apply(OrganizationChange::CreateBucket(Box::new(bucket)))?;
     Ok(ApiResponse::created(current_json(node, id)?))
 }
 

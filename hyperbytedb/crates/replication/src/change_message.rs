@@ -1,7 +1,6 @@
 //! Converts schema changes to and from protobuf messages.
 
 use proto::v1::{self, change::Kind};
-use storage::migration::MigrationStep;
 use storage::{
     ContinuousQuery, MeasurementScope, PolicyChange, Privilege, SchemaChange, SeriesPredicate,
     Subscription, Version,
@@ -13,11 +12,8 @@ use super::{alter_message, backfill};
 /// Converts a change to its message.
 pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, ReplicationError> {
     let kind = match change.clone() {
-        SchemaChange::Migration(step) if !change.concerns_organization() => {
-            encode_migration(&step)?
-        }
         SchemaChange::Migration(_) | SchemaChange::Organization(_) | SchemaChange::Task { .. } => {
-            encode_organization(change)?
+            encode_json(change)?
         }
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
@@ -122,19 +118,17 @@ fn encode_drop_measurement(database: String, measurement: String) -> Kind {
     })
 }
 
-fn encode_migration(step: &MigrationStep) -> Result<Kind, ReplicationError> {
-    let json = serde_json::to_vec(step);
-    let json = json.map_err(|error| {
-        ReplicationError::Rejected(format!("cannot serialize the migration step: {error}"))
-    })?;
-    Ok(Kind::Migration(json.into()))
-}
-
-fn encode_organization(change: &SchemaChange) -> Result<Kind, ReplicationError> {
-    let json = serde_json::to_vec(change).map_err(|error| {
+/// Encodes the changes that only databases read. The kind tells replicators which protocol version a change needs.
+fn encode_json(change: &SchemaChange) -> Result<Kind, ReplicationError> {
+    let kind = match change {
+        SchemaChange::Migration(step) if !change.concerns_organization() => {
+            serde_json::to_vec(step).map(|json| Kind::Migration(json.into()))
+        }
+        _ => serde_json::to_vec(change).map(|json| Kind::Organization(json.into())),
+    };
+    kind.map_err(|error| {
         ReplicationError::Rejected(format!("cannot serialize the change: {error}"))
-    })?;
-    Ok(Kind::Organization(json.into()))
+    })
 }
 
 fn decode_organization(json: &[u8]) -> Result<SchemaChange, ChangeDecodeError> {

@@ -117,7 +117,7 @@ pub fn set_up(
         name: setup.organization,
         password_hash,
         token,
-        bucket: existing.is_none().then_some(new),
+        bucket: existing.is_none().then(|| Box::new(new)),
     };
     engine.check_change(&change)?;
     changes.apply(&SchemaChange::Organization(change))?;

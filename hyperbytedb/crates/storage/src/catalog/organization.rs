@@ -92,11 +92,11 @@ pub enum OrganizationChange {
         name: String,
         password_hash: String,
         token: Token,
-        bucket: Option<NewBucket>,
+        bucket: Option<Box<NewBucket>>,
     },
     SetProfile(OrganizationProfile),
     /// Rejected if the name or the id is taken.
-    CreateBucket(NewBucket),
+    CreateBucket(Box<NewBucket>),
     /// Gives an existing policy a label, or another one.
     LabelBucket {
         database: String,

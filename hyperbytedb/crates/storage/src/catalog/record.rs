@@ -310,10 +310,10 @@ pub struct User {
 
 impl User {
     /// A user without privileges on databases.
-    pub(crate) fn new(name: &str, hash: String, admin: bool, created: Version) -> Self {
+    pub(crate) fn new(name: &str, hash: &str, admin: bool, created: Version) -> Self {
         Self {
             name: name.to_string(),
-            hash,
+            hash: hash.to_string(),
             admin,
             privileges: BTreeMap::new(),
             created,

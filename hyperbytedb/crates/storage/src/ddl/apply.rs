@@ -96,9 +96,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         AlterField(change) => field::alter_field(state, context, change),
         RenameDatabase(name) => rename::rename_database(state, context, name),
         RenameMeasurement(change) => rename::rename_measurement(state, context, change),
-        CreateUser { name, hash, admin } => {
-            user::create_user(state, context, name, hash.clone(), *admin)
-        }
+        CreateUser { name, hash, admin } => user::create_user(state, context, name, hash, *admin),
         DropUser { name, keeps_admin } => user::drop_user(state, context, name, *keeps_admin),
         SetPassword {
             name,

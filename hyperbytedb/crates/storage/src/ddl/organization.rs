@@ -144,7 +144,7 @@ fn plan(schema: &Schema, change: &OrganizationChange, version: Version) -> Resul
             token,
             bucket,
         } => {
-            let admin = User::new(&token.user, password_hash.clone(), true, version);
+            let admin = User::new(&token.user, password_hash, true, version);
             let mut edits = set_up(schema, name, admin)?;
             edits.push(put_token(schema, token)?);
             if let Some(bucket) = bucket {

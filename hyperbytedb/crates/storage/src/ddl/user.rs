@@ -11,7 +11,7 @@ pub(crate) fn create_user(
     state: &EngineState,
     context: &ChangeContext<'_>,
     name: &str,
-    hash: String,
+    hash: &str,
     admin: bool,
 ) -> Result<()> {
     let _positions = state.positions.lock();
