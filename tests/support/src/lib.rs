@@ -1,5 +1,6 @@
-//! Random numbers, seeds and settings for the tests of all crates. This crate is separate from the process-test
+//! Random numbers, seeds, settings and Bolt files for the tests of all crates. This crate is separate from the process-test
 //! harness, so that a change to the harness does not recompile the unit tests.
 
+pub mod bolt;
 pub mod random;
 pub mod setting;

@@ -3,6 +3,7 @@
 mod attempts;
 mod finish;
 mod roll_ups;
+pub(crate) mod v2;
 
 use std::path::Path;
 use std::process::{Command, Output};

@@ -17,6 +17,7 @@ mod legacy;
 mod overlap;
 mod portable;
 mod superseded;
+pub(crate) mod v2;
 
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::fs;
@@ -79,6 +80,7 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path, is_restore: bool) -> Result<
         taken_at: Some(taken_at),
         running_server: None,
         warnings: contents.warnings,
+        installation: None,
         incomplete_policies,
     })
 }

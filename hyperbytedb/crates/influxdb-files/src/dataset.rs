@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
-use crate::{Error, InfluxSource, Schema, Shard, backup, directory};
+use crate::{Error, InfluxSource, Schema, Shard, backup, directory, v2};
 
 /// The contents of an InfluxDB's directories, or of a backup.
 #[derive(Debug, Clone)]
@@ -26,6 +26,8 @@ pub struct Dataset {
     pub running_server: Option<u32>,
     /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,
+    /// Set for InfluxDB 2.x. Its databases are named by bucket ids until [`Dataset::place_buckets`] is called.
+    pub installation: Option<v2::Installation>,
     /// The retention policies whose shards may be incomplete, as database and policy name.
     pub(crate) incomplete_policies: HashSet<(String, String)>,
 }
@@ -96,6 +98,8 @@ pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
     match source {
         InfluxSource::Directories { meta, data, wal } => directory::open(meta, data, wal),
         InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir, false),
+        InfluxSource::V2Directories { bolt, data, wal } => v2::open_directory(bolt, data, wal),
+        InfluxSource::V2Backup { path, scratch_dir } => backup::v2::open(path, scratch_dir),
     }
 }
 
@@ -107,8 +111,8 @@ pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
 /// As for [`open`].
 pub fn open_for_restore(source: &InfluxSource) -> Result<Dataset, Error> {
     match source {
-        InfluxSource::Directories { .. } => open(source),
         InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir, true),
+        _ => open(source),
     }
 }
 

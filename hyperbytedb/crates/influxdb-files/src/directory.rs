@@ -16,6 +16,7 @@ use crate::shard::ShardLocation;
 use crate::source::metadata;
 use crate::tombstones::Tombstones;
 use crate::tsm::{TsmFile, TsmId};
+use crate::v2::BOLT_NAME;
 use crate::wal::{ShardWal, WalReader};
 use crate::{Corruption, CorruptionKind, Dataset, Error, Shard, UnreadPath, UnreadReason};
 
@@ -24,6 +25,23 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
     let meta_path = meta.join("meta.db");
     let meta_db = schema::read(&read(&meta_path)?).map_err(metadata_corrupt(&meta_path))?;
     let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
+    let mut dataset = find_dataset((&meta_path, meta_db, modified_at(&meta_file)), data, wal)?;
+    let bolt = meta.with_file_name(BOLT_NAME);
+    if bolt.exists() {
+        dataset.warnings.push(format!(
+            "{} belongs to InfluxDB 2: if this server was upgraded, points written since then are not read, so give that file as the source",
+            bolt.display()
+        ));
+    }
+    Ok(dataset)
+}
+
+/// Finds the shards of a `meta.db`, which comes with its file and the time of that file's last change.
+pub(crate) fn find_dataset(
+    (meta_path, meta_db, meta_changed_at): (&Path, MetaDb, i64),
+    data: &Path,
+    wal: &Path,
+) -> Result<Dataset, Error> {
     for path in [data, wal] {
         // InfluxDB creates the WAL directory with the first shard.
         if metadata(path)?.is_none() && (path == data || !meta_db.shards.is_empty()) {
@@ -36,9 +54,9 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
         .shards
         .chunk_by(|a, b| a.policy_key() == b.policy_key())
     {
-        shards.extend(find_shards(policy, [data, wal], modified_at(&meta_file))?);
+        shards.extend(find_shards(policy, [data, wal], meta_changed_at)?);
     }
-    let mut unread = Vec::from_iter(meta_db.report_unknown_fields(&meta_path));
+    let mut unread = Vec::from_iter(meta_db.report_unknown_fields(meta_path));
     unread.extend(find_unread(data, &meta_db)?);
     let running_server = running::find_server(&[data, wal]);
     Ok(Dataset {
@@ -47,27 +65,13 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
         unread,
         taken_at: None,
         running_server,
-        warnings: warnings(meta, data, running_server),
-        incomplete_policies: HashSet::new(),
-    })
-}
-
-fn warnings(meta: &Path, data: &Path, running_server: Option<u32>) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if let Some(process) = running_server {
-        warnings.push(format!(
+        warnings: Vec::from_iter(running_server.map(|process| format!(
             "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: stop it before the final run",
             data.display()
-        ));
-    }
-    let bolt = meta.with_file_name("influxd.bolt");
-    if bolt.exists() {
-        warnings.push(format!(
-            "{} belongs to InfluxDB 2: if this server was upgraded, points written since then are not read",
-            bolt.display()
-        ));
-    }
-    warnings
+        ))),
+        installation: None,
+        incomplete_policies: HashSet::new(),
+    })
 }
 
 /// Finds the live shards of a retention policy. `roots` are the data and the WAL directory.

@@ -9,13 +9,23 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 pub enum Error {
     #[error(
-        "{} contains no InfluxDB 1.x files: specify the directory that contains meta, data and wal, or one written by `influxd backup`", path.display()
+        "{} contains no InfluxDB files: specify the directory that contains meta, data and wal (1.x) or influxd.bolt and engine (2.x), or one with a backup", path.display()
     )]
     NotInfluxDb { path: PathBuf },
     #[error(
-        "{} contains InfluxDB {version} files, but only InfluxDB 1.x files can be read: export the points as line protocol and import that", path.display()
+        "{} contains InfluxDB {version} files, but only those of 1.x and 2.x can be read: export the points as line protocol and import that", path.display()
     )]
     UnsupportedVersion { path: PathBuf, version: u8 },
+    #[error(
+        "{} is missing, and InfluxDB 2.x needs both influxd.bolt and engine: if they are apart, link both into one directory and specify that", path.display()
+    )]
+    IncompleteV2 { path: PathBuf },
+    #[error(
+        "{} is not the manifest of a backup of InfluxDB 2.1 to 2.9: specify the directory of the stopped server", path.display()
+    )]
+    UnsupportedManifest { path: PathBuf },
+    #[error("{} has more than 2 GiB: shrink a copy of it with `bbolt compact`", path.display())]
+    BoltTooLarge { path: PathBuf },
     #[error(
         "cannot use {} as influxdb.conf: {reason}; specify the directory that contains meta and data, and the WAL directory if it is elsewhere", path.display()
     )]

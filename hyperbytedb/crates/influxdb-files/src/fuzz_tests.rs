@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
 
+use test_support::bolt::PAGE_BYTES;
 use test_support::random::{SeededRng, seed};
 use test_support::setting;
 
@@ -15,7 +16,7 @@ use crate::series_key::SeriesKey;
 use crate::tombstones::Tombstones;
 use crate::tsm::TsmFile;
 use crate::wal::{ShardWal, WalReader};
-use crate::{FieldType, StringValues, Values, encode, schema};
+use crate::{FieldType, StringValues, Values, encode, schema, v2};
 
 /// Random bytes, or valid ones with some changes.
 fn mutated_bytes(rng: &mut SeededRng, valid: &[u8]) -> Vec<u8> {
@@ -189,5 +190,21 @@ fn fuzzed_tombstones_keys_and_meta_do_not_panic() {
             b"\x2a\x05\x0a\x01m\x12\x00\x32\x03\x0a\x01u",
         ));
         drop(schema);
+    });
+}
+
+#[test]
+fn fuzzed_bolt_file_does_not_panic() {
+    let valid = test_support::bolt::encode(&v2::tests::sample_tables());
+    fuzz(5_000, |rng| {
+        drop(v2::parse(&mutated_bytes(rng, &valid)));
+        // Most of those changes shift the pages. These hit the numbers at their starts.
+        let mut bytes = valid.clone();
+        for _ in 0..=rng.below(4) {
+            let page = rng.below(bytes.len() / PAGE_BYTES);
+            bytes[page * PAGE_BYTES + rng.below(80)] =
+                [0, 1, 2, 255, rng.next_u64() as u8][rng.below(5)];
+        }
+        drop(v2::parse(&bytes));
     });
 }

@@ -1,5 +1,5 @@
-//! Reads the schema and all points of InfluxDB 1.x without running it, from the directories of a stopped server or from
-//! a backup.
+//! Reads the schema and all points of InfluxDB 1.x or 2.x without running it, from the directories of a stopped server
+//! or from a backup.
 //!
 //! ```no_run
 //! # fn main() -> Result<(), influxdb_files::Error> {
@@ -29,6 +29,7 @@
 
 mod backup;
 mod block;
+mod bolt;
 mod codec;
 mod dataset;
 mod directory;
@@ -52,6 +53,7 @@ mod source;
 mod tombstones;
 mod tsm;
 mod utf8;
+pub mod v2;
 mod values;
 mod wal;
 

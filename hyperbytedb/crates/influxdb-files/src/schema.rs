@@ -100,14 +100,11 @@ impl ShardMeta {
         (&self.database, &self.policy)
     }
 
+    /// The relative path of the shard in the data directory, in the WAL directory, and in an archive.
     pub fn directory(&self) -> PathBuf {
-        shard_directory(&self.database, &self.policy, self.id)
+        let policy = Path::new(&self.database).join(&self.policy);
+        policy.join(self.id.to_string())
     }
-}
-
-/// The relative path of a shard in the data directory, in the WAL directory, and in an archive.
-pub(crate) fn shard_directory(database: &str, policy: &str, id: u64) -> PathBuf {
-    Path::new(database).join(policy).join(id.to_string())
 }
 
 /// The content of `meta.db`.

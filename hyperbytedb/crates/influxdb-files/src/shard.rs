@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::backup::ArchiveChain;
 use crate::files::ShardFiles;
-use crate::schema::{ShardMeta, shard_directory};
+use crate::schema::ShardMeta;
 use crate::series::SeriesReader;
 use crate::{Corruption, CorruptionKind, Error, SeriesRows, directory};
 
@@ -25,6 +25,8 @@ pub struct Shard {
     /// [`Error::ShardMissing`], unless it was never written to.
     pub has_files: bool,
     pub(crate) location: ShardLocation,
+    /// Its path in an archive, which does not follow a change of `database` and `policy`.
+    directory: PathBuf,
 }
 
 /// Where the files of a shard are.
@@ -54,6 +56,7 @@ impl Shard {
                 ShardLocation::NeverWritten | ShardLocation::Missing(_)
             ),
             location,
+            directory: meta.directory(),
         }
     }
 
@@ -73,10 +76,7 @@ impl Shard {
             ShardLocation::Directories { data, wal } => {
                 (directory::open_shard(data, wal)?, data.as_path())
             }
-            ShardLocation::Archives(chain) => {
-                let directory = shard_directory(&self.database, &self.policy, self.id);
-                (chain.unpack(&directory)?, chain.path())
-            }
+            ShardLocation::Archives(chain) => (chain.unpack(&self.directory)?, chain.path()),
             ShardLocation::NeverWritten => (ShardFiles::default(), Path::new("")),
             ShardLocation::Missing(path) => {
                 let (id, path) = (self.id, path.clone());

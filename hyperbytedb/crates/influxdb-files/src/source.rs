@@ -36,26 +36,39 @@ pub enum InfluxSource {
     /// The output of `influxd backup`, with or without `-portable`. Shards are unpacked into `scratch_dir` while they
     /// are read.
     Backup { path: PathBuf, scratch_dir: PathBuf },
+    /// The Bolt file of InfluxDB 2.x, and the two directories in its `engine`.
+    V2Directories {
+        bolt: PathBuf,
+        data: PathBuf,
+        wal: PathBuf,
+    },
+    /// The output of `influx backup` of InfluxDB 2.x.
+    V2Backup { path: PathBuf, scratch_dir: PathBuf },
 }
 
 impl InfluxSource {
     /// Detects the source at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
-    /// one of these three.
+    /// one of these three. For 2.x, it is a backup, the directory with `influxd.bolt` and `engine`, or one of these two.
     ///
     /// Unless the user names an influxdb.conf, we look for one in the directory, next to it, and in `/etc/influxdb`.
     /// Such a file is used only if it describes this directory, because the configuration in a copied directory still
     /// points to the original.
     ///
     /// # Errors
-    /// When the path holds no InfluxDB 1.x files, cannot be read, or an option does not apply to it.
+    /// When the path holds no files of InfluxDB 1.x or 2.x, cannot be read, or an option does not apply to it.
     pub fn find(path: &Path, options: &FindOptions) -> Result<Self, Error> {
         let path = fs::canonicalize(path).map_err(Error::read(path))?;
+        let root = find_root(&path)?;
+        if root.is_none()
+            && let Some(source) = later_versions::find_v2(&path, options)?
+        {
+            return Ok(source);
+        }
         if path.is_file() {
             return Self::from_config_file(path, options);
         }
-        let root = find_root(&path)?;
         if root.is_none() {
-            later_versions::reject(&path)?;
+            later_versions::reject_v3(&path)?;
         }
         if backup::is_backup(&path)? {
             return Self::from_backup(path, options);
@@ -103,6 +116,9 @@ impl InfluxSource {
             .scratch_dir
             .clone()
             .unwrap_or_else(std::env::temp_dir);
+        if backup::v2::is_backup(&backup::file_names(&path)?) {
+            return Ok(Self::V2Backup { path, scratch_dir });
+        }
         Ok(Self::Backup { path, scratch_dir })
     }
 }

@@ -14,6 +14,7 @@ use super::{MigrationArgs, SchemaPart};
 /// The directories of the manual's example, for commands whose source is not known yet.
 const BACKUP_DIRECTORY: &str = "/backup";
 const DATA_DIRECTORY: &str = "/var/lib/influxdb";
+const V2_DATA_DIRECTORY: &str = "/var/lib/influxdb2";
 
 /// Joins the value to the name, because it may begin with a dash.
 pub fn option(name: &str, value: &str) -> String {
@@ -144,12 +145,13 @@ pub fn print_finish_command(
         SchemaPart::Cqs => status
             .linked_databases()
             .all(|(_, _, database)| database.queries.is_empty()),
-        SchemaPart::Subscriptions => true,
+        SchemaPart::Subscriptions | SchemaPart::Tasks => true,
     });
     let from = if source.is_directory() {
         args.source.arguments()
     } else {
-        vec![option("from", DATA_DIRECTORY)]
+        let directory = source.v2().map_or(DATA_DIRECTORY, |_| V2_DATA_DIRECTORY);
+        vec![option("from", directory)]
     };
     print("next, move the clients, stop InfluxDB, and finish from its own data directory:\n");
     next.print_command("finish", from);

@@ -1,15 +1,18 @@
 //! `migrate finish` and `migrate cancel`.
 
 use clap::Args;
-use client::output::{CommandError, PartialFailure, format_count, format_time, print, warn};
-use migration_protocol::{CloseRequest, MigrationStatus};
+use client::output::{
+    CommandError, PartialFailure, escape_line, format_count, format_time, print, warn,
+};
+use migration_protocol::{CloseRequest, MigrationStatus, SyncResponse};
 use storage::migration::ValueOutcome;
 
 use super::node_api::NodeApi;
 use super::run::{MigrationRun, now_ns};
 use super::selection::MigrationSelection;
-use super::source::{ReadOptions, SourceOptions};
+use super::source::{MigrationSource, ReadOptions, SourceOptions};
 use super::state::{MigrationReport, ReportEntry, StateWriter};
+use super::v2::V2Source;
 use super::worker::JobMode;
 use super::{
     MigrationArgs, SchemaPart, StateFileArgs, TargetOptions, backfills, continuous_queries, report,
@@ -68,8 +71,8 @@ impl CancelCommand {
 /// The run that `finish` has made.
 struct FinalRun {
     state: StateWriter,
-    /// The time of the source, in nanoseconds since 1970; `None` for a running server.
-    source_ns: Option<i64>,
+    source: MigrationSource,
+    includes_tasks: bool,
 }
 
 impl FinishCommand {
@@ -174,7 +177,7 @@ impl FinishCommand {
         if args.source.connection().is_some() {
             self.refuse_unless_forced(&format!("{name} is not a directory, and {STILL_RUNNING}"))?;
         }
-        let source = args.source.open()?;
+        let mut source = args.source.open()?;
         args.check_source_is_not_target(status)?;
         if source.is_in_use() {
             self.refuse_unless_forced(&format!(
@@ -187,7 +190,7 @@ impl FinishCommand {
                 "the last run read the backup {name} while InfluxDB was in use, and {STILL_RUNNING}"
             ))?;
         }
-        let selection = args.selection.resolve(source.schema(), status)?;
+        let selection = source.select(&args.selection, status)?;
         let mut selection = selection.widen(source.schema(), status);
         if !selection.left_out.is_empty() {
             self.refuse_unless_forced(&format!(
@@ -208,8 +211,7 @@ impl FinishCommand {
             ))?;
         }
         selection.notes.extend(self.skip_notes(status));
-        let source_ns = source.as_of_ns();
-        if let Some(source_ns) = source_ns.filter(|_| !source.is_directory()) {
+        if let Some(source_ns) = source.as_of_ns().filter(|_| !source.is_directory()) {
             selection.notes.push(format!(
                 "the backup is from {}; later changes in InfluxDB are not migrated",
                 format_time(source_ns)
@@ -223,7 +225,11 @@ impl FinishCommand {
             is_forced: self.no_clients,
         };
         let state = run.copy(api, &selection.parts, &self.file, selection.notes)?;
-        Ok(FinalRun { state, source_ns })
+        Ok(FinalRun {
+            state,
+            source,
+            includes_tasks: args.includes(SchemaPart::Tasks),
+        })
     }
 
     /// Names what earlier runs have covered and `--skip` leaves out.
@@ -262,7 +268,7 @@ impl FinishCommand {
                 format_count(forwarded, "value")
             ))?;
         }
-        self.close(api, run.source_ns)?;
+        self.close(api, Some(&run))?;
         run.state.add(ReportEntry::Finished(now_ns()))?;
         print(if outcome.is_ok() {
             "migration finished\n"
@@ -272,10 +278,15 @@ impl FinishCommand {
         outcome
     }
 
-    /// Starts the continuous queries and closes the migration.
-    fn close(&self, api: &mut NodeApi, source_ns: Option<i64>) -> Result<(), CommandError> {
+    /// Starts the continuous queries or the tasks, and closes the migration.
+    fn close(&self, api: &mut NodeApi, run: Option<&FinalRun>) -> Result<(), CommandError> {
         let mut failures = Vec::new();
-        if !self.skip.contains(&SchemaPart::Cqs) {
+        if let Some(v2) = run.and_then(|run| run.source.v2()) {
+            if run.is_some_and(|run| run.includes_tasks) {
+                failures.extend(start_tasks(api, v2).err().map(|error| error.to_string()));
+            }
+        } else if !self.skip.contains(&SchemaPart::Cqs) {
+            let source_ns = run.and_then(|run| run.source.as_of_ns());
             let status = api.status(None)?;
             let holes = backfills::find_holes(&status);
             if !holes.is_empty() && !self.no_clients {
@@ -321,4 +332,14 @@ fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationS
         linked.any(|(_, target, database)| target == name && database.is_dropped_by_client)
     };
     names.peek().is_some() && names.all(is_dropped)
+}
+
+fn start_tasks(api: &mut NodeApi, source: V2Source<'_>) -> Result<(), CommandError> {
+    let (tasks, notes) = source.tasks(&api.status(None)?);
+    let response: SyncResponse = api.call("tasks", &tasks)?;
+    for note in notes.iter().chain(&response.notes) {
+        print(&format!("note: {}\n", escape_line(note)));
+    }
+    print(&format!("tasks: {} migrated\n", tasks.len()));
+    Ok(())
 }

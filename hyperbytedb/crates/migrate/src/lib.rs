@@ -1,4 +1,4 @@
-//! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB 1.x server to a node, and verify the result.
+//! `hyperbytedb migrate` and `hyperbytedb shadow`: copy an InfluxDB server to a node, and verify the result.
 //!
 //! Both are clients of a running node, so limits, back-pressure and replication apply as usual. The node keeps the
 //! state of the migration and gives the copied data a lower version than all client writes (`storage::migration`), so a
@@ -28,6 +28,7 @@ mod server;
 mod shadow;
 mod source;
 mod state;
+mod v2;
 mod verification;
 mod worker;
 
@@ -51,7 +52,7 @@ const SUBSCRIPTION: &str = "hyperbytedb";
 /// The temporary database that `shadow subscribe` writes its test point to.
 const PROBE_DATABASE: &str = "_hyperbytedb_probe";
 
-/// Copy databases and users from InfluxDB 1.x to this node, and verify that nothing is missing
+/// Copy databases and users from InfluxDB 1.x or 2.x to this node, and verify that nothing is missing
 #[derive(Debug, Clone, Args)]
 pub struct MigrateCommand {
     #[command(subcommand)]
@@ -73,12 +74,12 @@ enum MigrateSubcommand {
     Verify(run::VerifyCommand),
     /// Show the result of the last run
     Status(state::StatusCommand),
-    /// Copy and verify everything from a stopped InfluxDB, start its continuous queries, and end the migration.
+    /// Copy and verify everything from a stopped InfluxDB, start its continuous queries or tasks, and end the migration.
     ///
     /// Needs no earlier step. If there were any, the databases that they selected in full are included whatever --db,
     /// --rp, --start and --end select. The exit status is that of `run`.
     Finish(finish::FinishCommand),
-    /// Cancel the migration. Copied data is kept, and continuous queries are not created
+    /// Cancel the migration. Copied data is kept, and continuous queries and tasks are not created
     Cancel(finish::CancelCommand),
 }
 
@@ -117,10 +118,13 @@ pub struct MigrationArgs {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum SchemaPart {
+    /// Users, and the tokens of InfluxDB 2.x
     Users,
     /// Continuous queries
     Cqs,
     Subscriptions,
+    /// Tasks of InfluxDB 2.x
+    Tasks,
 }
 
 /// The file with the report of a migration.

@@ -12,6 +12,7 @@ use migration_protocol::describe_duration;
 
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
+use super::v2::V2Source;
 use super::{MigrationArgs, arguments};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
@@ -29,11 +30,9 @@ impl PlanCommand {
     /// # Errors
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
-        let source = self.migration.source.open()?;
+        let (mut source, status) = (self.migration.source.open()?, MigrationStatus::default());
+        let selection = source.select(&self.migration.selection, &status)?;
         let schema = source.schema();
-        self.migration
-            .selection
-            .resolve(schema, &MigrationStatus::default())?;
         let shards = source.shards();
         let mut rows = vec![
             [
@@ -43,47 +42,45 @@ impl PlanCommand {
             .to_vec(),
         ];
         for database in &schema.databases {
-            if let Some(target) = self.migration.selection.target_name(&database.name) {
+            if let Some(target) = selection.target_name(&database.name) {
                 let policies = database.policies.iter();
-                let policies = policies
-                    .filter(|policy| self.migration.selection.includes_policy(&policy.name));
+                let policies = policies.filter(|policy| selection.includes_policy(&policy.name));
                 rows.extend(policies.map(|policy| policy_row(database, target, policy, &shards)));
             }
         }
         let mut text = format_table(&rows);
-        let query_count = count_continuous_queries(&schema.databases, &self.migration.selection);
+        let (mut notes, problems) = source.notes_and_problems();
+        let (contents, postponed) = match source.v2() {
+            Some(v2) => summarize_v2(v2, &selection, &mut notes),
+            None => (
+                format_count(schema.users.len() as u64, "user"),
+                match count_continuous_queries(&schema.databases, &selection) {
+                    1 => "1 continuous query".to_string(),
+                    query_count => format!("{query_count} continuous queries"),
+                },
+            ),
+        };
         text.push_str(&format!(
-            "{}; {}, to be created by `hyperbytedb migrate finish`\n",
-            format_count(schema.users.len() as u64, "user"),
-            match query_count {
-                1 => "1 continuous query".to_string(),
-                query_count => format!("{query_count} continuous queries"),
-            }
+            "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
         ));
-        let (notes, problems) = source.notes_and_problems();
         for note in problems.into_iter().chain(notes) {
             text.push_str(&escape_line(&note));
             text.push('\n');
         }
         print(&text);
-        self.estimate(&source, &shards)?;
+        Self::estimate(&source, &selection, &shards)?;
         arguments::print_run_command(&self.migration, &source);
         Ok(())
     }
 
     /// Reads one sample shard to estimate the total number of values and the read time.
     fn estimate(
-        &self,
         source: &MigrationSource,
+        selection: &MigrationSelection,
         shards: &[SourceShard],
     ) -> Result<(), CommandError> {
         let shards = shards.iter().enumerate();
-        let is_selected = |shard: &SourceShard| {
-            self.migration
-                .selection
-                .target_name(&shard.database)
-                .is_some()
-        };
+        let is_selected = |shard: &SourceShard| selection.target_name(&shard.database).is_some();
         let selected: Vec<_> = shards
             .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
             .collect();
@@ -112,6 +109,28 @@ impl PlanCommand {
         ));
         Ok(())
     }
+}
+
+/// Counts what a run copies from an InfluxDB 2.x, and what `finish` creates.
+fn summarize_v2(
+    source: V2Source<'_>,
+    selection: &MigrationSelection,
+    notes: &mut Vec<String>,
+) -> (String, String) {
+    let description = source.describe(selection, &MigrationStatus::default());
+    let tasks = &source.installation.tasks;
+    notes.extend(tasks.iter().map(|task| {
+        let state = if task.is_active { "active" } else { "inactive" };
+        format!("task {:?} ({state})", task.name)
+    }));
+    notes.extend(description.notes);
+    let counts = [
+        (description.users.len(), "user"),
+        (description.organization.tokens.len(), "token"),
+        (description.organization.mappings.len(), "mapping"),
+    ];
+    let counts = counts.map(|(count, noun)| format_count(count as u64, noun));
+    (counts.join(", "), format_count(tasks.len() as u64, "task"))
 }
 
 /// The number of continuous queries in the selected databases.

@@ -70,11 +70,11 @@ impl RunCommand {
             }
             .show();
         }
-        let source = args.source.open()?;
+        let mut source = args.source.open()?;
         let mut api = NodeApi::new(&args.target.connection())?;
         let status = api.status(None)?;
         args.check_source_is_not_target(&status)?;
-        let selection = args.selection.resolve(source.schema(), &status)?;
+        let selection = source.select(&args.selection, &status)?;
         let run = MigrationRun {
             args,
             source: &source,
@@ -118,6 +118,7 @@ impl MigrationRun<'_> {
         MigrationReport::read_if_exists(&file.state)?;
         let (source_notes, mut read_problems) = self.source.notes_and_problems();
         notes.extend(source_notes);
+        notes.extend(self.v2_notes(api, selections)?);
         let (mut jobs, mut runs, mut problems, mut queries) =
             (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         for selection in selections {
@@ -173,6 +174,22 @@ impl MigrationRun<'_> {
         entries.into_iter().try_for_each(|entry| state.add(entry))?;
         report::print_report(&state.report, false);
         Ok(state)
+    }
+
+    /// What changes or stays behind if the source is an InfluxDB 2.x.
+    fn v2_notes(
+        &self,
+        api: &mut NodeApi,
+        selections: &[MigrationSelection],
+    ) -> Result<Vec<String>, CommandError> {
+        let Some((v2, selection)) = self.source.v2().zip(selections.first()) else {
+            return Ok(Vec::new());
+        };
+        let status = api.status(None)?;
+        if !status.knows_organization {
+            return Err("the node is too old to take an InfluxDB 2.x: upgrade it".into());
+        }
+        Ok(v2.describe(selection, &status).notes)
     }
 
     fn endpoints(&self) -> Endpoints {
@@ -291,10 +308,10 @@ impl VerifyCommand {
             }
             .show();
         }
-        let source = args.source.open()?;
+        let mut source = args.source.open()?;
         let status = NodeApi::new(&args.target.connection())?.status(source.as_of_ns())?;
         args.check_source_is_not_target(&status)?;
-        let selection = args.selection.resolve(source.schema(), &status)?;
+        let selection = source.select(&args.selection, &status)?;
         check_time_range(&source, &selection)?;
         let (mut notes, mut problems) = source.notes_and_problems();
         let jobs = plan_jobs(&source, &selection, &status, &mut problems);

@@ -44,6 +44,10 @@ pub fn sync_request(
         *source_name == PROBE_DATABASE
             || !names.contains(source_name) && selection.target_name(source_name) == Some(*name)
     });
+    let (users, organization) = match source.v2().map(|v2| v2.describe(selection, status)) {
+        Some(v2) => (v2.users, Some(v2.organization)),
+        None => (schema.users.iter().map(describe_user).collect(), None),
+    };
     SyncRequest {
         source_marks: source.identity_markers(),
         as_of_ns: source.as_of_ns(),
@@ -56,9 +60,8 @@ pub fn sync_request(
         removed_databases: removed.map(|(_, name, _)| name.to_string()).collect(),
         policy: selection.policy.clone(),
         includes_subscriptions: args.includes(SchemaPart::Subscriptions),
-        users: args
-            .includes(SchemaPart::Users)
-            .then(|| schema.users.iter().map(describe_user).collect()),
+        users: args.includes(SchemaPart::Users).then_some(users),
+        organization,
     }
 }
 
@@ -119,5 +122,6 @@ fn describe_user(user: &User) -> SourceUser {
         hash: Some(user.hash.clone()).filter(|hash| !hash.is_empty()),
         is_admin: user.is_admin,
         privileges: privileges.collect(),
+        ..SourceUser::default()
     }
 }

@@ -8,7 +8,7 @@ use client::output::CommandError;
 use influxdb_files::Schema;
 use influxql::{TIME_MAX, TIME_MIN};
 use migration_protocol::MigrationStatus;
-use storage::TimeSpan;
+use storage::{ResourceId, TimeSpan};
 
 use super::PROBE_DATABASE;
 use super::arguments::option;
@@ -18,7 +18,8 @@ const INTERNAL_DATABASE: &str = "_internal";
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct MigrationSelection {
-    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`)
+    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`). For InfluxDB 2.x,
+    /// `ID:NEW` renames one bucket without leaving out the others
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
@@ -38,6 +39,9 @@ pub struct MigrationSelection {
     /// The target names that earlier runs used, by source name.
     #[arg(skip)]
     earlier_names: BTreeMap<String, String>,
+    /// True if `databases` only renames buckets, and so narrows nothing.
+    #[arg(skip)]
+    only_renames: bool,
     /// If set, exactly these databases are selected. Maps source names to target names.
     #[arg(skip)]
     exact_names: Option<BTreeMap<String, String>>,
@@ -59,19 +63,36 @@ impl MigrationSelection {
         if let Some(names) = &self.exact_names {
             return names.get(database).map(String::as_str);
         }
-        if self.databases.is_empty() {
-            let earlier = self.earlier_names.get(database).map(String::as_str);
-            let name = earlier.or((database != INTERNAL_DATABASE).then_some(database));
-            return name.filter(|_| database != PROBE_DATABASE);
-        }
         if self.databases.iter().any(|argument| argument == database) {
             return Some(database);
         }
-        let mut renamed = self
-            .databases
-            .iter()
-            .filter_map(|argument| argument.split_once(':'));
-        renamed.find_map(|(old, new)| (old == database && !new.is_empty()).then_some(new))
+        let given = self.renames().find(|(old, _)| *old == database);
+        if given.is_some() || !(self.databases.is_empty() || self.only_renames) {
+            return given.map(|(_, new)| new);
+        }
+        let earlier = self.earlier_names.get(database).map(String::as_str);
+        let name = earlier.or((database != INTERNAL_DATABASE).then_some(database));
+        name.filter(|_| database != PROBE_DATABASE)
+    }
+
+    fn renames(&self) -> impl Iterator<Item = (&str, &str)> {
+        let arguments = self.databases.iter();
+        let renames = arguments.filter_map(|argument| argument.split_once(':'));
+        renames.filter(|(_, new)| !new.is_empty())
+    }
+
+    /// The ids and the new names in `--db ID:NEW`, if the source is an InfluxDB 2.x.
+    pub fn bucket_renames(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.renames()
+            .filter(|(old, _)| ResourceId::parse(old).is_some())
+    }
+
+    /// This selection, as it applies to an InfluxDB 2.x.
+    pub fn for_buckets(&self) -> Self {
+        Self {
+            only_renames: self.bucket_renames().count() == self.databases.len(),
+            ..self.clone()
+        }
     }
 
     /// Applies the renames of earlier runs, and validates the selection against the source.

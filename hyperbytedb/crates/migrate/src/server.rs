@@ -36,8 +36,12 @@ impl InfluxServer {
     /// When the server does not respond, or the user is not an admin.
     pub fn open(connection: &Connection) -> Result<Self, ConnectionError> {
         let mut session = connection.session()?;
-        let schema = read_schema(&mut session)?;
-        let shards = query_chunked(&mut session, "SHOW SHARDS")?;
+        let contents = read_schema(&mut session)
+            .and_then(|schema| Ok((schema, query_chunked(&mut session, "SHOW SHARDS")?)));
+        let (schema, shards) = contents.map_err(|error| match error {
+            ConnectionError::Unreachable { .. } => error,
+            _ => refusal_of_v2(connection).unwrap_or(error),
+        })?;
         Ok(Self {
             connection: connection.clone(),
             schema,
@@ -105,6 +109,20 @@ impl InfluxServer {
         }
         Ok(())
     }
+}
+
+/// InfluxDB 2.x answers only some statements, and only with a token, so its own errors would mislead.
+fn refusal_of_v2(connection: &Connection) -> Option<ConnectionError> {
+    let health = connection.request_json(hyper::Method::GET, "/health", None, QUERY_TIMEOUT);
+    let health = health.ok()?;
+    let version = health["version"].as_str()?.trim_start_matches('v');
+    version.starts_with("2.").then(|| {
+        ConnectionError::Rejected(format!(
+            "{} is an InfluxDB 2.x, which is migrated only from files: give --from the output of `influx backup`, or the \
+             directory with influxd.bolt",
+            connection.redacted_url()
+        ))
+    })
 }
 
 /// Runs a statement and returns its rows. InfluxDB truncates a response at `max-row-limit` unless it is chunked.

@@ -13,12 +13,15 @@ use client::server_url::has_port;
 use influxdb_files::{
     Column, Corruption, CorruptionKind, Dataset, Schema, SeriesRows, ShardBatches,
 };
+use migration_protocol::MigrationStatus;
 use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::arguments::{option, path_option};
 use super::losses::{DataLoss, NOT_UTF8};
+use super::selection::MigrationSelection;
 use super::server::InfluxServer;
+use super::v2::{Places, V2Source, place_buckets};
 
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
@@ -29,7 +32,8 @@ const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know tha
 /// The source InfluxDB of the migration.
 #[derive(Debug, Clone, Args)]
 pub struct SourceOptions {
-    /// Source: a stopped InfluxDB's data directory, a backup directory, or a running InfluxDB's URL or HOST:PORT
+    /// Source: a stopped InfluxDB's data directory, a backup directory, or the URL or HOST:PORT of a running
+    /// InfluxDB 1.x
     #[arg(long, alias = "against")]
     pub from: String,
     #[command(flatten)]
@@ -68,6 +72,8 @@ pub struct FileSource {
     dataset: Dataset,
     as_of_ns: Option<i64>,
     missing_shards_are_empty: bool,
+    /// Empty unless the source is an InfluxDB 2.x.
+    places: Places,
 }
 
 /// The points of a retention policy in a range of time.
@@ -192,15 +198,20 @@ impl SourceOptions {
             influxdb_files::open(&location)?
         };
         let as_of_ns = match &location {
-            influxdb_files::InfluxSource::Directories {
-                meta, data, wal, ..
+            influxdb_files::InfluxSource::Directories { meta, data, wal }
+            | influxdb_files::InfluxSource::V2Directories {
+                bolt: meta,
+                data,
+                wal,
             } => last_change_ns(&[meta, data, wal]),
-            influxdb_files::InfluxSource::Backup { .. } => dataset.taken_at,
+            influxdb_files::InfluxSource::Backup { .. }
+            | influxdb_files::InfluxSource::V2Backup { .. } => dataset.taken_at,
         };
         Ok(MigrationSource::Files(Box::new(FileSource {
             dataset,
             as_of_ns,
             missing_shards_are_empty: self.reading.missing_shards_are_empty,
+            places: Places::new(),
         })))
     }
 }
@@ -212,18 +223,50 @@ fn last_change_ns(directories: &[&PathBuf]) -> Option<i64> {
     i64::try_from(times.max()?.duration_since(UNIX_EPOCH).ok()?.as_nanos()).ok()
 }
 
-fn last_modified(directory: &Path) -> Option<SystemTime> {
-    let entries = fs::read_dir(directory).ok()?.flatten();
+fn last_modified(path: &Path) -> Option<SystemTime> {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let times = entries.filter_map(|entry| match entry.metadata().ok()? {
         metadata if metadata.is_dir() => last_modified(&entry.path()),
         metadata => metadata.modified().ok(),
     });
     times
-        .chain(fs::metadata(directory).and_then(|metadata| metadata.modified()))
+        .chain(fs::metadata(path).and_then(|metadata| metadata.modified()))
         .max()
 }
 
 impl MigrationSource {
+    /// Resolves a selection against this source, whose buckets get their places on the way. Call it once, before the
+    /// schema or the shards are used.
+    ///
+    /// # Errors
+    /// When the selection matches nothing, or two databases or buckets would get the same name.
+    pub fn select(
+        &mut self,
+        selection: &MigrationSelection,
+        status: &MigrationStatus,
+    ) -> Result<MigrationSelection, CommandError> {
+        let files = match self {
+            Self::Files(files) if files.dataset.installation.is_some() => files,
+            _ => return selection.resolve(self.schema(), status),
+        };
+        files.places = place_buckets(&mut files.dataset, selection, status)?;
+        let selection = selection.for_buckets().resolve(self.schema(), status)?;
+        if let Some(source) = self.v2() {
+            source.check_places(&selection, status)?;
+        }
+        Ok(selection)
+    }
+
+    pub fn v2(&self) -> Option<V2Source<'_>> {
+        let Self::Files(files) = self else {
+            return None;
+        };
+        Some(V2Source {
+            installation: files.dataset.installation.as_ref()?,
+            places: &files.places,
+        })
+    }
+
     pub fn schema(&self) -> &Schema {
         match self {
             Self::Files(files) => &files.dataset.schema,

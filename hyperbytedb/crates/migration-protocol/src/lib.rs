@@ -6,7 +6,10 @@ use influxql::format_duration;
 use points::digest::ValueDigest;
 use serde::{Deserialize, Serialize};
 use storage::migration::{OriginDigests, RunRecord, VerifyScope};
-use storage::{PolicyChange, Privilege, Subscription, Version};
+use storage::{
+    BucketLabel, Mapping, OrganizationProfile, Permission, PolicyChange, Privilege, ResourceId,
+    Subscription, TaskDefinition, Token, Version,
+};
 
 /// The user that InfluxDB logs in as to forward writes. InfluxDB exposes the password in `/debug/vars`, so the user
 /// has no privileges, not even `WRITE`, which would allow deletes. The next run replaces the points that it writes.
@@ -55,6 +58,41 @@ pub struct SyncRequest {
     pub includes_subscriptions: bool,
     /// `None` leaves the users as they are.
     pub users: Option<Vec<SourceUser>>,
+    /// Set if the source is an InfluxDB 2.x.
+    #[serde(default)]
+    pub organization: Option<SourceOrganization>,
+}
+
+/// The organizations of an InfluxDB 2.x, merged into one.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SourceOrganization {
+    pub profile: OrganizationProfile,
+    /// The selected buckets.
+    pub buckets: Vec<SourceBucket>,
+    /// Also those of buckets that are not selected.
+    pub mappings: Vec<Mapping>,
+    /// They are synced together with the users.
+    pub tokens: Vec<Token>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SourceBucket {
+    /// The name on the target node.
+    pub database: String,
+    pub policy: String,
+    pub label: BucketLabel,
+}
+
+/// A task to create. Its owner is a user, whose creation version the node fills in.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SourceTask {
+    pub id: ResourceId,
+    pub definition: TaskDefinition,
+    /// Whether the owner had all rights in InfluxDB.
+    pub is_owned_by_admin: bool,
+    /// Nanoseconds since 1970.
+    pub created_ns: i64,
+    pub latest_completed_ns: i64,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -77,6 +115,11 @@ pub struct SourceUser {
     pub is_admin: bool,
     /// Keyed by the database name on the source server.
     pub privileges: BTreeMap<String, Privilege>,
+    /// Set for a user of InfluxDB 2.x, who has `permissions` instead of `privileges`.
+    #[serde(default)]
+    pub id: Option<ResourceId>,
+    #[serde(default)]
+    pub permissions: Vec<Permission>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -106,6 +149,9 @@ pub struct MigrationStatus {
     /// Whether `shadow subscribe` has made InfluxDB forward its writes.
     #[serde(default)]
     pub is_subscribed: bool,
+    /// False for an older node, which would ignore [`SyncRequest::organization`].
+    #[serde(default)]
+    pub knows_organization: bool,
     /// All databases on the node, plus migrated databases that clients have dropped.
     pub databases: BTreeMap<String, DatabaseStatus>,
 }
@@ -153,6 +199,9 @@ pub struct PolicyStatus {
     pub has_client_duration: bool,
     /// By the node's clock, points before this time may have expired. In nanoseconds since 1970.
     pub intact_since_ns: i64,
+    /// Its id as a bucket.
+    #[serde(default)]
+    pub bucket_id: Option<ResourceId>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

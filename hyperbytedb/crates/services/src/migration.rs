@@ -2,10 +2,11 @@
 //!
 //! `hyperbytedb migrate` reads the old server and sends a description of its schema. The node compares that with its
 //! own schema, plans the necessary changes, and applies them on behalf of the migration. Planning is done in
-//! `databases` and `users`, which do no I/O. The storage engine records what clients have changed in the meantime
+//! `databases`, `users` and `organization`, which do no I/O. The storage engine records what clients have changed in the meantime
 //! (`storage::migration`).
 
 mod databases;
+mod organization;
 mod source;
 mod status;
 mod users;
@@ -13,7 +14,9 @@ mod users;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use migration_protocol::{COPY_USER, MigrationStatus, SyncRequest, SyncResponse, is_older};
+use migration_protocol::{
+    COPY_USER, MigrationStatus, SourceTask, SyncRequest, SyncResponse, is_older,
+};
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
 use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
@@ -108,6 +111,9 @@ impl MigrationService {
             if let Some(source) = request.users.as_ref().filter(|_| plan.changes.is_empty()) {
                 users::plan(schema, source, as_of_ns, &mut plan)?;
             }
+            if plan.changes.is_empty() {
+                organization::plan(schema, request, as_of_ns, &mut plan)?;
+            }
             Ok(plan)
         })?;
         plan.notes.extend(undelivered.flatten().map(|nodes| {
@@ -157,6 +163,22 @@ impl MigrationService {
             })
         });
         result.map(drop)
+    }
+
+    /// Creates the tasks that no migration has brought yet. They start to run at once, and what they write counts as a
+    /// client's, so this must come after the last run.
+    ///
+    /// # Errors
+    /// When no migration is open, or a task is refused.
+    pub fn create_tasks(&self, tasks: &[SourceTask]) -> Result<SyncResponse, ReplicationError> {
+        self.schema_changer.catch_up_for_change()?;
+        let make_plan = |schema: &Schema| organization::plan_tasks(schema, tasks);
+        let notes = self.engine.with_schema(make_plan)?.notes;
+        self.converge(|schema, _| make_plan(schema))?;
+        Ok(SyncResponse {
+            notes,
+            ..SyncResponse::default()
+        })
     }
 
     /// Removes the objects that only the migration needed, and closes the migration.

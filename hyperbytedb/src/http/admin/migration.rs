@@ -60,6 +60,7 @@ fn run_cluster_operation(
             ));
         }
         "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
+        "tasks" => return Ok(json!(service.create_tasks(&parse_json::<Vec<_>>(body)?)?)),
         "copy-user" => service.set_copy_password(&parse_json::<CopyUserRequest>(body)?.password)?,
         "replace" => {
             let VerifyScope {

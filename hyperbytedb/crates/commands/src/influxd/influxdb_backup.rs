@@ -22,6 +22,10 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     let directory = request.directory.display();
     let source = match InfluxSource::find(request.directory, &FindOptions::default()) {
         Ok(source @ InfluxSource::Backup { .. }) => source,
+        Ok(InfluxSource::V2Backup { .. }) => {
+            let advice = "read it with `hyperbytedb migrate finish --from DIRECTORY`";
+            return Err(format!("{directory} has a backup of InfluxDB 2.x: {advice}").into());
+        }
         Ok(_) | Err(influxdb_files::Error::NotInfluxDb { .. }) => {
             return Err(format!("{directory} has no backup of HyperbyteDB or InfluxDB").into());
         }

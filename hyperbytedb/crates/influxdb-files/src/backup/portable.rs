@@ -16,7 +16,7 @@ use crate::schema::protobuf::PortableData;
 use crate::schema::{self, MetaDb};
 use crate::{Error, UnreadPath, UnreadReason};
 
-const MANIFEST_SUFFIX: &str = ".manifest";
+pub(super) const MANIFEST_SUFFIX: &str = ".manifest";
 
 #[derive(Debug, Deserialize)]
 struct Manifest {
@@ -142,7 +142,7 @@ fn read_meta(directory: &Path, file: &MetaFile) -> Result<MetaDb, Error> {
 }
 
 /// The start time of a backup, from the name of its manifest, or from its modification time if it was renamed.
-fn taken_at(directory: &Path, manifest: &str) -> Result<i64, Error> {
+pub(super) fn taken_at(directory: &Path, manifest: &str) -> Result<i64, Error> {
     let time = NaiveDateTime::parse_from_str(manifest, "%Y%m%dT%H%M%SZ.manifest");
     if let Some(time) = time
         .ok()

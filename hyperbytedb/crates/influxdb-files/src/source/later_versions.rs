@@ -1,32 +1,53 @@
-//! Recognizes the directories and backups of InfluxDB 2 and 3, to reject them with a specific error.
+//! Recognizes the directories of InfluxDB 2 and 3. Those of 3 are rejected with a specific error.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use super::{FindOptions, InfluxSource, metadata};
 use crate::Error;
 use crate::backup::file_names;
+use crate::v2::BOLT_NAME;
 
-pub(super) fn reject(path: &Path) -> Result<(), Error> {
+pub(super) fn reject_v3(path: &Path) -> Result<(), Error> {
     let names = file_names(path)?;
     // The data directory of InfluxDB 3 has a directory for each node.
     let is_node = |name: &String| file_names(&path.join(name)).is_ok_and(|names| is_v3(&names));
-    let version = if is_v2(path, &names) {
-        2
-    } else if is_v3(&names) || names.iter().any(is_node) {
-        3
-    } else {
-        return Ok(());
-    };
-    let path = path.to_path_buf();
-    Err(Error::UnsupportedVersion { path, version })
+    if is_v3(&names) || names.iter().any(is_node) {
+        let path = path.to_path_buf();
+        return Err(Error::UnsupportedVersion { path, version: 3 });
+    }
+    Ok(())
 }
 
-/// InfluxDB 2 keeps its metadata in a Bolt file, next to the `engine` directory and in each backup.
-fn is_v2(path: &Path, names: &[String]) -> bool {
-    let is_bolt = |name: &String| name.ends_with(".bolt") || name.ends_with(".bolt.gz");
-    let mut parents = path.ancestors().take(2);
-    let is_engine =
-        |path: &Path| path.ends_with("engine") && path.with_file_name("influxd.bolt").exists();
-    names.iter().any(is_bolt) || path.join("engine/data").is_dir() || parents.any(is_engine)
+/// Finds InfluxDB 2.x from its directory, its Bolt file, `engine` or `engine/data`.
+pub(super) fn find_v2(path: &Path, options: &FindOptions) -> Result<Option<InfluxSource>, Error> {
+    let is_bolt = path.extension().is_some_and(|suffix| suffix == "bolt");
+    let depth = if path.ends_with("engine/data") {
+        2
+    } else {
+        usize::from(is_bolt || path.ends_with("engine"))
+    };
+    let root = path.ancestors().nth(depth).unwrap_or(path);
+    let bolt: PathBuf = if is_bolt {
+        path.into()
+    } else {
+        root.join(BOLT_NAME)
+    };
+    let data = root.join("engine/data");
+    match (metadata(&bolt)?, metadata(&data)?) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(Error::IncompleteV2 { path: bolt }),
+        (Some(_), None) => Err(Error::IncompleteV2 { path: data }),
+        _ if options.config.is_some() => Err(Error::UnusedOption {
+            option: "an influxdb.conf",
+            path: path.into(),
+            kind: "of InfluxDB 2.x",
+        }),
+        _ => {
+            let wal = options.wal_dir.clone();
+            let wal = wal.unwrap_or_else(|| root.join("engine/wal"));
+            Ok(Some(InfluxSource::V2Directories { bolt, data, wal }))
+        }
+    }
 }
 
 fn is_v3(names: &[String]) -> bool {

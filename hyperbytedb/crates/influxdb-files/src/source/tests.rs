@@ -105,35 +105,31 @@ fn directory_options_are_rejected_when_the_source_is_a_backup() {
 }
 
 #[test]
-fn later_versions_are_detected_and_rejected() {
-    let v2 = ["influxd.bolt", "engine/data/0a1b/autogen/1/fields.idx"];
-    let v3 = [
-        "node0/catalog/00000000000000000001.catalog",
-        "node0/wal/00000000001.wal",
-    ];
-    for (files, name, expected) in [
-        (v2, "", 2),
-        (v2, "engine", 2),
-        (v2, "engine/data", 2),
-        (
-            ["20240101T000000Z.manifest", "20240101T000000Z.bolt.gz"],
-            "",
-            2,
-        ),
-        (
-            ["20210101T000000Z.manifest", "20210101T000000Z.bolt"],
-            "",
-            2,
-        ),
-        (v3, "", 3),
-        (v3, "node0", 3),
-    ] {
-        let directory = TestDirectory::new();
-        directory.write(files[0], "").write(files[1], "");
+fn influxdb_2_is_found_from_each_of_its_parts_and_needs_both() {
+    let directory = TestDirectory::new();
+    directory.write("engine/data/x", "");
+    let error = find(&directory, "").unwrap_err();
+    assert!(matches!(error, Error::IncompleteV2 { .. }), "{error}");
+    directory.write("influxd.bolt", "");
+    let [bolt, data, wal] =
+        ["influxd.bolt", "engine/data", "engine/wal"].map(|name| directory.path(name));
+    let expected = InfluxSource::V2Directories { bolt, data, wal };
+    for name in ["", "influxd.bolt", "engine", "engine/data"] {
+        assert_eq!(find(&directory, name).unwrap(), expected);
+    }
+    // An upgraded server still has the files of 1.x.
+    directory.write("meta/meta.db", "");
+    assert_eq!(find(&directory, "influxd.bolt").unwrap(), expected);
+}
+
+#[test]
+fn influxdb_3_is_rejected() {
+    let directory = TestDirectory::new();
+    directory
+        .write("node0/catalog/00000000000000000001.catalog", "")
+        .write("node0/wal/00000000001.wal", "");
+    for name in ["", "node0"] {
         let error = find(&directory, name).unwrap_err();
-        assert!(
-            matches!(error, Error::UnsupportedVersion { version, .. } if version == expected),
-            "{error}"
-        );
+        assert!(matches!(error, Error::UnsupportedVersion { .. }), "{error}");
     }
 }

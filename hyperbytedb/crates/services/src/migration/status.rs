@@ -10,13 +10,18 @@ use crate::statements::backfills;
 
 /// Describes the migration relative to a source that was captured at `as_of_ns`.
 pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationStatus {
-    let mut status = MigrationStatus::default();
+    let mut status = MigrationStatus {
+        knows_organization: true,
+        ..MigrationStatus::default()
+    };
     let latest_backfills = backfills::by_query(schema);
     for database in schema.databases.values() {
-        let policies = database.policies.iter().map(|policy| {
+        let policies = database.buckets().map(|bucket| {
+            let policy = bucket.policy;
             let status = PolicyStatus {
                 duration_ns: policy.duration_ns,
                 has_client_duration: false,
+                bucket_id: Some(bucket.id()),
                 intact_since_ns: engine
                     .retained_since(policy)
                     .max(policy.expired_before_ns.unwrap_or(i64::MIN)),

@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use migration_protocol::{COPY_USER, SourceUser, is_older};
 use storage::migration::{MigratedUser, Migration, Ownership, PrivilegeEdit};
-use storage::{Privilege, Schema, SchemaChange, StorageError, User};
+use storage::{OrganizationChange, Privilege, Schema, SchemaChange, StorageError, User};
 
 use super::SchemaPlan;
 
@@ -55,6 +55,7 @@ pub fn plan(
             }
             (Some(user), Ownership::Migration) => {
                 sync_password(source, &record, plan);
+                sync_permissions(source, user, plan);
                 sync_privileges(schema, migration, (source, &record, user), plan);
                 let (user_name, privilege) = (name.clone(), Privilege::All);
                 match (user.admin, record.admin.unwrap_or(source.is_admin)) {
@@ -142,6 +143,17 @@ fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPl
             "the password of user {:?} is unchanged since the last run from files: a running InfluxDB does not reveal passwords",
             source.name
         )),
+    }
+}
+
+fn sync_permissions(source: &SourceUser, user: &User, plan: &mut SchemaPlan) {
+    if (source.id, &source.permissions) != (user.given_id, &user.permissions) {
+        let change = OrganizationChange::SetUserPermissions {
+            user: user.name.clone(),
+            id: source.id,
+            permissions: source.permissions.clone(),
+        };
+        plan.changes.push(SchemaChange::Organization(change));
     }
 }
 

@@ -1,0 +1,285 @@
+//! Translates the users and tokens of InfluxDB 2.x so that nobody gains a right.
+//!
+//! The node has one organization. A permission for a whole organization therefore stays one only if everything on the
+//! node comes from that organization. Otherwise it becomes a permission for each of its present buckets and tasks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use influxdb_files::v2::{self, Authorization, Id, Installation};
+use migration_protocol::SourceUser;
+use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Token};
+
+/// The hash of a user who has no password but may own tokens and tasks. No password matches it.
+const NO_PASSWORD: &str = "!";
+/// The kind of resource that stands for the whole server.
+const INSTANCE: &str = "instance";
+const BOTH: [Action; 2] = [Action::Read, Action::Write];
+
+pub(super) struct Accounts<'a> {
+    installation: &'a Installation,
+    /// The organization whose permissions may cover the whole node.
+    sole_organization: Option<Id>,
+    /// The names on the node of the active users.
+    names: BTreeMap<Id, String>,
+    admins: BTreeSet<Id>,
+}
+
+impl<'a> Accounts<'a> {
+    pub fn new(installation: &'a Installation, has_foreign_databases: bool) -> Self {
+        let buckets = installation.buckets.iter().map(|it| it.organization);
+        let tokens = installation.tokens.iter().map(|it| it.organization);
+        let tasks = installation.tasks.iter().map(|it| it.organization);
+        let mut in_use: BTreeSet<Id> = buckets.chain(tokens).chain(tasks).collect();
+        let is_alone = in_use.len() == 1 && !has_foreign_databases;
+        let mut accounts = Self {
+            installation,
+            sole_organization: in_use.pop_first().filter(|_| is_alone),
+            names: BTreeMap::new(),
+            admins: BTreeSet::new(),
+        };
+        let active = || installation.users.iter().filter(|user| user.is_active);
+        accounts.names = active().map(|user| (user.id, user.name.clone())).collect();
+        // The two kinds of users share their names here. Programs keep theirs, since a person can learn a new one.
+        let taken: BTreeSet<&String> = accounts.v1_users().map(|(user, _)| &user.token).collect();
+        for user in active().filter(|user| taken.contains(&user.name)) {
+            let mut name = format!("{}@2", user.name);
+            while taken.contains(&name) || accounts.names.values().any(|other| *other == name) {
+                name.push_str("@2");
+            }
+            accounts.names.insert(user.id, name);
+        }
+        accounts.admins = accounts.find_admins();
+        accounts
+    }
+
+    /// The name on the node, and whether the user is an admin; `None` if the user stays behind.
+    pub fn user(&self, id: Option<Id>) -> Option<(&String, bool)> {
+        let id = id?;
+        Some((self.names.get(&id)?, self.admins.contains(&id)))
+    }
+
+    /// The owners of the server. Early releases have none, so there it is whoever owns all organizations: if some of
+    /// those have an operator token, only they.
+    fn find_admins(&self) -> BTreeSet<Id> {
+        let Installation {
+            roles,
+            organizations,
+            tokens,
+            ..
+        } = self.installation;
+        let owns = |user: Id, kind: &str, resource: Option<Id>| {
+            roles.iter().any(|role| {
+                (role.user, role.kind.as_str()) == (user, kind)
+                    && role.is_owner()
+                    && resource.is_none_or(|resource| role.resource == resource)
+            })
+        };
+        let is_operator = |user: &Id| {
+            let own = tokens.iter();
+            let mut own = own.filter(|token| token.is_active && token.user == Some(*user));
+            own.any(|token| {
+                let permissions = self.translate_all(token);
+                Permission::operator().all(|wanted| permissions.contains(&wanted))
+            })
+        };
+        let users = || self.names.keys().copied();
+        let owners = users().filter(|user| {
+            let mut all = organizations.iter();
+            all.all(|organization| owns(*user, "orgs", Some(organization.id)))
+        });
+        let owners: BTreeSet<Id> = owners.collect();
+        let operators = owners.iter().copied().filter(is_operator).collect();
+        let server_owners = users().filter(|user| owns(*user, INSTANCE, None)).collect();
+        let mut candidates = [server_owners, operators, owners].into_iter();
+        candidates
+            .find(|users| !users.is_empty())
+            .unwrap_or_default()
+    }
+
+    /// The users for 1.x clients who can log in, with their password hashes.
+    fn v1_users(&self) -> impl Iterator<Item = (&'a Authorization, &'a String)> {
+        let installation = self.installation;
+        let users = installation.v1_users.iter();
+        users
+            .filter(|user| user.is_active && self.user(user.user).is_some())
+            .filter_map(move |user| Some((user, installation.passwords.get(&user.id)?)))
+    }
+
+    pub fn users(&self, notes: &mut Vec<String>) -> Vec<SourceUser> {
+        let mut users = Vec::new();
+        for user in &self.installation.users {
+            let Some((name, is_admin)) = self.user(Some(user.id)) else {
+                notes.push(format!("the inactive user {:?} stays behind", user.name));
+                continue;
+            };
+            if *name != user.name {
+                notes.push(format!(
+                    "user {:?} signs in as {name:?}, because a user for 1.x clients has the same name",
+                    user.name
+                ));
+            }
+            let hash = self.installation.passwords.get(&user.id);
+            let roles = self.installation.roles.iter();
+            let roles = roles.filter(|role| role.user == user.id && !is_admin);
+            users.push(SourceUser {
+                name: name.clone(),
+                hash: Some(hash.map_or(NO_PASSWORD, String::as_str).to_string()),
+                is_admin,
+                id: Some(ResourceId(user.id.0)),
+                permissions: roles.flat_map(|role| self.translate_role(role)).collect(),
+                ..SourceUser::default()
+            });
+        }
+        let usable: BTreeMap<Id, &String> = self
+            .v1_users()
+            .map(|(user, hash)| (user.id, hash))
+            .collect();
+        for user in &self.installation.v1_users {
+            let Some(hash) = usable.get(&user.id) else {
+                notes.push(format!(
+                    "the user {:?} for 1.x clients stays behind, because it cannot log in",
+                    user.token
+                ));
+                continue;
+            };
+            users.push(SourceUser {
+                name: user.token.clone(),
+                hash: Some((*hash).clone()),
+                id: Some(ResourceId(user.id.0)),
+                permissions: self.points_only(&self.translate_all(user)),
+                ..SourceUser::default()
+            });
+        }
+        if self.admins.is_empty() {
+            notes.push(
+                "nobody becomes an administrator, because no user owns all organizations. Unless the node has one, \
+                 create one before others can reach it"
+                    .to_string(),
+            );
+        }
+        if self.sole_organization.is_none() {
+            notes.push(
+                "rights on a whole organization now cover only its present buckets and tasks, because the node also \
+                 holds what belongs to others"
+                    .to_string(),
+            );
+        }
+        users
+    }
+
+    pub fn tokens(&self, notes: &mut Vec<String>) -> Vec<Token> {
+        let tokens = self.installation.tokens.iter().filter_map(|token| {
+            let cause = match (self.user(token.user), token.token_hash()) {
+                (None, _) => "its user is inactive or gone",
+                (_, None) => "its hash has an unknown format",
+                (Some((user, _)), Some(hash)) => {
+                    return Some(Token {
+                        id: ResourceId(token.id.0),
+                        hash,
+                        user: user.clone(),
+                        is_limited_by_user: false,
+                        is_active: token.is_active,
+                        description: token.description.clone(),
+                        permissions: self.translate_all(token),
+                        created_ns: token.created_ns,
+                        updated_ns: token.created_ns,
+                    });
+                }
+            };
+            notes.push(format!(
+                "token {} ({:?}) stays behind, because {cause}",
+                token.id, token.description
+            ));
+            None
+        });
+        tokens.collect()
+    }
+
+    /// An owner may read and write everything in an organization, and a member may read it. Of the roles on other
+    /// resources, InfluxDB honours only the membership of a bucket.
+    fn translate_role(&self, role: &v2::Role) -> Vec<Permission> {
+        match (role.kind.as_str(), role.is_owner()) {
+            ("orgs", is_owner) => {
+                let actions = &BOTH[..=usize::from(is_owner)];
+                let pairs = ResourceType::EFFECTIVE.into_iter();
+                pairs
+                    .flat_map(|kind| actions.iter().map(move |action| (*action, kind)))
+                    .flat_map(|pair| self.in_organization(pair, role.resource))
+                    .collect()
+            }
+            ("buckets", false) => vec![one((Action::Read, ResourceType::Buckets), role.resource)],
+            _ => Vec::new(),
+        }
+    }
+
+    fn translate_all(&self, authorization: &Authorization) -> Vec<Permission> {
+        let permissions = authorization.permissions.iter();
+        permissions
+            .flat_map(|permission| self.translate(permission))
+            .collect()
+    }
+
+    fn translate(&self, permission: &v2::Permission) -> Vec<Permission> {
+        let resource = &permission.resource;
+        let action = match permission.action {
+            v2::Action::Read => Action::Read,
+            v2::Action::Write => Action::Write,
+        };
+        let Ok(kind) = serde_json::from_value::<ResourceType>(resource.kind.as_str().into()) else {
+            return Vec::new();
+        };
+        let all = |resource| Permission {
+            action,
+            resource,
+            scope: PermissionScope::All,
+        };
+        match (kind, resource.id, resource.organization) {
+            (ResourceType::Instance, None, None) => ResourceType::EFFECTIVE.map(all).to_vec(),
+            // The merged organization may have another id.
+            (ResourceType::Orgs, Some(organization), _) | (_, None, Some(organization)) => {
+                self.in_organization((action, kind), organization)
+            }
+            (_, Some(id), _) => vec![one((action, kind), id)],
+            (_, None, None) => vec![all(kind)],
+        }
+    }
+
+    fn in_organization(&self, pair: (Action, ResourceType), organization: Id) -> Vec<Permission> {
+        let Installation { buckets, tasks, .. } = self.installation;
+        let (action, resource) = pair;
+        if self.sole_organization == Some(organization)
+            || pair == (Action::Read, ResourceType::Orgs)
+        {
+            return vec![Permission {
+                action,
+                resource,
+                scope: PermissionScope::Organization,
+            }];
+        }
+        let ids: Vec<(Id, Id)> = match resource {
+            ResourceType::Buckets => buckets.iter().map(|it| (it.organization, it.id)).collect(),
+            ResourceType::Tasks => tasks.iter().map(|it| (it.organization, it.id)).collect(),
+            _ => Vec::new(),
+        };
+        let own = ids.into_iter().filter(|(owner, _)| *owner == organization);
+        own.map(|(_, id)| one(pair, id)).collect()
+    }
+
+    /// A user for 1.x clients could not reach the management routes. Permissions for single buckets do not open them.
+    fn points_only(&self, permissions: &[Permission]) -> Vec<Permission> {
+        let buckets = self.installation.buckets.iter();
+        let candidates = buckets
+            .flat_map(|bucket| BOTH.map(|action| one((action, ResourceType::Buckets), bucket.id)));
+        candidates
+            .filter(|wanted| permissions.iter().any(|own| own.covers(wanted)))
+            .collect()
+    }
+}
+
+fn one((action, resource): (Action, ResourceType), id: Id) -> Permission {
+    Permission {
+        action,
+        resource,
+        scope: PermissionScope::One(ResourceId(id.0)),
+    }
+}

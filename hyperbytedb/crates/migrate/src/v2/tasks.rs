@@ -1,0 +1,86 @@
+//! Tasks. They are created only after the last run, because what they write would win over points that are still to come.
+
+use std::collections::BTreeMap;
+
+use influxdb_files::v2::{Bucket, Task};
+use migration_protocol::{MigrationStatus, SourceTask};
+use storage::{ResourceId, TaskDefinition, TaskOwner, TaskSchedule, Version};
+
+use super::V2Source;
+use super::places::natural_place;
+use super::rights::Accounts;
+
+impl V2Source<'_> {
+    /// The tasks to create on a node with this status, and notes on those that are postponed or made inactive.
+    pub fn tasks(self, status: &MigrationStatus) -> (Vec<SourceTask>, Vec<String>) {
+        let mut on_node = BTreeMap::new();
+        for (name, database) in &status.databases {
+            let policies = database.policies.iter();
+            on_node.extend(policies.filter_map(|(policy, status)| {
+                Some((status.bucket_id?.0, (name.as_str(), policy.as_str())))
+            }));
+        }
+        let accounts = Accounts::new(self.installation, false);
+        let (mut tasks, mut notes) = (Vec::new(), Vec::new());
+        for task in &self.installation.tasks {
+            let mentions = |text: &str| task.flux.contains(&format!("\"{text}\""));
+            let mut organizations = vec![task.organization];
+            organizations.extend(self.installation.organizations.iter().filter_map(|other| {
+                (mentions(&other.name) || mentions(&other.id.to_string())).then_some(other.id)
+            }));
+            let is_named = |bucket: &Bucket| {
+                organizations.contains(&bucket.organization) && mentions(&bucket.name)
+            };
+            let buckets = || self.installation.buckets.iter();
+            let absent = buckets().find(|bucket| {
+                !on_node.contains_key(&bucket.id.0)
+                    && (is_named(bucket) || mentions(&bucket.id.to_string()))
+            });
+            if let Some(bucket) = absent {
+                notes.push(format!(
+                    "task {:?} is left for the migration of its bucket {:?}",
+                    task.name, bucket.name
+                ));
+                continue;
+            }
+            let moved = buckets().find(|bucket| {
+                is_named(bucket) && on_node.get(&bucket.id.0) != Some(&natural_place(bucket))
+            });
+            notes.extend(moved.map(|bucket| {
+                format!(
+                    "task {:?} is inactive, because it uses the old name of the bucket {:?}: change its script, and \
+                     activate it",
+                    task.name, bucket.name
+                )
+            }));
+            tasks.push(describe_task(task, moved.is_none(), &accounts));
+        }
+        (tasks, notes)
+    }
+}
+
+fn describe_task(task: &Task, may_run: bool, accounts: &Accounts<'_>) -> SourceTask {
+    let owner = accounts.user(task.owner);
+    SourceTask {
+        id: ResourceId(task.id.0),
+        definition: TaskDefinition {
+            flux: task.flux.clone(),
+            name: task.name.clone(),
+            schedule: if task.cron.is_empty() {
+                TaskSchedule::Every(task.every.clone())
+            } else {
+                TaskSchedule::Cron(task.cron.clone())
+            },
+            offset_ns: task.offset_ns,
+            description: task.description.clone(),
+            is_active: task.is_active && may_run,
+            owner: TaskOwner::User {
+                name: owner.map(|(name, _)| name.clone()).unwrap_or_default(),
+                created: Version::ZERO,
+            },
+        },
+        is_owned_by_admin: owner.is_some_and(|(_, is_admin)| is_admin),
+        created_ns: task.created_ns,
+        latest_completed_ns: task.latest_completed_ns.max(task.created_ns),
+    }
+}

@@ -1,0 +1,341 @@
+//! Migrates an InfluxDB 2.x. No package has one, so a real 1.x writes the shards and `meta.db`, whose formats 2.x has
+//! kept, and the test writes the Bolt file around them.
+
+use std::fs;
+use std::path::Path;
+
+use process_tests::client::url_encode;
+use process_tests::{InfluxDb, Sandbox};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use test_support::bolt::{Tables, encode, influxdb_tables};
+
+use super::{CommandOutput, TargetNode, path_str};
+
+/// The bcrypt hash of `secret`.
+const HASH: &str = "$2a$04$abcdefghijklmnopqrstuu2r9OfJnfCsdneAXAGHnS4UpFFP8WIrW";
+/// The SHA-512 digest of `abc`, from FIPS 180.
+const HASHED_TOKEN: &str = "$influxdb2-sha512$3a81oZNherrMQXNJriBBMRLm-k6JqX6iCp7u5ktV05ohkpkqJ0_BqDa6PCOj_uu9RU1EI2Q86A4qmslPpUyknw==";
+const HOME: u64 = 0xa1;
+const NEXT_DOOR: u64 = 0xa2;
+/// The id, the organization and the name. Each bucket has one point, whose value is the id.
+const BUCKETS: [(u64, u64, &str); 4] = [
+    (0xb1, HOME, "sensors"),
+    (0xb2, HOME, "telegraf/week"),
+    (0xb3, HOME, "telegraf/year"),
+    (0xb4, NEXT_DOOR, "sensors"),
+];
+const ADA: u64 = 0xc1;
+const BERT: u64 = 0xc2;
+const FORMER: u64 = 0xc3;
+pub(crate) const RENAME: &str = "--db=00000000000000b4:theirs";
+
+fn id(number: u64) -> String {
+    format!("{number:016x}")
+}
+
+/// The directory of a stopped InfluxDB 2.x.
+pub(crate) struct V2Files {
+    directory: TempDir,
+    tables: Tables,
+}
+
+impl V2Files {
+    pub(crate) fn new() -> Self {
+        let influxdb = InfluxDb::start().unwrap();
+        for (bucket, ..) in BUCKETS {
+            let (client, name) = (influxdb.client(), id(bucket));
+            client.run(&format!("CREATE DATABASE \"{name}\""));
+            client.write(&name, &format!("m v={bucket} 1"));
+        }
+        let (directory, tables) = (influxdb.stop(), influxdb_tables());
+        let path = |name: &str| directory.path().join(name);
+        fs::create_dir(path("engine")).unwrap();
+        for name in ["data", "wal"] {
+            fs::rename(path(name), path("engine").join(name)).unwrap();
+        }
+        let meta = fs::read(path("meta/meta.db")).unwrap();
+        fs::remove_dir_all(path("meta")).unwrap();
+        let mut files = Self { directory, tables };
+        files.put("v1_tsm1_metadata", "meta.db", &meta);
+        for (number, name) in [(HOME, "home"), (NEXT_DOOR, "next door")] {
+            files.put_record("organizationsv1", number, json!({"name": name}));
+        }
+        for (number, organization, name) in BUCKETS {
+            let bucket =
+                json!({"orgID": id(organization), "name": name, "type": 0, "retentionPeriod": 0});
+            files.put_record("bucketsv1", number, bucket);
+        }
+        files.add_users();
+        files.add_tokens();
+        let mapping = json!({"bucketID": id(0xb1), "database": "farm", "retention_policy": "p"});
+        files.put_record("dbrpv1", 0xe1, mapping);
+        files.put("dbrpdefaultv1", &(id(HOME) + "farm"), id(0xe1).as_bytes());
+        files.save();
+        files
+    }
+
+    fn add_users(&mut self) {
+        for (user, name, status) in [
+            (ADA, "ada", "active"),
+            (BERT, "bert", "active"),
+            (FORMER, "former", "inactive"),
+        ] {
+            self.put_record("usersv1", user, json!({"name": name, "status": status}));
+            self.put("userspasswordv1", &id(user), HASH.as_bytes());
+        }
+        for (user, role, kind, resource) in [
+            (ADA, "owner", "instance", 1),
+            (BERT, "member", "orgs", HOME),
+            (FORMER, "owner", "orgs", HOME),
+        ] {
+            let role = json!({"userID": id(user), "userType": role, "resourceType": kind, "resourceID": id(resource)});
+            self.put_record("userresourcemappingsv1", user, role);
+        }
+        let permissions = [permission("read", "id", 0xb2)];
+        let user = json!({"token": "grafana", "userID": id(ADA), "permissions": permissions});
+        self.put_record("legacy/authorizationsv1", 0xc4, user);
+        self.put("legacy/authorizationPasswordv1", &id(0xc4), HASH.as_bytes());
+    }
+
+    fn add_tokens(&mut self) {
+        let everything = ["read", "write"]
+            .map(|action| json!({"action": action, "resource": {"type": "instance"}}));
+        let of = |organization| {
+            ["read", "write"].map(|action| permission(action, "orgID", organization))
+        };
+        let tokens = [
+            json!({"token": "operator", "permissions": everything}),
+            json!({"token": "home", "permissions": of(HOME)}),
+            json!({"token": "next-door", "orgID": id(NEXT_DOOR), "permissions": of(NEXT_DOOR)}),
+            json!({"hashedToken": HASHED_TOKEN, "permissions": [permission("write", "id", 0xb3)]}),
+            json!({"token": "paused", "status": "inactive", "permissions": everything}),
+            json!({"token": "former", "userID": id(FORMER), "permissions": everything}),
+        ];
+        for (number, token) in (0xd1..).zip(tokens) {
+            self.put_record("authorizationsv1", number, token);
+        }
+    }
+
+    /// Adds a yearly task that copies `sensors` into itself.
+    fn add_task(&mut self, number: u64, name: &str, organization: u64, owner: u64) {
+        let flux = format!(
+            "option task = {{name: \"{name}\", every: 52w}}\nfrom(bucket: \"sensors\") |> range(start: -1h) |> to(bucket: \"sensors\")"
+        );
+        let task = json!({
+            "name": name, "flux": flux, "every": "52w", "orgID": id(organization), "ownerID": id(owner),
+            "latestCompleted": "2100-01-01T00:00:00Z",
+        });
+        self.put_record("tasksv1", number, task);
+    }
+
+    fn put(&mut self, table: &str, key: &str, value: &[u8]) {
+        let rows = self.tables.get_mut(table).unwrap();
+        rows.insert(key.into(), value.into());
+    }
+
+    fn put_record(&mut self, table: &str, number: u64, members: Value) {
+        let mut record =
+            json!({"id": id(number), "orgID": id(HOME), "userID": id(ADA), "status": "active"});
+        for (name, value) in members.as_object().unwrap() {
+            record[name] = value.clone();
+        }
+        self.put(table, &id(number), record.to_string().as_bytes());
+    }
+
+    fn remove(&mut self, table: &str, number: u64) {
+        let rows = self.tables.get_mut(table).unwrap();
+        rows.remove(id(number).as_bytes()).unwrap();
+    }
+
+    fn save(&self) {
+        fs::write(self.path().join("influxd.bolt"), encode(&self.tables)).unwrap();
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.directory.path()
+    }
+}
+
+fn permission(action: &str, member: &str, number: u64) -> Value {
+    json!({"action": action, "resource": {"type": "buckets", member: id(number)}})
+}
+
+/// A node with authentication, whose admin `mover` runs the commands.
+fn start_target() -> TargetNode {
+    let mut sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let variables =
+        "env INFLUXDB_ADMIN_USER=mover INFLUXDB_ADMIN_PASSWORD=x HYPERBYTEDB_PASSWORD=x";
+    sandbox.launcher = variables.split(' ').map(str::to_string).collect();
+    TargetNode::start_in(sandbox)
+}
+
+fn migrate(target: &TargetNode, step: &str, from: &str, options: &[&str]) -> CommandOutput {
+    target.migrate_with(step, from, &[options, &["--user=mover"]].concat())
+}
+
+fn api(target: &TargetNode, method: &str, path: &str, token: &str, body: &str) -> (u16, String) {
+    let login = format!("Token {token}");
+    let headers = [("authorization", login.as_str())];
+    let reply = target
+        .node
+        .client()
+        .send(method, &format!("/api/v2/{path}"), &headers, body);
+    reply.map(|reply| (reply.status, reply.text())).unwrap()
+}
+
+/// The ids of the buckets whose point a client of 1.x can read, and of those that it can write to.
+fn rights(target: &TargetNode, user: &str, password: &str) -> [Vec<u64>; 2] {
+    let places = [
+        "sensors&rp=autogen",
+        "telegraf&rp=week",
+        "telegraf&rp=year",
+        "theirs",
+    ];
+    let (client, mut rights) = (target.node.client(), [Vec::new(), Vec::new()]);
+    for (place, (bucket, ..)) in places.into_iter().zip(BUCKETS) {
+        let parameters = format!("db={place}&u={user}&p={password}");
+        let reply = client.get(&format!(
+            "/query?{parameters}&q={}",
+            url_encode("SELECT v FROM m")
+        ));
+        if reply.json()["results"][0]["series"][0]["values"][0][1] == bucket {
+            rights[0].push(bucket);
+        }
+        let reply = client.send("POST", &format!("/write?{parameters}"), &[], "other v=1 1");
+        rights[1].extend((reply.unwrap().status == 204).then_some(bucket));
+    }
+    rights
+}
+
+#[test]
+fn every_credential_keeps_exactly_its_rights_when_two_organizations_are_merged() {
+    let (files, target) = (V2Files::new(), start_target());
+    let from = path_str(files.path());
+    for step in ["plan", "finish"] {
+        migrate(&target, step, from, &[]).assert(1, "--db 00000000000000b4:NEW");
+    }
+    let plan = migrate(&target, "plan", from, &[RENAME]);
+    plan.assert(0, "3 users, 5 tokens, 1 mapping");
+    let finish = migrate(&target, "finish", from, &[RENAME]);
+    finish.assert(0, "migration finished");
+    migrate(&target, "verify", from, &[]).assert(0, "equal");
+
+    let (all, home, none) = ([0xb1, 0xb2, 0xb3, 0xb4], [0xb1, 0xb2, 0xb3], []);
+    let expected: [(&str, &str, &[u64], &[u64]); 10] = [
+        ("any", "operator", &all, &all),
+        ("any", "home", &home, &home),
+        ("any", "next-door", &[0xb4], &[0xb4]),
+        ("any", "abc", &none, &[0xb3]),
+        ("any", "paused", &none, &none),
+        ("any", "former", &none, &none),
+        ("ada", "secret", &all, &all),
+        ("bert", "secret", &home, &none),
+        ("former", "secret", &none, &none),
+        ("grafana", "secret", &[0xb2], &none),
+    ];
+    for (user, password, reads, writes) in expected {
+        assert_eq!(
+            rights(&target, user, password),
+            [reads, writes],
+            "{user} {password}"
+        );
+    }
+    let mapped = target
+        .node
+        .client()
+        .get("/query?db=farm&u=bert&p=secret&q=SELECT+v+FROM+m");
+    assert_eq!(
+        mapped.json()["results"][0]["series"][0]["values"][0][1],
+        0xb1
+    );
+    for (number, name) in [(0xb1, "sensors"), (0xb2, "telegraf/week"), (0xb4, "theirs")] {
+        let (_, bucket) = api(
+            &target,
+            "GET",
+            &format!("buckets/{}", id(number)),
+            "operator",
+            "",
+        );
+        assert!(bucket.contains(&format!("\"name\":\"{name}\"")), "{bucket}");
+    }
+}
+
+#[test]
+fn later_run_follows_influxdb_but_revives_no_token_and_tasks_wait_for_the_finish() {
+    let (mut files, target) = (V2Files::new(), start_target());
+    files.add_task(0xf1, "ours", HOME, BERT);
+    files.add_task(0xf2, "old name", NEXT_DOOR, ADA);
+    files.add_task(0xf3, "orphan", HOME, FORMER);
+    files.save();
+    let from = path_str(files.path()).to_string();
+    migrate(&target, "run", &from, &[RENAME]).assert(0, "equal");
+    let tasks = || {
+        let (_, text) = api(&target, "GET", "tasks", "operator", "");
+        let list: Value = serde_json::from_str(&text).unwrap();
+        let tasks = list["tasks"].as_array().expect(&text).iter();
+        let tasks =
+            tasks.map(|task| json!([task["name"], task["status"], task["ownerID"] == id(BERT)]));
+        tasks.collect::<Value>()
+    };
+    assert_eq!(tasks(), json!([]));
+    let path = format!("authorizations/{}", id(0xd2));
+    assert_eq!(api(&target, "DELETE", &path, "operator", "").0, 204);
+
+    files.remove("authorizationsv1", 0xd3);
+    for (number, name) in [(0xb2, "telegraf/year"), (0xb3, "telegraf/week")] {
+        let bucket = json!({"name": name, "type": 0, "retentionPeriod": 0});
+        files.put_record("bucketsv1", number, bucket);
+    }
+    files.save();
+    migrate(&target, "finish", &from, &[]).assert(0, "was deleted and is not recreated");
+    for token in ["home", "next-door"] {
+        assert_eq!(api(&target, "GET", "buckets", token, "").0, 401, "{token}");
+    }
+    // The rights and the points have followed the ids.
+    let query = "/query?db=telegraf&rp=year&u=grafana&p=secret&q=SELECT+v+FROM+m";
+    let reply = target.node.client().get(query).json();
+    assert_eq!(reply["results"][0]["series"][0]["values"][0][1], 0xb2);
+    let expected = json!([
+        ["ours", "active", true],
+        ["old name", "inactive", false],
+        ["orphan", "inactive", false]
+    ]);
+    assert_eq!(tasks(), expected);
+}
+
+#[test]
+fn token_for_the_only_organization_covers_new_buckets_unless_the_node_has_other_data() {
+    let mut files = V2Files::new();
+    files.remove("bucketsv1", 0xb4);
+    files.remove("authorizationsv1", 0xd3);
+    files.save();
+    for has_other_data in [false, true] {
+        let target = start_target();
+        let create = || {
+            let statement = "/query?u=mover&p=x&q=CREATE+DATABASE+other";
+            target
+                .node
+                .client()
+                .send("POST", statement, &[], "")
+                .unwrap();
+        };
+        if has_other_data {
+            create();
+        }
+        migrate(&target, "finish", path_str(files.path()), &[]).assert(0, "equal");
+        create();
+        let write = |bucket| {
+            api(
+                &target,
+                "POST",
+                &format!("write?bucket={bucket}"),
+                "home",
+                "m v=1",
+            )
+            .0
+        };
+        assert_eq!(write("sensors"), 204);
+        assert_eq!(write("other") == 204, !has_other_data);
+    }
+}
