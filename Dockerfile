@@ -41,15 +41,16 @@ FROM ${BASE_IMAGE} AS runtime
 RUN test -e /etc/ssl/certs/ca-certificates.crt \
     || (apt-get update && apt-get install -y --no-install-recommends ca-certificates \
         && rm -rf /var/lib/apt/lists/*)
-# The user has the number and, as a second name, the name that it has in InfluxDB's images, and their volume path leads
-# to ours. Named volumes take the owner of these directories.
+# The user has the number and, as a second name, the name that it has in InfluxDB's images, and the volume path of
+# 1.x leads to ours. That of 2.x is a directory, so that the node can tell when it is mounted.
+# Named volumes take the owner of these directories.
 RUN for name in hyperbytedb influxdb; do \
         groupadd --non-unique --gid 1500 $name \
         && useradd --non-unique --uid 1500 --gid 1500 --home-dir /var/lib/hyperbytedb --shell /usr/sbin/nologin $name \
         || exit; \
     done \
     && install -d -o 1500 -g 1500 /var/lib/hyperbytedb /var/lib/hyperbytedb-replicator \
-        /var/lib/hyperbytedb-tls /run/hyperbytedb \
+        /var/lib/hyperbytedb-tls /run/hyperbytedb /var/lib/influxdb2 \
     && ln -s hyperbytedb /var/lib/influxdb
 WORKDIR /var/lib/hyperbytedb
 # By its number: Kubernetes refuses a name under runAsNonRoot.
@@ -87,7 +88,7 @@ RUN /slim/usr/bin/hyperbytedb version \
     && install -d -m 1777 /slim/tmp \
     && install -d /slim/run /slim/var/lib/dpkg/status.d \
     && install -d -o 1500 -g 1500 /slim/var/lib/hyperbytedb /slim/var/lib/hyperbytedb-replicator \
-        /slim/var/lib/hyperbytedb-tls /slim/run/hyperbytedb \
+        /slim/var/lib/hyperbytedb-tls /slim/run/hyperbytedb /slim/var/lib/influxdb2 \
     && ln -s hyperbytedb /slim/var/lib/influxdb \
     && for package in ca-certificates libc6 libgcc-s1 libstdc++6; do \
         dpkg-query --status $package >/slim/var/lib/dpkg/status.d/$package || exit; \

@@ -8,11 +8,13 @@ mod layout;
 mod migrate;
 
 use std::fs;
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use client::output::format_time;
 use config::Config;
+use config::influxdb2::{IMAGE_DATA_ROOT, bolt_path};
 use rustix::process::{getegid, geteuid};
 
 use layout::{DirectoryKind, InfluxDbDirectories, InfluxDbLayout};
@@ -20,8 +22,6 @@ pub use migrate::MigrateVolumeCommand;
 
 /// The variable that lets a new node start although an InfluxDB's files are nearby.
 const IGNORE_VARIABLE: &str = "HYPERBYTEDB_IGNORE_INFLUXDB_FILES";
-/// The directory under which our image keeps its data.
-const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
 /// The suggested name for the directory with the migrated data.
 const TARGET_NAME: &str = "migrated";
 
@@ -57,10 +57,14 @@ pub fn check(config: &Config, influxdb_conf: Option<&Path>) -> Result<(), Volume
     }
     let shares_directory = shares_meta || layout.shares_directory();
     let is_ignored = std::env::var(IGNORE_VARIABLE).is_ok_and(|value| value == "true");
+    // This comes first, because a server that was upgraded to 2.x still has its files of 1.x.
+    if let Some(bolt) = find_bolt(&layout).filter(|_| !is_ignored) {
+        return Err(VolumeError::InfluxDbFiles(v2_advice(&bolt)));
+    }
     if let Some(found) = layout.find_files()
         && (shares_directory || !is_ignored)
     {
-        return Err(VolumeError::InfluxDbFiles(migration_advice(&found)));
+        return Err(VolumeError::InfluxDbFiles(v1_advice(&found)));
     }
     check_volumes_are_used(&layout)
 }
@@ -96,23 +100,48 @@ fn device(path: &Path) -> Option<u64> {
     ancestors.find_map(|path| Some(fs::metadata(path).ok()?.dev()))
 }
 
-fn migration_advice(found: &InfluxDbDirectories) -> String {
+/// The Bolt file of an InfluxDB 2.x on its usual volume, or beside this node's directories.
+fn find_bolt(layout: &InfluxDbLayout) -> Option<PathBuf> {
+    let usual = bolt_path(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+    // InfluxDB's image makes its volume private.
+    let is_private = |bolt: &PathBuf| {
+        fs::metadata(bolt).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    };
+    let own = layout.variable(DirectoryKind::Meta).into_iter();
+    let own = own.chain([layout.node_dir(DirectoryKind::Meta)]);
+    let mut beside = own.map(|path| path.with_file_name("influxd.bolt"));
+    let usual = usual.filter(|bolt| bolt.exists() || is_private(bolt));
+    usual.or_else(|| beside.find(|bolt| bolt.exists()))
+}
+
+fn v2_advice(bolt: &Path) -> String {
+    let volume = bolt.parent().unwrap_or(bolt);
+    let remark = if bolt.exists() {
+        String::new()
+    } else {
+        format!(
+            " This user may not look into {}. If it has no such files, give it to user {} instead.",
+            volume.display(),
+            geteuid().as_raw()
+        )
+    };
+    MigrationAdvice {
+        found: volume.display().to_string(),
+        source: format!("--bolt-path {}", shell_quote(bolt)),
+        target: volume.join(TARGET_NAME),
+        remark,
+        is_v2: true,
+    }
+    .text()
+}
+
+fn v1_advice(found: &InfluxDbDirectories) -> String {
     let InfluxDbDirectories { meta, data, wal } = found;
     // The new files must be on a volume too. If the data directory is a volume of its own, its parent may not be.
     let parent = data
         .parent()
         .filter(|parent| device(parent) == device(data));
-    let target = parent.unwrap_or(data).join(TARGET_NAME);
-    let arguments = format!(
-        "migrate-volume --meta-dir {} --data-dir {} --wal-dir {} --into {} --owner {}:{}",
-        shell_quote(meta),
-        shell_quote(data),
-        shell_quote(wal),
-        shell_quote(&target),
-        geteuid().as_raw(),
-        getegid().as_raw()
-    );
-    let missing_meta = if DirectoryKind::Meta.is_at(meta) {
+    let remark = if DirectoryKind::Meta.is_at(meta) {
         String::new()
     } else {
         format!(
@@ -121,29 +150,66 @@ fn migration_advice(found: &InfluxDbDirectories) -> String {
             meta.display()
         )
     };
-    let reason = match copy_time(&target) {
-        Some(time) => format!(
-            "A copy of them was made in {} at {time}. If InfluxDB has not run since, only the variables below are \
-             missing. If its files have changed, the copy is outdated: move that directory away, stop InfluxDB and \
-             migrate them again",
-            target.display()
-        ),
-        None => "Stop InfluxDB and migrate them".to_string(),
-    };
-    let first_step = format!(
-        "{reason}, as a user who can read them. This does not change them.{missing_meta}\n\n\
-         \x20   hyperbytedb {arguments}\n\n\
-         With Compose, that is:\n\n\
-         \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}"
-    );
-    format!(
-        "found the files of an InfluxDB in {}, and will not start empty beside them. {first_step}\n\n\
-         Then start this node with these variables:\n\n{}\n\
-         To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
-         docs/from-influxdb.md",
-        found.with_files().join(", "),
-        storage_variables(&target)
-    )
+    let [meta, data_dir, wal] = [meta, data, wal].map(|path| shell_quote(path));
+    MigrationAdvice {
+        found: found.with_files().join(", "),
+        source: format!("--meta-dir {meta} --data-dir {data_dir} --wal-dir {wal}"),
+        target: parent.unwrap_or(data).join(TARGET_NAME),
+        remark,
+        is_v2: false,
+    }
+    .text()
+}
+
+/// The message for a node that has found an InfluxDB's files.
+struct MigrationAdvice {
+    /// The directories with the files.
+    found: String,
+    /// The options of `migrate-volume` that name them.
+    source: String,
+    target: PathBuf,
+    /// Further sentences, each after a space.
+    remark: String,
+    is_v2: bool,
+}
+
+impl MigrationAdvice {
+    fn text(&self) -> String {
+        let Self {
+            found,
+            source,
+            target,
+            remark,
+            is_v2,
+        } = self;
+        let arguments = format!(
+            "migrate-volume {source} --into {} --owner {}:{}",
+            shell_quote(target),
+            geteuid().as_raw(),
+            getegid().as_raw()
+        );
+        let reason = match copy_time(target) {
+            Some(time) => format!(
+                "A copy of them was made in {} at {time}. If InfluxDB has not run since, only the variables below are \
+                 missing. If its files have changed, the copy is outdated: move that directory away, stop InfluxDB and \
+                 migrate them again",
+                target.display()
+            ),
+            None => "Stop InfluxDB and migrate them".to_string(),
+        };
+        format!(
+            "found the files of an InfluxDB in {found}, and will not start empty beside them. {reason}, as a user who \
+             can read them. This does not change them.{remark}\n\n\
+             \x20   hyperbytedb {arguments}\n\n\
+             With Compose, that is:\n\n\
+             \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}\n\n\
+             Then start this node with these variables:\n\n{}\n\
+             To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
+             docs/from-influxdb{}.md",
+            node_variables(target, *is_v2),
+            if *is_v2 { "-2" } else { "" }
+        )
+    }
 }
 
 /// When `migrate-volume` completed `target`, if it has. A node changes only the directories inside it. Whether
@@ -154,8 +220,9 @@ fn copy_time(target: &Path) -> Option<String> {
     target.join("meta/CURRENT").exists().then_some(time)
 }
 
-/// The variables that make a node use the directories under `root`, one on each line.
-fn storage_variables(root: &Path) -> String {
+/// The variables that make a node use the directories under `root`, one on each line. InfluxDB 2.x has no
+/// setting for authentication that the node could take over, since it is always on.
+fn node_variables(root: &Path, is_v2: bool) -> String {
     let keys = [("DATA", "files"), ("WAL", "wal"), ("META", "meta")];
     let lines = keys.map(|(key, name)| {
         format!(
@@ -163,7 +230,8 @@ fn storage_variables(root: &Path) -> String {
             shell_quote(&root.join(name))
         )
     });
-    lines.concat()
+    let auth = is_v2.then_some("    HYPERBYTEDB__AUTH__ENABLED=true\n");
+    lines.concat() + auth.unwrap_or_default()
 }
 
 fn shell_quote(path: &Path) -> String {

@@ -1,5 +1,6 @@
 //! Starts a node with the environment variables and configuration file that InfluxDB's container image uses.
 
+mod influxdb_2;
 mod influxdb_files;
 mod scripts;
 mod unread_settings;
@@ -167,8 +168,11 @@ fn startup_fails_when_influxdb_security_settings_cannot_be_honored() {
         ),
         (
             "",
-            &["DOCKER_INFLUXDB_INIT_PASSWORD=hunter2"],
-            "INIT_PASSWORD",
+            &[
+                "DOCKER_INFLUXDB_INIT_PASSWORD=hunter2",
+                "HYPERBYTEDB__AUTH__ENABLED=false",
+            ],
+            "DOCKER_INFLUXDB_INIT_",
         ),
         ("", &["INFLUXD_TLS_CERT=cert.pem"], "INFLUXD_TLS_CERT"),
         ("", &["INFLUXDB3_ADMIN_TOKEN_FILE=token"], "INFLUXDB3_"),

@@ -1,5 +1,7 @@
 //! `influx`: the command line of InfluxDB 1.x's client.
 
+mod v2;
+
 use std::ffi::OsString;
 use std::io::{self, IsTerminal};
 use std::net::Ipv6Addr;
@@ -73,6 +75,7 @@ const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
   -compressed                 the file is compressed with gzip
   -pps NUMBER                 import at most this many points per second
   -version                    print the version
+  ping [--host URL]           check that the node responds, as the client of InfluxDB 2.x does
 ";
 
 const LOGIN_ADVICE: &str =
@@ -89,7 +92,11 @@ struct InfluxCommand {
 /// Runs `influx`. `version` is the InfluxDB version that the program reports.
 #[must_use]
 pub fn run(arguments: &[OsString], version: &str) -> ExitCode {
-    let command = match InfluxCommand::parse(arguments) {
+    let flags = GoFlags::parse(&FLAGS, arguments);
+    if let Some(status) = flags.as_ref().ok().and_then(v2::run) {
+        return status;
+    }
+    let command = match flags.and_then(InfluxCommand::parse) {
         Ok(command) => command,
         Err(error) => return error.report("influx", USAGE),
     };
@@ -104,8 +111,8 @@ pub fn run(arguments: &[OsString], version: &str) -> ExitCode {
 }
 
 impl InfluxCommand {
-    fn parse(arguments: &[OsString]) -> Result<Self, FlagError> {
-        let flags = GoFlags::parse(&FLAGS, arguments)?.without_operands()?;
+    fn parse(flags: GoFlags) -> Result<Self, FlagError> {
+        let flags = flags.without_operands()?;
         match flags.get("type") {
             None | Some("influxql") => {}
             Some("flux") => {

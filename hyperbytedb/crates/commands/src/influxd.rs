@@ -26,9 +26,11 @@ use crate::store::FileStore;
 const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 
 const NO_PROFILER: FlagKind = FlagKind::Unsupported("HyperbyteDB is not a Go program; use perf");
-const RUN_FLAGS: [(&str, FlagKind); 5] = [
+const RUN_FLAGS: [(&str, FlagKind); 6] = [
     ("config", FlagKind::Value),
     ("pidfile", FlagKind::Value),
+    // A flag of 2.x. The node never reports anything.
+    ("reporting-disabled", FlagKind::Switch),
     (
         "hostname",
         FlagKind::Unsupported("InfluxDB ignores it too; remove it"),

@@ -18,6 +18,7 @@ use super::convert::{
     ConvertedConfig, InfluxDbKeys, convert_keys, display_value, flatten, is_influxdb_key,
     is_native_file, parse_bool, set_key,
 };
+use super::influxdb2::{BIND_VARIABLE, V2Container};
 use super::native_file::NativeFile;
 use super::repeated::instance_path;
 use super::sources::Settings;
@@ -37,15 +38,10 @@ const TLS_ADVICE: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
 /// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with advice on what to set instead.
-const V2_V3_VARIABLES: [(&str, &str); 6] = [
-    ("DOCKER_INFLUXDB_INIT_", AUTH_ADVICE),
+const V2_V3_VARIABLES: [(&str, &str); 4] = [
     ("INFLUXDB3_ADMIN_TOKEN", AUTH_ADVICE),
     ("INFLUXD_TLS_", TLS_ADVICE),
     ("INFLUXDB3_TLS_", TLS_ADVICE),
-    (
-        "INFLUXD_HTTP_BIND_ADDRESS",
-        "set server.bind_address instead",
-    ),
     ("INFLUXD_CONFIG_PATH", "use --config instead"),
 ];
 
@@ -56,6 +52,7 @@ pub struct InfluxDbSettings {
     keys: InfluxDbKeys,
     /// The keys and variables that InfluxDB lacks, but that spell a key of ours.
     unread: Vec<UnreadSetting>,
+    v2: V2Container,
     environment: BTreeMap<String, String>,
 }
 
@@ -97,12 +94,17 @@ impl InfluxDbSettings {
         });
         let unread = unread_keys.chain(unread_variables).collect();
         variables.apply(&mut keys);
+        if let Some(address) = environment.get(BIND_VARIABLE) {
+            keys.insert("http.bind-address".to_string(), address.as_str().into());
+        }
         let mut inputs = native.conversion_inputs();
         inputs.extend(keys.clone());
         let mut converted = convert_keys(&inputs);
         for (key, directory) in variables.directories {
             set_key(&mut converted.settings, key, directory);
         }
+        let v2 = V2Container::detect(&environment);
+        v2.apply(&mut converted.settings);
         let unknown = variables.unknown.iter();
         let warnings = unknown.map(|name| format!("{name}: InfluxDB has no such variable"));
         converted.unsupported.extend(warnings);
@@ -111,6 +113,7 @@ impl InfluxDbSettings {
             native,
             keys,
             unread,
+            v2,
             environment,
         }
     }
@@ -141,6 +144,7 @@ impl InfluxDbSettings {
     /// Warnings about settings that have no effect.
     pub fn warnings(&self, config: &Config) -> Vec<String> {
         let mut warnings = self.converted.unsupported.clone();
+        warnings.extend(self.v2.warnings(&self.environment));
         if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
             warnings.push(
                 "INFLUXDB_ADMIN_USER: `influxd run` and `serve` create no user and anybody has access, as in \
@@ -206,6 +210,7 @@ impl InfluxDbSettings {
             .filter_map(|setting| setting.error(config));
         failed
             .chain(unread)
+            .chain(self.v2.errors(config))
             .chain(self.v2_v3_variable_errors())
             .collect()
     }
@@ -237,7 +242,7 @@ impl InfluxDbSettings {
             let names: Vec<&str> = names.filter(|name| name.starts_with(prefix)).collect();
             (!names.is_empty()).then(|| {
                 let names = names.join(", ");
-                format!("{names}: settings of InfluxDB 2 and 3 are not supported; {advice}")
+                format!("{names}: these settings of InfluxDB 2 and 3 are not supported; {advice}")
             })
         });
         messages.collect()

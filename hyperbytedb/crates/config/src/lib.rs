@@ -8,6 +8,7 @@ mod http;
 mod iceberg;
 mod ignored_keys;
 mod influxdb;
+pub mod influxdb2;
 mod keys;
 mod limits;
 mod listeners;

@@ -6,11 +6,14 @@
 //! catalog counts as new until the last step has succeeded, and a standalone node first removes what a failed attempt
 //! has created. That loses nothing, since such a node serves no clients until its first start is complete.
 //!
+//! The variables of the image of InfluxDB 2.x (`v2`) take the place of those of 1.x.
+//!
 //! The nodes of a cluster must serve each other before they can change the schema, and none of them knows whether it is
 //! the first. Each therefore runs the statements in the background, and scripts that need a process are refused.
 
 mod processes;
 mod scripts;
+mod v2;
 mod variables;
 
 use std::fs::{self, File};
@@ -21,16 +24,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Authenticator;
+use config::influxdb2::INIT_PREFIX;
 use influxql::ast::Statement;
 use observability::secrets::redact_urls_in;
 use query::error::QueryError;
 use query::kind::{StatementExecutor, statement_kind};
-use replication::Cluster;
+use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::{Engine, StorageError};
 
 use crate::statements::QueryService;
 use processes::ScriptRunner;
 pub use scripts::SCRIPTS_VARIABLE;
+use v2::V2Setup;
 use variables::Credentials;
 
 /// The delay before a statement is retried while the cluster cannot make changes.
@@ -54,6 +59,10 @@ pub enum FirstStartError {
         "INFLUXDB_{0} must be set in a cluster, because each node would generate a different password"
     )]
     NoPassword(String),
+    #[error("{INIT_PREFIX}{name}: {reason}")]
+    InitVariable { name: &'static str, reason: String },
+    #[error("{INIT_PREFIX}MODE=setup: {0}; {RETRY_ADVICE}")]
+    Setup(ReplicationError),
     /// The statement itself is left out, since it may contain a password.
     #[error("{origin}: cannot parse the statement at {position}")]
     Syntax { origin: String, position: String },
@@ -140,6 +149,8 @@ impl SetupStep {
 
 /// The steps that set up a new server.
 pub struct FirstStart {
+    /// Comes before the steps.
+    v2_setup: Option<V2Setup>,
     steps: Vec<SetupStep>,
     credentials: Credentials,
 }
@@ -157,10 +168,11 @@ impl FirstStart {
     /// # Errors
     /// When a file cannot be read, a statement cannot be parsed, or a cluster node lacks a password or has a script.
     pub fn from_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
-        let get_variable = |name: &str| {
-            let value = std::env::var(format!("INFLUXDB_{name}")).ok();
-            value.filter(|value| !value.is_empty())
-        };
+        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
+        let v2_setup = V2Setup::read(&variable)?;
+        // Compose files for 2.x often have such variables left over. Its image creates no user from them.
+        let get_variable =
+            |name: &str| variable(&format!("INFLUXDB_{name}")).filter(|_| v2_setup.is_none());
         let missing_password = |variable: &str| {
             if in_cluster {
                 Err(FirstStartError::NoPassword(variable.to_string()))
@@ -179,8 +191,16 @@ impl FirstStart {
         steps.extend(scripts::read_configured()?);
         match steps.iter().find_map(SetupStep::script) {
             Some(path) if in_cluster => Err(FirstStartError::ScriptInCluster(path.into())),
-            _ => Ok(Self { steps, credentials }),
+            _ => Ok(Self {
+                v2_setup,
+                steps,
+                credentials,
+            }),
         }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.steps.is_empty() && self.v2_setup.is_none()
     }
 
     /// Returns true if a step runs as a separate process, and so needs a port to reach the node.
@@ -196,7 +216,7 @@ impl FirstStart {
     /// When a step fails. The engine then still counts as new.
     pub async fn run_standalone(
         self,
-        engine: &Engine,
+        engine: &Arc<Engine>,
         service: &QueryService,
         meta_dir: &Path,
         script_port: u16,
@@ -206,13 +226,21 @@ impl FirstStart {
             tracing::warn!("the first start was not completed; removing what it created");
             let origin = "undoing the incomplete first start";
             run_statements(service, origin, &drop_everything(engine)).await?;
-        } else if self.steps.is_empty() {
+        } else if self.is_empty() {
             return Ok(engine.finish_first_start()?);
         }
         File::create(&attempt_file)
             .and_then(|_| File::open(meta_dir)?.sync_all())
             .map_err(FirstStartError::io(&attempt_file))?;
-        let mut runner = ScriptRunner::new(&self.credentials, script_port);
+        let credentials = match &self.v2_setup {
+            Some(setup) => {
+                let changes = SchemaChanger::new(engine.clone(), None);
+                let outcome = setup.run(engine, &changes).await;
+                outcome.map_err(FirstStartError::Setup)?
+            }
+            None => self.credentials,
+        };
+        let mut runner = ScriptRunner::new(&credentials, script_port);
         for step in &self.steps {
             match step {
                 SetupStep::Statements { origin, statements } => {
@@ -240,7 +268,7 @@ impl FirstStart {
         authenticator: Arc<Authenticator>,
         cluster: Arc<Cluster>,
     ) -> Result<()> {
-        if self.steps.is_empty() {
+        if self.is_empty() {
             return Ok(cluster.engine.finish_first_start()?);
         }
         authenticator.expect_admin(true);
@@ -251,7 +279,7 @@ impl FirstStart {
             // By now, a node that joined an existing cluster no longer counts as new.
             let result = match cluster.engine.is_new() {
                 Ok(true) => {
-                    self.run_with_retries(&service).await;
+                    self.run_with_retries(&service, &cluster).await;
                     cluster.engine.finish_first_start()
                 }
                 other => other.map(|_| ()),
@@ -264,7 +292,19 @@ impl FirstStart {
         Ok(())
     }
 
-    async fn run_with_retries(&self, service: &QueryService) {
+    async fn run_with_retries(&self, service: &QueryService, cluster: &Arc<Cluster>) {
+        if let Some(setup) = &self.v2_setup {
+            let changes = SchemaChanger::new(cluster.engine.clone(), Some(cluster.clone()));
+            while let Err(error) = setup.run(&cluster.engine, &changes).await {
+                let error = QueryError::from(error);
+                if !matches!(error, QueryError::Unavailable(_)) {
+                    // This is the outcome on all nodes but one.
+                    tracing::warn!(%error, "first start: {INIT_PREFIX}MODE=setup");
+                    break;
+                }
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+        }
         for step in &self.steps {
             let SetupStep::Statements { statements, .. } = step else {
                 continue;

@@ -1,40 +1,50 @@
 //! `hyperbytedb migrate-volume`: migrates a stopped InfluxDB's directories into directories for a node, in one step.
 //!
 //! It runs `migrate finish` against a temporary node on a loopback port. That node has no authentication, listeners or
-//! init scripts, so the result holds InfluxDB's state and nothing else. The directory gets its final name last, so a
-//! node never starts with half of the data.
+//! init scripts, so the result holds InfluxDB's state and nothing else, except for an admin if a 2.x has none. The
+//! directory gets its final name last, so a node never starts with half of the data.
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::lchown;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
 use clap::Args;
+use client::connection::{Connection, ConnectionError};
 use client::output::{EXIT_DATA_MISMATCH, EXIT_PARTIAL, fail, print};
+use client::rows::query_rows;
 use config::Config;
 use rustix::process::{Pid, Signal, kill_process};
 use services::bootstrap::SCRIPTS_VARIABLE;
 
-use super::storage_variables;
+use super::node_variables;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The start of the log message with the node's address.
 const LISTEN_MESSAGE: &str = "listening on http://";
+/// The length of a generated password, which has 6 bits in each character.
+const PASSWORD_CHARS: usize = 32;
 
 /// Migrate a stopped InfluxDB's directories into new directories for a node, without a running node
 #[derive(Debug, Clone, Args)]
 pub struct MigrateVolumeCommand {
     /// InfluxDB's directory with meta.db
-    #[arg(long)]
-    meta_dir: PathBuf,
+    #[arg(long, required_unless_present = "bolt_path")]
+    meta_dir: Option<PathBuf>,
     /// InfluxDB's data directory
-    #[arg(long)]
-    data_dir: PathBuf,
+    #[arg(long, required_unless_present = "bolt_path")]
+    data_dir: Option<PathBuf>,
     /// InfluxDB's WAL directory
-    #[arg(long)]
-    wal_dir: PathBuf,
+    #[arg(long, required_unless_present = "bolt_path")]
+    wal_dir: Option<PathBuf>,
+    /// For InfluxDB 2.x, instead of the three directories: its influxd.bolt, which has `engine` beside it
+    #[arg(long, conflicts_with_all = ["meta_dir", "data_dir", "wal_dir"])]
+    bolt_path: Option<PathBuf>,
+    /// Selects or renames a database or bucket, as in `migrate finish`; may be repeated
+    #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
+    databases: Vec<String>,
     /// Directory to create for the node's files, wal and meta
     #[arg(long)]
     into: PathBuf,
@@ -67,6 +77,8 @@ enum MigrateVolumeError {
         "the migration is incomplete ({0}); fix the cause above and repeat the command, which continues it"
     )]
     Incomplete(ExitStatus),
+    #[error("cannot give the node an administrator: {0}; repeat the command")]
+    Admin(#[from] ConnectionError),
 }
 
 fn io_error(path: &Path) -> impl FnOnce(io::Error) -> MigrateVolumeError {
@@ -106,47 +118,51 @@ impl MigrateVolumeCommand {
         let staging = PathBuf::from(staging);
         let scratch = staging.join("scratch");
         fs::create_dir_all(scratch.join("no-scripts")).map_err(io_error(&staging))?;
-        let source = scratch.join("influxdb.conf");
-        self.write_source(&source).map_err(io_error(&source))?;
+        let source = self.source(&scratch).map_err(io_error(&scratch))?;
 
         let mut node =
             TemporaryNode::start(config, &staging, &scratch).map_err(io_error(&scratch))?;
         let url = node.wait_for_url()?;
         let status = self.copy_and_finish(&source, &url, &staging)?;
+        if self.bolt_path.is_some() {
+            ensure_admin(&url)?;
+        }
         node.stop()?;
 
         fs::remove_dir_all(&scratch).map_err(io_error(&scratch))?;
+        let parent = target.parent().unwrap_or(&target);
         if let Some(owner) = self.owner {
             change_owner(&staging, owner).map_err(io_error(&staging))?;
+            allow_passage(parent, owner).map_err(io_error(parent))?;
         }
-        let parent = target.parent().unwrap_or(&target);
         fs::rename(&staging, &target)
             .and_then(|()| File::open(parent)?.sync_all())
             .map_err(io_error(&target))?;
         print(&format!(
             "\nStart the node with these variables:\n\n{}",
-            storage_variables(&target)
+            node_variables(&target, self.bolt_path.is_some())
         ));
         Ok(status)
     }
 
-    /// Writes an `influxdb.conf`, which is how `migrate finish` takes three unrelated directories.
-    fn write_source(&self, path: &Path) -> io::Result<()> {
-        let quote = |directory: &Path| -> io::Result<toml::Value> {
-            Ok(std::path::absolute(directory)?
-                .to_string_lossy()
-                .as_ref()
-                .into())
+    /// The value of `--from`. For 1.x it is a new `influxdb.conf`, which is how `migrate finish` takes three unrelated
+    /// directories.
+    fn source(&self, scratch: &Path) -> io::Result<PathBuf> {
+        if let Some(bolt) = &self.bolt_path {
+            return std::path::absolute(bolt);
+        }
+        let quote = |directory: &Option<PathBuf>| -> io::Result<toml::Value> {
+            let directory = std::path::absolute(directory.clone().unwrap_or_default())?;
+            Ok(directory.to_string_lossy().as_ref().into())
         };
         let (meta, data, wal) = (
             quote(&self.meta_dir)?,
             quote(&self.data_dir)?,
             quote(&self.wal_dir)?,
         );
-        fs::write(
-            path,
-            format!("[meta]\ndir = {meta}\n[data]\ndir = {data}\nwal-dir = {wal}\n"),
-        )
+        let path = scratch.join("influxdb.conf");
+        let text = format!("[meta]\ndir = {meta}\n[data]\ndir = {data}\nwal-dir = {wal}\n");
+        fs::write(&path, text).map(|()| path)
     }
 
     fn copy_and_finish(
@@ -164,6 +180,7 @@ impl MigrateVolumeCommand {
         arguments.extend(self.force.then_some("--force"));
         let status = own_program().and_then(|mut command| {
             command.args(["migrate", "finish"]).args(arguments);
+            command.args(self.databases.iter().map(|name| format!("--db={name}")));
             command.current_dir(staging).status()
         });
         let status = status.map_err(io_error(staging))?;
@@ -175,6 +192,26 @@ impl MigrateVolumeCommand {
             Err(MigrateVolumeError::Incomplete(status))
         }
     }
+}
+
+/// InfluxDB 2.x needs no admin, but a node without one refuses all tokens, and lets anybody become the admin.
+fn ensure_admin(url: &str) -> Result<(), ConnectionError> {
+    let mut session = Connection::from_url(url, None)?.session()?;
+    let users = query_rows(&mut session, "SHOW USERS")?;
+    if users.iter().any(|user| user.is_true("admin")) {
+        return Ok(());
+    }
+    let mut name = "operator".to_string();
+    while users.iter().any(|user| user.text("user") == name) {
+        name.push('2');
+    }
+    let password = &auth::generate_token()[..PASSWORD_CHARS];
+    let statement = format!("CREATE USER {name} WITH PASSWORD '{password}' WITH ALL PRIVILEGES");
+    query_rows(&mut session, &statement)?;
+    print(&format!(
+        "created the administrator {name} with the password {password}\n"
+    ));
+    Ok(())
 }
 
 /// A command for this program that ignores the container's settings.
@@ -191,6 +228,27 @@ fn change_owner(path: &Path, (user, group): (u32, u32)) -> io::Result<()> {
         }
     }
     lchown(path, Some(user), Some(group))
+}
+
+/// Lets the owner of the result reach it. The image of InfluxDB 2.x makes its volume private, but also each file in it.
+fn allow_passage(directory: &Path, (user, group): (u32, u32)) -> io::Result<()> {
+    let metadata = fs::metadata(directory)?;
+    let search_bit = if metadata.gid() == group {
+        0o010
+    } else {
+        0o001
+    };
+    if [0, metadata.uid()].contains(&user) || metadata.mode() & search_bit != 0 {
+        return Ok(());
+    }
+    print(&format!(
+        "user {user} may now pass through {}, which was private\n",
+        directory.display()
+    ));
+    fs::set_permissions(
+        directory,
+        Permissions::from_mode(metadata.mode() | search_bit),
+    )
 }
 
 /// A node in a child process, which is killed on drop.

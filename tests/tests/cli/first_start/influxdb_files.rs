@@ -47,7 +47,7 @@ fn container(files: &Path, places: [&str; 3], variables: &[&str], conf: &str) ->
 }
 
 /// The message with which the node refuses to start. It has no configuration file, as in a container.
-fn refusal(sandbox: &Sandbox) -> String {
+pub(super) fn refusal(sandbox: &Sandbox) -> String {
     let mut serve = sandbox.command_for(Path::new("timeout"), &["60"]);
     let output = serve
         .arg(binary::hyperbytedb())
@@ -60,13 +60,13 @@ fn refusal(sandbox: &Sandbox) -> String {
 }
 
 /// The indented lines of a message that start with `prefix`.
-fn quoted_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
+pub(super) fn quoted_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
     let lines = message.lines().filter_map(|line| line.strip_prefix("    "));
     lines.filter(|line| line.starts_with(prefix)).collect()
 }
 
 /// Runs the command in a message in a shell with the container's variables.
-fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
+pub(super) fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
     let [command] = quoted_lines(message, "hyperbytedb ")[..] else {
         panic!("{message}");
     };

@@ -117,6 +117,19 @@ impl V2Files {
         }
     }
 
+    /// Leaves the server without an active owner, and makes `bert` the owner of both organizations.
+    pub(crate) fn retire_server_owner(&mut self) {
+        self.put_record("usersv1", ADA, json!({"name": "ada", "status": "inactive"}));
+        for organization in [HOME, NEXT_DOOR] {
+            let role = json!({"userID": id(BERT), "userType": "owner", "resourceType": "orgs", "resourceID": id(organization)});
+            self.put_record("userresourcemappingsv1", organization, role);
+        }
+        let permissions = [permission("write", "id", 0xb1)];
+        let token = json!({"token": "berts", "userID": id(BERT), "permissions": permissions});
+        self.put_record("authorizationsv1", 0xd9, token);
+        self.save();
+    }
+
     /// Adds a yearly task that copies `sensors` into itself.
     fn add_task(&mut self, number: u64, name: &str, organization: u64, owner: u64) {
         let flux = format!(

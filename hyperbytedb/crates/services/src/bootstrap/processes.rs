@@ -129,6 +129,7 @@ impl<'a> ScriptRunner<'a> {
             .current_dir("/")
             .envs(self.credentials.variables())
             .env("INFLUXDB_INIT_PORT", self.port.to_string())
+            .env("INFLUX_HOST", format!("http://127.0.0.1:{}", self.port))
             .env("HYPERBYTEDB_URL", format!("http://127.0.0.1:{}", self.port));
         command
     }

@@ -22,7 +22,7 @@ impl Credentials {
         variables.map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    fn add(&mut self, variable: &str, value: &str) {
+    pub fn add(&mut self, variable: &str, value: &str) {
         self.0.push((variable.to_string(), value.to_string()));
     }
 }
@@ -145,14 +145,17 @@ fn read_password(
     let file_variable = format!("{variable}_FILE");
     let password = match (get_variable(variable), get_variable(&file_variable)) {
         (Some(password), _) => password,
-        (None, Some(path)) => {
-            let origin = format!("INFLUXDB_{file_variable}");
-            fs::read_to_string(&path)
-                .map_err(FirstStartError::unreadable(&origin, Path::new(&path)))?
-        }
+        (None, Some(path)) => read_secret(&format!("INFLUXDB_{file_variable}"), &path)?,
         (None, None) => missing_password(variable)?,
     };
     Ok(password.trim_end_matches(['\r', '\n']).to_string())
+}
+
+/// The content of the file that the variable `origin` names, without its last line break.
+pub(super) fn read_secret(origin: &str, path: &str) -> Result<String> {
+    let text =
+        fs::read_to_string(path).map_err(FirstStartError::unreadable(origin, Path::new(path)))?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_string())
 }
 
 #[cfg(test)]

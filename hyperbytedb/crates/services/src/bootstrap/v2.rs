@@ -1,0 +1,109 @@
+//! The set-up that the image of InfluxDB 2.x performs for `DOCKER_INFLUXDB_INIT_MODE=setup`.
+
+use std::sync::Arc;
+
+use config::influxdb2::INIT_PREFIX;
+use replication::{ReplicationError, SchemaChanger};
+use storage::{Engine, NewBucket, PolicyChange};
+
+use super::variables::{Credentials, read_secret};
+use super::{FirstStartError, Result};
+use crate::organization::{Setup, new_bucket, set_up};
+
+/// What the variables ask for.
+#[derive(Clone)]
+pub(super) struct V2Setup {
+    user: String,
+    password: String,
+    organization: String,
+    bucket: NewBucket,
+    token: Option<String>,
+}
+
+impl V2Setup {
+    /// `get_variable` takes full names. Returns `None` without a mode, as the image then ignores the other variables.
+    pub fn read(get_variable: &dyn Fn(&str) -> Option<String>) -> Result<Option<Self>> {
+        let invalid = |name: &'static str, reason: &str| FirstStartError::InitVariable {
+            name,
+            reason: reason.to_string(),
+        };
+        let plain = |name: &str| get_variable(&format!("{INIT_PREFIX}{name}"));
+        // The image prefers the file.
+        let secret = |name: &str| match plain(&format!("{name}_FILE")) {
+            Some(path) => read_secret(&format!("{INIT_PREFIX}{name}_FILE"), &path)
+                .map(|text| Some(text).filter(|text| !text.is_empty())),
+            None => Ok(plain(name)),
+        };
+        let required =
+            |name, value: Option<String>| value.ok_or_else(|| invalid(name, "must be set"));
+        match plain("MODE").as_deref() {
+            None => return Ok(None),
+            Some("setup") => {}
+            Some("upgrade") => {
+                let reason = "`upgrade` is not supported: migrate the files of InfluxDB 1.x as docs/from-influxdb.md describes";
+                return Err(invalid("MODE", reason));
+            }
+            Some(_) => return Err(invalid("MODE", "must be `setup`")),
+        }
+        let duration_ns = match plain("RETENTION").as_deref() {
+            None | Some("0") => Some(0),
+            Some(text) => influxql::parse_duration(text).ok().filter(|ns| *ns >= 0),
+        };
+        let duration_ns = duration_ns
+            .ok_or_else(|| invalid("RETENTION", "must be a duration such as 30d, or 0"))?;
+        let options = PolicyChange {
+            duration_ns: Some(duration_ns),
+            ..PolicyChange::default()
+        };
+        let bucket = new_bucket(&required("BUCKET", plain("BUCKET"))?, options);
+        Ok(Some(Self {
+            user: required("USERNAME", secret("USERNAME")?)?,
+            password: required("PASSWORD", secret("PASSWORD")?)?,
+            organization: required("ORG", plain("ORG"))?,
+            bucket: bucket.map_err(|error| invalid("BUCKET", &error.to_string()))?,
+            token: secret("ADMIN_TOKEN")?,
+        }))
+    }
+
+    /// Sets up the server, and returns the variables that init scripts get.
+    pub async fn run(
+        &self,
+        engine: &Arc<Engine>,
+        changes: &SchemaChanger,
+    ) -> std::result::Result<Credentials, ReplicationError> {
+        let setup = Setup {
+            user: self.user.clone(),
+            password: Some(self.password.clone()),
+            organization: self.organization.clone(),
+            bucket: self.bucket.clone(),
+            token: self.token.clone(),
+        };
+        let (owned_engine, changes) = (engine.clone(), changes.clone());
+        let task = tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes));
+        let outcome = task.await;
+        let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;
+        tracing::info!("first start: created the admin, the operator token and the bucket");
+        if self.token.is_none() {
+            // Only its hash is stored, and there is no configuration of InfluxData's `influx` to write it to.
+            tracing::warn!("{INIT_PREFIX}ADMIN_TOKEN:{}", outcome.token);
+        }
+        let (organization_id, user_id) = engine.with_schema(|schema| {
+            let user = schema.user(&self.user).ok();
+            (schema.organization.id(), user.map(storage::User::id))
+        });
+        let mut credentials = Credentials::default();
+        for (name, id) in [
+            ("USER_ID", user_id),
+            ("ORG_ID", Some(organization_id)),
+            ("BUCKET_ID", Some(outcome.bucket_id)),
+        ] {
+            let id = id.map(|id| id.to_string()).unwrap_or_default();
+            credentials.add(&format!("{INIT_PREFIX}{name}"), &id);
+        }
+        credentials.add("INFLUX_TOKEN", &outcome.token);
+        credentials.add("INFLUX_ORG", &self.organization);
+        credentials.add("INFLUX_USERNAME", &self.user);
+        credentials.add("INFLUX_PASSWORD", &self.password);
+        Ok(credentials)
+    }
+}
