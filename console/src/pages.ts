@@ -12,6 +12,7 @@ import { Schema } from './pages/schema'
 import { Statements } from './pages/statements'
 import { Storage } from './pages/storage'
 import { Subscriptions } from './pages/subscriptions'
+import { Tokens } from './pages/tokens'
 import { Users } from './pages/users'
 import { Write } from './pages/write'
 
@@ -42,6 +43,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
     group: 'Node',
     pages: [
       ['users', 'Users', Users, 'admin'],
+      ['tokens', 'Tokens', Tokens, 'admin'],
       ['cluster', 'Cluster', Cluster, 'admin'],
       ['storage', 'Storage', Storage, 'admin'],
       ['iceberg', 'Iceberg', Iceberg, 'admin'],

@@ -193,7 +193,7 @@ impl RouteBackends {
             let response = self.dispatch(route, request, unknown_page).await;
             response.unwrap_or_else(|error| error.to_response(format))
         };
-        if request.is_v2_client && !response.status().is_success() {
+        if request.is_v2_client {
             response.extensions_mut().insert(ForV2Client);
         }
         let headers = &request.headers;

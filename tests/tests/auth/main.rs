@@ -10,3 +10,4 @@ mod private_files;
 mod secured_cluster;
 mod session;
 mod tls;
+mod tokens;

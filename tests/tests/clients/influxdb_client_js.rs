@@ -1,10 +1,10 @@
-//! The Node.js library `@influxdata/influxdb-client` of InfluxDB 2.x, in its compatibility mode for 1.8.
+//! The Node.js library `@influxdata/influxdb-client` of InfluxDB 2.x, with tokens and in its compatibility mode for 1.8.
 
 use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script_path;
+use crate::{run_against_empty_node, script_path};
 
 #[test]
 fn library_can_write_and_is_told_to_use_influxql_instead_of_flux() {
@@ -25,4 +25,19 @@ fn library_can_write_and_is_told_to_use_influxql_instead_of_flux() {
         .client()
         .rows("v2", "SELECT count(v) FROM m GROUP BY host");
     assert_eq!(rows[0][1], serde_json::json!(500));
+}
+
+#[test]
+fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
+    let packages = [
+        "@influxdata/influxdb-client@1.35.0",
+        "@influxdata/influxdb-client-apis@1.35.0",
+    ];
+    match tools::npm_install(&packages) {
+        Ok(directory) => run_against_empty_node(
+            Command::new("node").env("NODE_PATH", directory.join("node_modules")),
+            "influxdb_client_tokens.cjs",
+        ),
+        Err(reason) => tools::cannot_run("the Node.js library of 2.x", &reason),
+    }
 }

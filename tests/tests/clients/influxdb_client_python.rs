@@ -1,10 +1,10 @@
-//! The Python library `influxdb-client` of InfluxDB 2.x, in its compatibility mode for 1.8.
+//! The Python library `influxdb-client` of InfluxDB 2.x, with tokens and in its compatibility mode for 1.8.
 
 use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
-use crate::script_path;
+use crate::{run_against_empty_node, script_path};
 
 #[test]
 fn library_can_write_and_delete_and_is_told_to_use_influxql_instead_of_flux() {
@@ -28,4 +28,14 @@ fn library_can_write_and_delete_and_is_told_to_use_influxql_instead_of_flux() {
     };
     assert_eq!(count("m")[0][1], serde_json::json!(500));
     assert_eq!(count("week.m")[0][1], serde_json::json!(10));
+}
+
+#[test]
+fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
+    match tools::python(&["influxdb-client==1.50.0"]) {
+        Ok(python) => {
+            run_against_empty_node(&mut Command::new(python), "influxdb_client_tokens.py")
+        }
+        Err(reason) => tools::cannot_run("the Python library of 2.x", &reason),
+    }
 }

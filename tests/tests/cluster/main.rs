@@ -10,6 +10,7 @@ mod dropped_fields;
 mod faults;
 mod iceberg;
 mod member_states;
+mod mixed_versions;
 mod old_names;
 mod operator;
 mod partition;

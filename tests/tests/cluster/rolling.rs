@@ -7,7 +7,7 @@ use process_tests::{Cluster, Prometheus, WriterPool, wait};
 
 use crate::{COUNT, assert_mentions, start_with_points};
 
-const WAIT_EQUAL: &str = "cluster status --wait-equal 60";
+pub const WAIT_EQUAL: &str = "cluster status --wait-equal 60";
 
 fn start_writers(cluster: &Cluster) -> WriterPool {
     WriterPool::start(2, &cluster.urls(), "d", |_, number| {
@@ -21,7 +21,7 @@ fn stop_writers_and_check(writers: WriterPool, cluster: &Cluster) {
     cluster.assert_contains("d", "SELECT v FROM live", &acknowledged);
 }
 
-fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
+pub fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
     node.database.take().unwrap().stop();
     node.kill();
     change(node);

@@ -24,6 +24,7 @@ mod listing;
 mod migration;
 mod model;
 mod monitoring;
+mod organization;
 mod overlaps;
 mod page_cache;
 mod power_loss;

@@ -4,19 +4,23 @@
 use std::fmt::{self, Display, Write};
 use std::time::Duration;
 
-use auth::Credentials;
+use auth::{Credentials, header_token};
 use chrono::{DateTime, FixedOffset};
 use http_server::layers::{ClientAddress, HeadError, query_string};
 use hyper::Response;
 use hyper::header::{HeaderValue, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
 
-use super::redact::{redact_query_string, split_at_semicolon_secret};
+use super::redact::{redact_generated_tokens, redact_query_string, split_at_semicolon_secret};
+use crate::http::v2::errors::ForV2Client;
 
 /// The fields that the head of a request determines, already escaped.
 pub struct RequestFields {
-    /// From the host to the request line.
-    leading: String,
+    hosts: String,
+    user: String,
+    /// True if the user is the part of `Token a:b` before the colon, which may as well be a part of a token.
+    may_be_token: bool,
+    time_and_request: String,
     referer_and_agent: String,
 }
 
@@ -27,10 +31,11 @@ impl RequestFields {
         let user = user(head).unwrap_or_default();
         let (user, _) = split_at_semicolon_secret(&user);
         Self {
-            leading: format!(
-                "{} - {} [{}] {}",
-                Bare(&hosts(head)),
-                Bare(user.as_bytes()),
+            hosts: Bare(&hosts(head)).to_string(),
+            user: Bare(user.as_bytes()).to_string(),
+            may_be_token: header_token(&head.headers).is_some_and(|text| text.starts_with(user)),
+            time_and_request: format!(
+                "[{}] {}",
                 received.format("%d/%b/%Y:%H:%M:%S %z"),
                 Quoted(request_line(head).as_bytes()),
             ),
@@ -49,6 +54,7 @@ pub struct ResponseFields {
     /// The size of the body as transferred.
     pub bytes: usize,
     request_id: Option<HeaderValue>,
+    is_for_v2_client: bool,
 }
 
 impl ResponseFields {
@@ -57,6 +63,7 @@ impl ResponseFields {
         status: 499,
         bytes: 0,
         request_id: None,
+        is_for_v2_client: false,
     };
 
     pub fn new<B>(response: &Response<B>) -> Self {
@@ -64,6 +71,7 @@ impl ResponseFields {
             status: response.status().as_u16(),
             bytes: 0,
             request_id: response.headers().get("request-id").cloned(),
+            is_for_v2_client: response.extensions().get::<ForV2Client>().is_some(),
         }
     }
 }
@@ -76,15 +84,18 @@ pub fn format(
     elapsed: Duration,
 ) -> String {
     let request_id = response.request_id.as_ref().map(HeaderValue::as_bytes);
-    format!(
-        "{prefix}{} {} {} {} {} {}\n",
-        request.leading,
+    let is_token = request.may_be_token && response.is_for_v2_client;
+    redact_generated_tokens(&format!(
+        "{prefix}{} - {} {} {} {} {} {} {}\n",
+        request.hosts,
+        if is_token { "-" } else { request.user.as_str() },
+        request.time_and_request,
         response.status,
         response.bytes,
         request.referer_and_agent,
         Bare(request_id.unwrap_or_default()),
         elapsed.as_micros(),
-    )
+    ))
 }
 
 /// The addresses in `X-Forwarded-For`, and then the client's own. As in Go, that is `@` for a Unix socket.

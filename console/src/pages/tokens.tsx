@@ -1,0 +1,62 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { useLoaded } from '../loaded'
+import { askFirst } from '../parts/change'
+import { List } from '../parts/list'
+import { NewTokenDialog } from '../parts/new-token'
+import { Page } from '../parts/page'
+import { useSession } from '../server/access'
+import { describePermission, describeRevocation, loadTokens, revokeToken, type Token } from '../server/tokens'
+
+const POLL_INTERVAL_MS = 10_000
+
+export function Tokens(): JSX.Element {
+  const isOpen = useSession().session?.authentication === false
+  const loaded = useLoaded('tokens', loadTokens, POLL_INTERVAL_MS)
+  const [isCreating, setCreating] = useState(false)
+  const close = (): void => {
+    setCreating(false)
+    loaded.again()
+  }
+  const revoke = async ({ id }: Token): Promise<void> => {
+    if (await askFirst('Revoke token', describeRevocation(id), () => revokeToken(id))) loaded.again()
+  }
+  const revokeButton = (token: Token): JSX.Element => (
+    <button type="button" aria-label={`Revoke token ${token.description || token.id}`} onClick={() => revoke(token)}>
+      Revoke…
+    </button>
+  )
+  const create = (
+    <button type="button" onClick={() => setCreating(true)}>
+      New token…
+    </button>
+  )
+  return (
+    <Page title="Tokens" tools={create}>
+      {isOpen && (
+        <p class="verdict doubtful">
+          Authentication is off, so tokens protect nothing. To turn it on, create an admin, set{' '}
+          <code>auth.enabled = true</code> and restart the node.
+        </p>
+      )}
+      <List
+        label="Tokens"
+        loaded={loaded}
+        id={({ id }) => id}
+        empty="No tokens yet."
+        columns={[
+          {
+            name: 'Description',
+            kind: 'long',
+            cell: ({ description, id }) => [description, <small key="id">{id}</small>],
+          },
+          { name: 'User', cell: ({ user }) => user },
+          { name: 'Status', cell: ({ status }) => status },
+          { name: 'Rights', kind: 'long', cell: ({ permissions }) => permissions.map(describePermission).join(', ') },
+          { name: '', kind: 'action', cell: revokeButton },
+        ]}
+      />
+      {isCreating && <NewTokenDialog onClose={close} />}
+    </Page>
+  )
+}

@@ -1,0 +1,42 @@
+import { json, request } from './request'
+
+const PATH = 'api/v2/authorizations'
+
+export interface Permission {
+  action: 'read' | 'write'
+  /** Without `id` and `name`, it is for all resources of its type. */
+  resource: { type: string; id?: string; name?: string }
+}
+
+export interface Token {
+  id: string
+  user: string
+  status: 'active' | 'inactive'
+  description: string
+  permissions: Permission[]
+}
+
+export type NewToken = Pick<Token, 'description' | 'permissions'>
+
+export async function loadTokens(signal?: AbortSignal): Promise<Token[]> {
+  return (await json<{ authorizations: Token[] }>(PATH, { signal })).authorizations
+}
+
+/** The name of every retention policy as a bucket. The limit 0 asks for all. */
+export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
+  const list = await json<{ buckets: { name: string }[] }>('api/v2/buckets', { parameters: { limit: '0' }, signal })
+  return list.buckets.map(({ name }) => name)
+}
+
+/** Returns the token's text, which the node does not keep. */
+export async function createToken(token: NewToken): Promise<string> {
+  return (await json<{ token: string }>(PATH, { method: 'POST', body: JSON.stringify(token) })).token
+}
+
+export const revokeToken = (id: string): Promise<Response> => request(`${PATH}/${id}`, { method: 'DELETE' })
+
+export const describeRevocation = (id: string): string => `DELETE /${PATH}/${id}`
+
+export function describePermission({ action, resource: { type, id, name } }: Permission): string {
+  return `${action} ${name ?? (id === undefined ? `all ${type}` : `${type}/${id}`)}`
+}

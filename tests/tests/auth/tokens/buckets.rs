@@ -1,0 +1,111 @@
+//! Buckets with plain names and stable ids.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::{Caller, OPERATOR, secured, set_up, text};
+
+fn names(caller: &Caller, parameters: &str) -> BTreeSet<String> {
+    let list = caller.get(&format!("buckets?{parameters}"));
+    let buckets = list["buckets"].as_array().unwrap().iter();
+    buckets.map(|bucket| text(&bucket["name"])).collect()
+}
+
+#[test]
+fn id_stays_through_renames_and_restarts_but_not_through_a_drop() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    operator.run("", "CREATE DATABASE old");
+    let id = |caller: &Caller, name: &str| {
+        text(&caller.get(&format!("buckets?name={name}"))["buckets"][0]["id"])
+    };
+    let ids = ["old", "first"].map(|name| id(&operator, name));
+    operator.run("", "ALTER DATABASE old RENAME TO moved");
+    operator.expect(
+        200,
+        ("PATCH", &format!("buckets/{}", ids[1])),
+        &json!({ "name": "second" }),
+    );
+    assert_eq!(operator.write("first", "m v=1").status, 404);
+    node.kill();
+
+    let node = sandbox.start();
+    let operator = Caller::new(node.client(), OPERATOR);
+    assert_eq!(["moved", "second"].map(|name| id(&operator, name)), ids);
+    assert_eq!(
+        names(&operator, ""),
+        ["moved/autogen", "second"].map(String::from).into()
+    );
+    operator.run("", "DROP DATABASE moved; CREATE DATABASE moved");
+    assert_ne!(id(&operator, "moved"), ids[0]);
+}
+
+#[test]
+fn buckets_of_one_database_leave_each_other_alone() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let year = operator.create_bucket("plant/year");
+    assert!(names(&operator, "name=plant").is_empty());
+    let plant = operator.create_bucket("plant");
+    for (bucket, line) in [("plant/year", "m v=1 1"), ("plant", "m v=2 1")] {
+        assert_eq!(operator.write(bucket, line).status, 204);
+    }
+    for name in ["plant", "plant/autogen", "plant/year"] {
+        let error = operator.expect(422, ("POST", "buckets"), &json!({ "name": name }));
+        assert_eq!(error["code"], "conflict");
+    }
+    for (name, status) in [
+        ("other", 422),
+        ("plant/month", 422),
+        ("first", 422),
+        ("_x", 400),
+        ("a/b/c", 400),
+    ] {
+        let change = json!({ "name": name, "retentionRules": [{ "everySeconds": 3600 }] });
+        operator.expect(status, ("PATCH", &format!("buckets/{plant}")), &change);
+    }
+    assert!(operator.run("plant", "SELECT v FROM m").contains(",2]"));
+    operator.delete(&format!("buckets/{plant}"));
+    assert!(
+        operator
+            .run("plant", "SELECT v FROM year.m")
+            .contains(",1]")
+    );
+    operator.delete(&format!("buckets/{year}"));
+    assert!(!operator.run("", "SHOW DATABASES").contains("plant"));
+}
+
+#[test]
+fn links_lead_through_all_pages_once() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    for number in 0..5 {
+        operator.create_bucket(&format!("b{number}"));
+    }
+    for order in ["false", "true"] {
+        let (mut path, mut ids) = (
+            Some(format!("buckets?limit=2&descending={order}")),
+            Vec::new(),
+        );
+        let mut page_count = 0;
+        while let Some(next) = path {
+            let page = operator.get(next.trim_start_matches("/api/v2/"));
+            ids.extend(
+                page["buckets"]
+                    .as_array()
+                    .unwrap()
+                    .iter()
+                    .map(|bucket| text(&bucket["id"])),
+            );
+            path = page["links"]["next"].as_str().map(str::to_string);
+            page_count += 1;
+        }
+        assert_eq!((page_count, ids.len()), (3, 6));
+        assert!(
+            ids.is_sorted_by(|a, b| (a < b) == (order == "false") && a != b),
+            "{ids:?}"
+        );
+    }
+    operator.expect(400, ("GET", "buckets?limit=many"), &Value::Null);
+}

@@ -1,0 +1,130 @@
+//! Mappings give buckets further names for clients of 1.x, and nobody a right.
+
+use serde_json::json;
+
+use super::{Caller, on_all, on_bucket, secured, set_up, succeeded, text};
+
+fn map(caller: &Caller, status: u16, (database, policy): (&str, &str), bucket: &str) -> String {
+    let body = json!({ "database": database, "retention_policy": policy, "bucketID": bucket });
+    let mapping = caller.expect(status, ("POST", "dbrps"), &body);
+    format!("dbrps/{}", mapping["id"].as_str().unwrap_or_default())
+}
+
+fn write(caller: &Caller, names: &str, line: &str) -> u16 {
+    caller
+        .send("POST", &format!("/write?{names}"), line.as_bytes())
+        .status
+}
+
+#[test]
+fn mapped_names_lead_to_their_buckets_in_writes_queries_and_deletes() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let [sensors, archive] = ["sensors", "archive"].map(|name| operator.create_bucket(name));
+    map(&operator, 201, ("farm", "raw"), &sensors);
+    let century = map(&operator, 201, ("farm", "century"), &archive);
+    map(&operator, 422, ("farm", "raw"), &archive);
+    // Agents do this whenever they start.
+    operator.run("", "CREATE DATABASE farm");
+    assert_eq!(write(&operator, "db=farm", "fresh v=1 1"), 204);
+    assert_eq!(write(&operator, "db=farm&rp=century", "old v=2 1"), 204);
+    assert!(
+        operator
+            .run("sensors", "SELECT v FROM fresh")
+            .contains(",1]")
+    );
+    assert!(
+        operator
+            .run("", "SHOW USERS; SELECT v FROM farm.century.old")
+            .contains(",2]")
+    );
+    let measurements = operator.query("farm", "SHOW MEASUREMENTS").json();
+    assert_eq!(
+        measurements["results"][0]["series"][0]["values"],
+        json!([["fresh"], ["old"]])
+    );
+    operator.run("farm", "SELECT v INTO century.copy FROM fresh");
+    assert!(
+        operator
+            .run("archive", "SELECT v FROM copy")
+            .contains(",1]")
+    );
+
+    let changed = operator.expect(200, ("PATCH", &century), &json!({ "default": true }));
+    assert_eq!(changed["content"]["default"], true);
+    assert!(operator.run("farm", "SHOW FIELD KEYS").contains("old"));
+    let defaults = operator.get("dbrps?db=farm&default=true");
+    assert_eq!(defaults["content"].as_array().unwrap().len(), 1);
+    assert_eq!(text(&defaults["content"][0]["bucketID"]), archive);
+    operator.run("farm", "DELETE WHERE time < 5");
+    assert!(
+        !operator
+            .run("", "SELECT v FROM sensors.././, archive.././")
+            .contains("series")
+    );
+
+    operator.delete(&format!("buckets/{archive}"));
+    operator.create_bucket("archive");
+    assert!(
+        !operator
+            .run("farm", "SHOW RETENTION POLICIES")
+            .contains("century")
+    );
+}
+
+#[test]
+fn rights_are_those_on_the_bucket_whatever_its_name() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let [mine, secret] = ["mine", "secret"].map(|name| operator.create_bucket(name));
+    assert_eq!(operator.write("secret", "hidden v=1 1").status, 204);
+    operator.run(
+        "",
+        "CREATE USER ann WITH PASSWORD 'pw'; GRANT ALL ON mine TO ann; GRANT ALL ON first TO ann",
+    );
+    let permissions = [
+        on_bucket("read", &mine),
+        on_bucket("write", &mine),
+        on_all("write", "dbrp"),
+    ];
+    let (token, _) = operator.create_token(&permissions);
+    map(&token, 201, ("alias", "own"), &mine);
+    map(&token, 401, ("alias", "stolen"), &secret);
+    map(&token, 401, ("secret", "autogen"), &mine);
+    map(&operator.with("ann:pw"), 401, ("further", "own"), &mine);
+    map(&operator, 201, ("alias", "other"), &secret);
+    map(&operator, 201, ("first", "autogen"), &secret);
+    for caller in [token, operator.with("ann:pw")] {
+        assert_eq!(write(&caller, "db=alias", "m v=1 1"), 204);
+        assert!(caller.run("alias", "SELECT v FROM m").contains(",1]"));
+        assert!(caller.run("", "SHOW DATABASES").contains("alias"));
+        let listed = caller.run(
+            "alias",
+            "SHOW MEASUREMENTS; SHOW MEASUREMENTS ON *.*; SHOW RETENTION POLICIES",
+        );
+        assert!(
+            !listed.contains("hidden") && !listed.contains("other"),
+            "{listed}"
+        );
+        for (database, policy) in [("alias", "other"), ("first", "autogen")] {
+            assert_eq!(
+                write(&caller, &format!("db={database}&rp={policy}"), "m v=1 1"),
+                403
+            );
+            for statement in [
+                format!("SELECT v FROM {policy}.hidden"),
+                "DELETE FROM hidden".to_string(),
+            ] {
+                assert!(
+                    !succeeded(&caller.query(database, &statement)),
+                    "{database}: {statement}"
+                );
+            }
+        }
+    }
+    assert!(
+        operator
+            .run("secret", "SELECT v FROM hidden")
+            .contains(",1]")
+    );
+}
