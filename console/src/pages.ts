@@ -12,6 +12,7 @@ import { Schema } from './pages/schema'
 import { Statements } from './pages/statements'
 import { Storage } from './pages/storage'
 import { Subscriptions } from './pages/subscriptions'
+import { Tasks } from './pages/tasks'
 import { Tokens } from './pages/tokens'
 import { Users } from './pages/users'
 import { Write } from './pages/write'
@@ -36,6 +37,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
       ['statements', 'Statements', Statements, 'admin'],
       ['running', 'Running', Running, 'read'],
       ['continuous', 'Continuous queries', ContinuousQueries, 'read'],
+      ['tasks', 'Tasks', Tasks, 'admin'],
       ['subscriptions', 'Subscriptions', Subscriptions, 'admin'],
     ],
   },

@@ -11,6 +11,7 @@ import {
   targetDatabase,
 } from '../src/server/continuous-status'
 import { expiryStatus, type PolicyRow, rowStatus, sizeStatus } from '../src/server/storage-status'
+import { stateStatus as taskStatus, type Task } from '../src/server/tasks'
 import type { Status } from '../src/status'
 
 const NOW = Date.parse('2026-01-01T12:00:00Z')
@@ -121,4 +122,13 @@ test('expired data that is still on disk is reported', () => {
     const status = expiryStatus({ ...EMPTY_POLICY, ...row, expired_bytes: 200 }, NOW)
     match(allText(status), /200 B expired, not removed yet/)
   }
+})
+
+test('a task is called scheduled only if it is active, on time, and its last run did not fail', () => {
+  const task: Task = { id: '1', name: 'a', status: 'active', nextRunAt: '2026-01-01T13:00:00Z' }
+  const state = (changes: Partial<Task>): string => allText(taskStatus({ ...task, ...changes }, NOW))
+  equal(state({}), 'scheduled')
+  equal(state({ status: 'inactive' }), 'inactive')
+  equal(state({ nextRunAt: '2026-01-01T11:00:00Z' }), 'overdue')
+  equal(state({ lastRunStatus: 'failed', lastRunError: 'no bucket' }), 'failing\nno bucket')
 })

@@ -182,6 +182,20 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_tasks_failing{instance=\"a\"}", values: "1x30"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="TasksFail", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_tasks_failing{instance=\"a\"}", values: "0x10 1x20"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="TasksFail", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_replicator_raft_is_leader{instance=\"a\"}", values: "0x20"}
       - {series: "hyperbytedb_replicator_raft_is_leader{instance=\"b\"}", values: "0x20"}
     promql_expr_test:

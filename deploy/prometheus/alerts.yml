@@ -99,6 +99,14 @@ groups:
           summary: "Continuous queries fail"
           description: "{{ $value | humanize }} runs have failed on {{ $labels.instance }} within half an hour."
           runbook_url: docs/runbook.md#continuousqueriesfail
+      - alert: TasksFail
+        expr: "hyperbytedb_tasks_failing > 0"
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Flux tasks fail"
+          description: "The last run of {{ $value }} tasks has failed on {{ $labels.instance }}."
+          runbook_url: docs/runbook.md#tasksfail
       - alert: NoLeader
         expr: "sum(hyperbytedb_replicator_raft_is_leader) == 0"
         for: 1m

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use ::listeners::{RunningListeners, WriteBackend};
 use config::Config;
+use continuous_queries::tasks::TaskWorker;
 use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
@@ -249,13 +250,19 @@ fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
     }
 }
 
-/// Starts the workers of continuous queries and their backfills, if they are enabled.
+/// Starts the workers of continuous queries, their backfills and tasks, if they are enabled.
 fn start_continuous_queries(config: &Config, services: &NodeServices, workers: &mut Workers) {
     let Some(settings) = settings::continuous_queries(config) else {
         return;
     };
     let components = &services.components;
     let executor = (services.query.clone(), services.authenticator.clone());
+    workers.start(TaskWorker::new(
+        services.tasks(config),
+        components.cluster.clone(),
+        components.statistics.clone(),
+        settings,
+    ));
     workers.start(BackfillWorker::new(
         components.engine.clone(),
         (components.schema_changer(), components.cluster.clone()),

@@ -107,9 +107,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "auth", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
         "query", "replication", "sql", "storage",
     ]),
-    ("api-v2", &["auth", "query", "replication", "services", "storage"]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
-    ("continuous-queries", &["auth", "influxql", "points", "query", "replication", "services", "storage"]),
+    ("continuous-queries", &[
+        "auth", "flux", "flux-syntax", "influxql", "points", "query", "replication", "services", "storage",
+    ]),
+    ("api-v2", &["auth", "continuous-queries", "flux-syntax", "query", "replication", "services", "storage"]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "points", "query", "replication", "services",
         "sql", "storage", "storage-settings",

@@ -5,7 +5,7 @@ import { type Status, UNKNOWN } from '../status'
 import type { Backfill, ContinuousQuery, Runs } from './continuous'
 
 /** A run starts up to `continuous_queries.run_interval` after it is due, and may then wait for other queries. */
-const OVERDUE_MS = 120_000
+export const OVERDUE_MS = 120_000
 
 const timeRange = (from: string, to: string): string => `${moment(Date.parse(from))} to ${moment(Date.parse(to))}`
 

@@ -69,7 +69,10 @@ export async function fill(node, rows) {
   await node.query(
     `CREATE SUBSCRIPTION ${NAME} ON "${DATABASE}"."autogen" DESTINATIONS ALL 'http://relay:${SUBSCRIBER_PASSWORD}@127.0.0.1:${subscriber.address().port}'`,
   )
+  const flux = `option task = {name: ${NAME}, every: 100y}\nfrom(bucket: "${DATABASE}") |> range(start: -1h)`
+  const task = await node.send('/api/v2/tasks', JSON.stringify({ flux }))
   return async () => {
+    await fetch(node.url + task.links.self, { method: 'DELETE', headers: node.headers })
     await remove()
     subscriber.close()
   }

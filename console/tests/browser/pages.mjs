@@ -23,6 +23,7 @@ const PAGES = [
   ['statements', {}, 'Total time'],
   ['running', {}, 'No query is running'],
   ['continuous', {}, HOSTILE],
+  ['tasks', {}, HOSTILE],
   ['subscriptions', {}, HOSTILE],
   ['users', {}, 'No users yet'],
   ['tokens', {}, 'No tokens yet'],

@@ -7,6 +7,7 @@ use std::time::Duration;
 use auth::Authenticator;
 use config::Config;
 use continuous_queries::ContinuousQueryList;
+use continuous_queries::tasks::TaskService;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
@@ -126,6 +127,16 @@ impl NodeServices {
         })
     }
 
+    pub(super) fn tasks(&self, config: &Config) -> TaskService {
+        TaskService {
+            engine: self.components.engine.clone(),
+            changes: self.components.schema_changer(),
+            queries: self.query.clone(),
+            authenticator: self.authenticator.clone(),
+            is_enabled: config.continuous_queries.enabled,
+        }
+    }
+
     pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
             authenticator: self.authenticator.clone(),
@@ -183,6 +194,7 @@ impl NodeServices {
             management: api_v2::Management {
                 engine: components.engine.clone(),
                 changes: components.schema_changer(),
+                tasks: self.tasks(config),
             },
             authenticator: self.authenticator.clone(),
             engine: components.engine.clone(),

@@ -14,4 +14,5 @@ mod listeners;
 mod metrics;
 mod observability;
 mod subscriptions;
+mod tasks;
 mod tracing;

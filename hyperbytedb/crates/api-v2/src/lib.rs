@@ -9,10 +9,12 @@ mod organization;
 mod page;
 mod permissions;
 mod request;
+mod tasks;
 
 use std::sync::Arc;
 
 use auth::Identity;
+use continuous_queries::tasks::TaskService;
 use hyper::Method;
 use replication::SchemaChanger;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange};
@@ -27,6 +29,7 @@ pub use request::{ApiRequest, ApiResponse, format_time, parse_id};
 pub struct Management {
     pub engine: Arc<Engine>,
     pub changes: SchemaChanger,
+    pub tasks: TaskService,
 }
 
 impl Management {
@@ -65,6 +68,7 @@ impl Management {
             ("GET", ["dbrps", id]) => mappings::get(self, request, id),
             ("PATCH", ["dbrps", id]) => mappings::update(self, request, id),
             ("DELETE", ["dbrps", id]) => mappings::delete(self, request, id),
+            (_, ["tasks", rest @ ..]) => tasks::handle(&self.tasks, request, rest),
             _ => Err(ApiError::new(ErrorCode::NotFound, "path not found")),
         }
     }

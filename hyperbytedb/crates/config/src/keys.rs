@@ -280,7 +280,7 @@ section! {
     /// Continuous queries.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct ContinuousQueries {
-        /// Run continuous queries.
+        /// Run continuous queries and Flux tasks.
         pub enabled: bool = true,
         /// Interval between checks for queries that are due. InfluxDB checks every second.
         pub run_interval: String = "10s".into(),

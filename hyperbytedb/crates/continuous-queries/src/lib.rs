@@ -1,4 +1,4 @@
-//! Continuous queries.
+//! Continuous queries, and Flux tasks.
 //!
 //! - [`schedule`] decides when a query runs and over which time range.
 //! - `order` decides which queries wait for others.
@@ -9,6 +9,7 @@
 //! - `sources` inspects the tables that queries read.
 //! - `backfill` computes past time ranges.
 //! - `join` decides whether runs may share a statement, and `batches` builds the statements.
+//! - [`tasks`] checks, schedules and runs tasks.
 
 mod backfill;
 mod batches;
@@ -23,6 +24,7 @@ mod queries;
 mod runner;
 pub mod schedule;
 mod sources;
+pub mod tasks;
 mod worker;
 
 pub use backfill::BackfillWorker;

@@ -16,6 +16,12 @@ use super::sources::SourceRetention;
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(600);
 
+/// The delay before a retry, given the number of failures before the last one.
+pub fn backoff(earlier_failures: u32) -> Duration {
+    let factor = 1 << earlier_failures.min(16);
+    MIN_BACKOFF.saturating_mul(factor).min(MAX_BACKOFF)
+}
+
 /// Identifies a query. A query that is dropped and created again gets a new ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ContinuousQueryId {
@@ -165,10 +171,8 @@ impl TrackedQuery {
             }
         };
         if is_permanent_failure == Some(false) {
-            let doublings = self.failures.min(16);
-            let backoff = MIN_BACKOFF.saturating_mul(1 << doublings).min(MAX_BACKOFF);
+            self.retry_at = Some(now + backoff(self.failures));
             self.failures += 1;
-            self.retry_at = Some(now + backoff);
             return false;
         }
         self.failures = 0;

@@ -29,7 +29,7 @@ pub struct RunOutput {
 }
 
 /// Cancels a blocking run when its future is dropped.
-struct CancelOnDrop(Arc<AtomicBool>);
+pub struct CancelOnDrop(pub Arc<AtomicBool>);
 
 impl Drop for CancelOnDrop {
     fn drop(&mut self) {

@@ -312,12 +312,16 @@ async fn verify(
 }
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
-/// of continuous queries, which change constantly.
+/// of continuous queries and tasks, which change constantly.
 fn hash_manifest(manifest: &Manifest) -> u64 {
+    let mut organization = manifest.organization.clone();
+    for task in organization.tasks.values_mut() {
+        (task.latest_completed_ns, task.finished) = Default::default();
+    }
     let hashed_parts = (
         &manifest.databases,
         &manifest.users,
-        &manifest.organization,
+        &organization,
         &manifest.tombstones,
         &manifest.tables,
     );

@@ -180,6 +180,16 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE")
     },
     Route {
+        description: "`GET` lists the [tasks](tasks.md#routes), and `POST` creates one.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/tasks?status=active""#,
+        ..Route::management("/api/v2/tasks", "GET, POST")
+    },
+    Route {
+        description: "Returns, changes or deletes a task. `ID/runs` and `ID/logs` have its \
+        [runs and logs](tasks.md#routes).",
+        ..Route::management("/api/v2/tasks/{id}", "GET, POST, PATCH, DELETE")
+    },
+    Route {
         description: "Takes a user and password in the `Authorization` header, and sets the cookie of a \
         [session](tokens.md#sessions).",
         ..Route::new("/api/v2/signin", "POST", RouteAction::SignIn)

@@ -69,8 +69,22 @@ pub struct Statistics {
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
+    pub tasks: TaskStatistics,
     pub subscriptions: SubscriptionStatistics,
     listeners: Mutex<Vec<Arc<ListenerStatistics>>>,
+}
+
+/// The runs of Flux tasks on this node.
+#[derive(Debug, Default)]
+pub struct TaskStatistics {
+    pub runs: Counter,
+    pub failed: Counter,
+    /// Runs that were left out because they were too old.
+    pub skipped: Counter,
+    /// The active tasks whose last run failed.
+    pub failing: Counter,
+    /// The time since the oldest unfinished run became due, in nanoseconds.
+    pub lag_ns: Counter,
 }
 
 impl Statistics {

@@ -80,6 +80,11 @@ pub(super) mod names {
     pub const CQ_SKIPPED: &str = "hyperbytedb_cq_skipped_windows_total";
     pub const CQ_RUNNING: &str = "hyperbytedb_cq_running";
     pub const CQ_LAG: &str = "hyperbytedb_cq_lag_seconds";
+    pub const TASK_RUNS: &str = "hyperbytedb_task_runs_total";
+    pub const TASK_ERRORS: &str = "hyperbytedb_task_errors_total";
+    pub const TASK_SKIPPED: &str = "hyperbytedb_task_skipped_runs_total";
+    pub const TASKS_FAILING: &str = "hyperbytedb_tasks_failing";
+    pub const TASK_LAG: &str = "hyperbytedb_task_lag_seconds";
     pub const SUBSCRIPTION_POINTS: &str = "hyperbytedb_subscription_points_total";
     pub const SUBSCRIPTION_LOST: &str = "hyperbytedb_subscription_points_lost_total";
     pub const SUBSCRIPTION_FAILURES: &str = "hyperbytedb_subscription_failures_total";
@@ -186,6 +191,9 @@ fn update_counters(stats: &Statistics) {
         (names::QUERY_REQUESTS, &stats.query_requests),
         (names::CQ_ERRORS, &stats.continuous_failed),
         (names::CQ_SKIPPED, &stats.continuous_skipped),
+        (names::TASK_RUNS, &stats.tasks.runs),
+        (names::TASK_ERRORS, &stats.tasks.failed),
+        (names::TASK_SKIPPED, &stats.tasks.skipped),
         (
             names::SUBSCRIPTION_POINTS,
             &stats.subscriptions.points_written,
@@ -199,6 +207,8 @@ fn update_counters(stats: &Statistics) {
     counter!(names::CQ_RUNS).absolute(runs);
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
     gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
+    set_gauge(names::TASKS_FAILING, stats.tasks.failing.get());
+    gauge!(names::TASK_LAG).set(stats.tasks.lag_ns.get() as f64 / 1e9);
     update_listener_metrics(&stats.listeners());
 }
 

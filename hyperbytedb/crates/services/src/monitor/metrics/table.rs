@@ -510,6 +510,20 @@ const METRICS: &[Metric] = &[
         "How far continuous queries are behind: the seconds since the end of the oldest uncomputed interval. 0 on a \
          node that runs no continuous queries.",
     ),
+    counter(names::TASK_RUNS, "Runs of Flux tasks."),
+    counter(names::TASK_ERRORS, "Failed runs of Flux tasks."),
+    counter(
+        names::TASK_SKIPPED,
+        "Missed runs of Flux tasks that were older than `continuous_queries.catch_up_max`; at most 10,000 for each gap.",
+    ),
+    gauge(
+        names::TASKS_FAILING,
+        "Active Flux tasks whose last run failed. 0 on a node that runs no tasks.",
+    ),
+    gauge(
+        names::TASK_LAG,
+        "Seconds since the oldest unfinished run of a Flux task became due. 0 on a node that runs no tasks.",
+    ),
     counter(
         names::SUBSCRIPTION_POINTS,
         "Points delivered to subscription destinations.",

@@ -1,0 +1,384 @@
+//! Flux tasks: their routes, their schedule, their failures and their rights.
+
+use std::time::Duration;
+
+use process_tests::clock::FakeClock;
+use process_tests::{Client, Cluster, Reply, Sandbox, wait};
+use serde_json::{Value, json};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const TASKS: &str = "/api/v2/tasks";
+const ADMIN: &str = "operator-token";
+/// A schedule that is not due during a test.
+const RARELY: &str = "every: 100y";
+
+/// A client of the 2.x routes. An empty token is not sent.
+#[derive(Clone, Copy)]
+struct Api<'a>(&'a Client, &'a str);
+
+impl Api<'_> {
+    fn send(self, method: &str, target: &str, body: &Value) -> Reply {
+        let authorization = format!("Token {}", self.1);
+        let headers = [("Authorization", authorization.as_str())];
+        let headers = &headers[..usize::from(!self.1.is_empty())];
+        let reply = match body {
+            Value::Null => self.0.send(method, target, headers, ()),
+            body => self.0.send(method, target, headers, body.to_string()),
+        };
+        reply.unwrap()
+    }
+
+    #[track_caller]
+    fn expect(self, status: u16, method: &str, target: &str, body: &Value) -> Value {
+        let reply = self.send(method, target, body);
+        assert_eq!(reply.status, status, "{method} {target}: {}", reply.text());
+        serde_json::from_slice(&reply.body).unwrap_or_default()
+    }
+
+    #[track_caller]
+    fn get(self, target: &str) -> Value {
+        self.expect(200, "GET", target, &Value::Null)
+    }
+
+    /// Creates a task, and returns its path.
+    #[track_caller]
+    fn create(self, script: &str) -> String {
+        let task = self.expect(201, "POST", TASKS, &json!({"flux": script}));
+        text(&task["links"]["self"])
+    }
+
+    /// Requests a run, and returns it when it has ended.
+    #[track_caller]
+    fn run(self, task: &str, body: &Value) -> Value {
+        let run = self.expect(201, "POST", &format!("{task}/runs"), body);
+        wait::until("the run ends", TIMEOUT, || {
+            Some(self.get(&text(&run["links"]["self"]))).filter(|run| run["finishedAt"].is_string())
+        })
+    }
+
+    fn wait_for_failure(self, task: &str) -> String {
+        wait::until("the task fails", TIMEOUT, || {
+            self.get(task)["lastRunError"].as_str().map(String::from)
+        })
+    }
+}
+
+fn text(value: &Value) -> String {
+    value
+        .as_str()
+        .unwrap_or_else(|| panic!("{value}"))
+        .to_string()
+}
+
+/// A task that writes one point with its `now()` to the bucket `d`.
+fn script(schedule: &str) -> String {
+    format!(
+        "import \"array\"\n\narray.from(rows: [{{_time: now(), _measurement: task.name, _field: \"v\", _value: 1.0}}])\n  \
+         |> to(bucket: \"d\")\noption task = {{ name: \"runs\", {schedule} }}"
+    )
+}
+
+fn sandbox() -> Sandbox {
+    Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
+}
+
+/// The times of the points that [`script`] has written, in seconds.
+fn run_times(client: &Client) -> Vec<i64> {
+    let response = client
+        .get("/query?db=d&epoch=s&q=SELECT+v+FROM+runs")
+        .json();
+    let rows = response["results"][0]["series"][0]["values"].as_array();
+    let rows = rows.into_iter().flatten();
+    rows.map(|row| row[0].as_i64().unwrap()).collect()
+}
+
+/// Waits for `count` runs, and asserts that none is missing between them.
+fn wait_for_runs(client: &Client, count: usize, every: i64) -> Vec<i64> {
+    let times = wait::until(&format!("{count} runs"), TIMEOUT, || {
+        Some(run_times(client)).filter(|times| times.len() >= count)
+    });
+    let first = times[0] / every;
+    let expected: Vec<i64> = (first..)
+        .map(|index| index * every)
+        .take(times.len())
+        .collect();
+    assert_eq!(times, expected);
+    times
+}
+
+fn wait_for_metric(client: &Client, line: &str) {
+    wait::until(line, TIMEOUT, || {
+        let metrics = client.get("/metrics").text();
+        metrics.lines().any(|found| found == line).then_some(())
+    });
+}
+
+#[test]
+fn task_is_created_changed_run_and_deleted_through_its_routes() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    node.client().run("CREATE DATABASE d");
+    let original = script(RARELY);
+    let path = api.create(&original);
+    let task = api.get(&path);
+    let members = ["flux", "name", "every", "status"].map(|name| text(&task[name]));
+    assert_eq!(members, [&*original, "runs", "100y", "active"]);
+
+    let run = api.run(&path, &json!({"scheduledFor": "2001-09-09T01:46:40Z"}));
+    assert_eq!(run["status"], "success", "{run}");
+    assert_eq!(run_times(node.client()), [1_000_000_000]);
+    assert_eq!(api.get(&format!("{path}/runs"))["runs"], json!([run]));
+    assert_eq!(api.get(&format!("{path}/logs"))["events"], run["log"]);
+
+    let patch =
+        json!({"name": "a \"b\"", "cron": "0 0 29 2 *", "offset": "90s", "status": "inactive"});
+    let task = api.expect(200, "PATCH", &path, &patch);
+    let option = r#"{name: "a \"b\"", cron: "0 0 29 2 *", offset: 90s}"#;
+    assert!(text(&task["flux"]).ends_with(option), "{task}");
+    assert_eq!(
+        (&task["every"], &task["offset"]),
+        (&Value::Null, &json!("1m30s"))
+    );
+    api.expect(400, "POST", &format!("{path}/runs"), &json!({}));
+
+    let others = [api.create(&original), api.create(&original)];
+    let mut listed = Vec::new();
+    let mut next = json!(format!("{TASKS}?name=runs&limit=1"));
+    while let Some(target) = next.as_str() {
+        let page = api.get(target);
+        listed.push(text(&page["tasks"][0]["links"]["self"]));
+        next = page["links"]["next"].clone();
+    }
+    assert!(
+        listed.len() == 2 && others.iter().all(|path| listed.contains(path)),
+        "{listed:?}"
+    );
+    assert_eq!(
+        api.get(&format!("{TASKS}?status=inactive"))["tasks"],
+        json!([task])
+    );
+    api.expect(204, "DELETE", &path, &Value::Null);
+    assert_eq!(
+        api.expect(404, "GET", &path, &Value::Null)["code"],
+        "not found"
+    );
+}
+
+#[test]
+fn script_that_cannot_be_a_task_is_refused_with_the_cause() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    for (body, cause) in [
+        (json!({}), "no task options"),
+        (json!({"flux": script("cron: \"soon\"")}), "cron is invalid"),
+        (
+            json!({"flux": script("cron: \"0 0 30 2 *\"")}),
+            "no time in the future",
+        ),
+        (json!({"flux": script("every: 1ms")}), "whole seconds"),
+        (
+            json!({"flux": script(RARELY) + "\nfrom(bucket: "}),
+            "line 6",
+        ),
+        (
+            json!({"flux": script(RARELY).replace("to(", "towards(")}),
+            "towards",
+        ),
+        (
+            json!({"flux": script(RARELY) + &" ".repeat(70_000)}),
+            "at most",
+        ),
+        (
+            json!({"flux": script(RARELY), "status": "paused"}),
+            "paused",
+        ),
+    ] {
+        let refusal = api.expect(400, "POST", TASKS, &body);
+        assert!(text(&refusal["message"]).contains(cause), "{refusal}");
+    }
+    assert_eq!(api.get(TASKS)["tasks"], json!([]));
+}
+
+#[test]
+fn runs_that_a_killed_node_missed_are_made_up_for_unless_they_are_too_old() {
+    let mut sandbox = sandbox().with("continuous_queries", "catch_up_max", "\"10h\"");
+    let clock = FakeClock::install(&mut sandbox);
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let path = Api(node.client(), "").create(&script("every: 1h"));
+    node.kill();
+    clock.set(5 * 3600);
+    let node = sandbox.start();
+    let times = wait_for_runs(node.client(), 5, 3600);
+    wait::until("the runs are stored", TIMEOUT, || {
+        let runs = Api(node.client(), "").get(&format!("{path}/runs"));
+        (runs["runs"].as_array()?.len() >= 5).then_some(())
+    });
+    node.kill();
+    clock.set(50 * 3600);
+    let node = sandbox.start();
+    let later = wait::until("ten more runs", TIMEOUT, || {
+        let mut later = run_times(node.client());
+        later.retain(|time| *time > times[0] + 6 * 3600);
+        (later.len() >= 10).then_some(later)
+    });
+    // The hour may change during the test.
+    let first_hour = (later[0] - times[0]) / 3600;
+    assert!([40, 41].contains(&first_hour), "{later:?}");
+    let logs = Api(node.client(), "")
+        .get(&format!("{path}/logs"))
+        .to_string();
+    assert!(logs.contains("Skipped 3"), "{logs}");
+}
+
+#[test]
+fn failure_shows_in_the_task_and_the_metrics_and_loses_no_run() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let (client, api) = (node.client(), Api(node.client(), ""));
+    let path = api.create(&script("every: 1s"));
+    let error = api.wait_for_failure(&path);
+    assert!(error.contains("\"d\""), "{error}");
+    let task = api.get(&path);
+    assert_eq!(
+        [&task["status"], &task["lastRunStatus"]],
+        ["active", "failed"]
+    );
+    wait_for_metric(client, "hyperbytedb_tasks_failing 1");
+    assert!(
+        !client
+            .get("/metrics")
+            .text()
+            .contains("hyperbytedb_task_errors_total 0")
+    );
+
+    client.run("CREATE DATABASE d");
+    // Any change ends the wait for the retry.
+    api.expect(200, "PATCH", &path, &json!({"description": "again"}));
+    wait_for_runs(client, 2, 1);
+    wait_for_metric(client, "hyperbytedb_tasks_failing 0");
+    let written = client.get("/query?db=d&q=SELECT+v+FROM+runs").json();
+    let first = &written["results"][0]["series"][0]["values"][0][0];
+    let runs = api.get(&format!("{path}/runs"));
+    let mut runs = runs["runs"].as_array().unwrap().iter();
+    let failed = runs.find(|run| run["status"] == "failed");
+    assert!(
+        failed.is_none_or(|run| run["scheduledFor"] == *first),
+        "{failed:?} {first}"
+    );
+}
+
+#[test]
+fn task_has_the_current_rights_of_whoever_last_changed_it() {
+    let sandbox = sandbox().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let (client, admin) = (node.client(), Api(node.client(), ADMIN));
+    let setup = json!({"username": "root", "password": "long enough", "org": "o", "bucket": "d", "token": ADMIN});
+    let setup = Api(client, "").expect(201, "POST", "/api/v2/setup", &setup);
+    let token = |rights: &[(&str, &str)]| {
+        let permissions = rights.iter();
+        let permissions =
+            permissions.map(|(action, kind)| json!({"action": action, "resource": {"type": kind}}));
+        let body =
+            json!({"orgID": setup["org"]["id"], "permissions": permissions.collect::<Vec<_>>()});
+        let token = admin.expect(201, "POST", "/api/v2/authorizations", &body);
+        (text(&token["token"]), text(&token["id"]))
+    };
+    let (writer, writer_id) = token(&[("write", "tasks"), ("write", "buckets")]);
+    let (manager, _) = token(&[("write", "tasks"), ("read", "buckets")]);
+    let (viewer, _) = token(&[("read", "tasks")]);
+    let (writer, manager, viewer) = (
+        Api(client, &writer),
+        Api(client, &manager),
+        Api(client, &viewer),
+    );
+    let body = json!({"flux": script(RARELY)});
+    let path = admin.create(&script(RARELY));
+    let runs = format!("{path}/runs");
+
+    assert_eq!(writer.get(TASKS)["tasks"], json!([]));
+    writer.expect(401, "GET", &runs, &Value::Null);
+    assert_eq!(viewer.get(&path)["name"], "runs");
+    for (method, target) in [("POST", TASKS), ("PATCH", &path), ("POST", &runs)] {
+        viewer.expect(401, method, target, &body);
+        manager.expect(403, method, target, &body);
+    }
+    viewer.expect(401, "DELETE", &path, &Value::Null);
+    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+
+    writer.expect(200, "PATCH", &path, &json!({"description": "mine"}));
+    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+    let authorization = format!("/api/v2/authorizations/{writer_id}");
+    admin.expect(200, "PATCH", &authorization, &json!({"status": "inactive"}));
+    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
+    assert!(admin.wait_for_failure(&path).contains("owner"));
+    admin.expect(200, "PATCH", &path, &json!({}));
+    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+
+    // The source does not exist yet, so only the run can notice the missing right.
+    let copy = r#"from(bucket: "later") |> range(start: -1h) |> to(bucket: "d")"#;
+    let path = manager.create(&format!(
+        "option task = {{name: \"copy\", {RARELY}}}\n{copy}"
+    ));
+    admin.expect(
+        201,
+        "POST",
+        "/api/v2/buckets",
+        &json!({"name": "later", "orgID": setup["org"]["id"]}),
+    );
+    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
+
+    // Supervising a task lends its script no rights. Clients send the script back with every change.
+    let flux = admin.get(&path)["flux"].clone();
+    for change in [
+        json!({"status": "inactive"}),
+        json!({"status": "active", "flux": flux}),
+        json!({"name": "renamed"}),
+    ] {
+        admin.expect(200, "PATCH", &path, &change);
+    }
+    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
+    admin.expect(200, "PATCH", &path, &json!({}));
+    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+}
+
+#[test]
+fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.set("continuous_queries", "run_interval", "\"200ms\"");
+    let mut cluster = cluster.start_all();
+    cluster.create_database("d");
+    cluster.wait_for_voters();
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let api = Api(cluster.client(follower), "");
+    let path = api.create(&script("every: 1s"));
+    wait::until("the follower knows of a run", TIMEOUT, || {
+        (api.get(&path)["lastRunStatus"] == "success").then_some(())
+    });
+    let is_runner = |index: &usize| {
+        let metrics = cluster.client(*index).get("/metrics").text();
+        !metrics.contains("hyperbytedb_task_runs_total 0")
+    };
+    // On a busy machine, the leader may have changed once.
+    assert!((1..3).contains(&(0..3).filter(is_runner).count()));
+
+    cluster.nodes[leader].kill();
+    let client = cluster.client(follower);
+    let count = run_times(client).len();
+    wait::until("more runs", TIMEOUT, || {
+        (run_times(client).len() > count + 3).then_some(())
+    });
+    // The last points of the old leader may be only on its disk.
+    cluster.nodes[leader].start();
+    wait::until("no run is missing", TIMEOUT, || {
+        let times = run_times(cluster.client(follower));
+        times
+            .windows(2)
+            .all(|pair| pair[1] == pair[0] + 1)
+            .then_some(())
+    });
+}
