@@ -308,6 +308,12 @@ fn check_rename<'a>(
             .is_ok_and(|other| other.name != bucket.database.name)
     {
         "another database has that name, or still receives the writes to it"
+    } else if moves
+        && schema
+            .mappings_of(database)
+            .any(|(_, other)| other.id() != bucket.id())
+    {
+        "a mapping gives that name to another bucket"
     } else {
         return Ok(database);
     };
