@@ -79,8 +79,8 @@ fn init_variables_set_up_once_require_credentials_and_reach_scripts() {
         2,
         "`influx bucket` is a command of InfluxDB 2.x",
     );
-    node.stop();
-    assert_failure(&mut by_variable, 1, "127.0.0.1");
+    by_variable.env("INFLUX_HOST", format!("{}/elsewhere", node.url()));
+    assert_eq!(by_variable.output().unwrap().status.code(), Some(1));
 }
 
 #[test]

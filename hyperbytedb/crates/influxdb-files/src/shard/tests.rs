@@ -40,6 +40,7 @@ impl TestShard {
                 data: self.0.path().join("data"),
                 wal: self.0.path().join("wal"),
             },
+            directory: "db/autogen/1".into(),
         }
     }
 
