@@ -38,6 +38,7 @@ def measure(context: Context, section: Section, python: pathlib.Path) -> None:
         cold_ms = [panel.measure_cold_start(node) * 1e3 for _ in range(COLD_STARTS)]
         engine = [("From a cold start to the first panel, median, ms", median(cold_ms, 0))]
         panels = [panel.measure(section, node, f"{context.hosts:,} hosts, {counts['cpu']:,} rows")]
+        panels.append(panel.measure_daily_means(section, node, context.sql_days))
         engine += memory_rows(node, "after the panels")
 
         tables = {measurement: data_files(node, measurement) for measurement in counts}
