@@ -10,7 +10,7 @@ use influxql::ast::{
     DeleteSeries, Measurement, MeasurementName, SelectStatement, ShowMeasurements, Source,
     Statement,
 };
-use query::kind::{StatementEffect, StatementExecutor, statement_kind};
+use query::kind::{StatementExecutor, statement_kind};
 use query::schema::{VisibleDatabases, VisiblePolicy};
 use storage::{Action, Bucket, ResourceId, Schema};
 
@@ -326,8 +326,8 @@ impl<'a> ScopeBuilder<'a> {
 /// Returns true for a statement that reads, lists or deletes points, and so can be confined to buckets.
 #[must_use]
 pub fn is_about_points(statement: &Statement) -> bool {
-    let kind = statement_kind(statement);
-    kind.executor == StatementExecutor::Query || kind.effect == StatementEffect::Deletes
+    statement_kind(statement).executor == StatementExecutor::Query
+        || matches!(statement, Statement::Delete(_) | Statement::DropSeries(_))
 }
 
 /// The policy name that applies if a client of 1.x gives none, in the order of [`Schema::resolve_names`].

@@ -1,12 +1,14 @@
 // The libraries @influxdata/influxdb-client and influxdb-client-apis against the empty server whose URL is named.
 const assert = require('node:assert/strict')
-const { InfluxDB, Point } = require('@influxdata/influxdb-client')
+const { InfluxDB, Point, setLogger } = require('@influxdata/influxdb-client')
 const { AuthorizationsAPI, BucketsAPI, DeleteAPI, OrgsAPI, SetupAPI } = require('@influxdata/influxdb-client-apis')
 
 const url = process.argv[2]
+// The library logs the refusals that are expected here.
+setLogger({ error() {}, warn() {} })
 
 function write(client, bucket) {
-  const writer = client.getWriteApi('home', bucket, 's', { maxRetries: 0, writeFailed: () => {} })
+  const writer = client.getWriteApi('home', bucket, 's', { maxRetries: 0 })
   writer.writePoints([0, 1, 2].map((n) => new Point('m').uintField('v', n).timestamp(1700000000 + n)))
   return writer.close()
 }
