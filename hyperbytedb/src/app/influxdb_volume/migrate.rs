@@ -120,8 +120,10 @@ impl MigrateVolumeCommand {
         fs::create_dir_all(scratch.join("no-scripts")).map_err(io_error(&staging))?;
         let source = self.source(&scratch).map_err(io_error(&scratch))?;
 
-        let mut node =
-            TemporaryNode::start(config, &staging, &scratch).map_err(io_error(&scratch))?;
+        // Without authentication, the tasks of InfluxDB 2.x would run with all rights. It has no continuous queries.
+        let runs_queries = self.bolt_path.is_none();
+        let mut node = TemporaryNode::start(config, &staging, &scratch, runs_queries)
+            .map_err(io_error(&scratch))?;
         let url = node.wait_for_url()?;
         let status = self.copy_and_finish(&source, &url, &staging)?;
         if self.bolt_path.is_some() {
@@ -258,7 +260,7 @@ struct TemporaryNode {
 }
 
 impl TemporaryNode {
-    fn start(limits: &Config, root: &Path, scratch: &Path) -> io::Result<Self> {
+    fn start(limits: &Config, root: &Path, scratch: &Path, runs_queries: bool) -> io::Result<Self> {
         let mut config = Config {
             cardinality: limits.cardinality.clone(),
             write: limits.write.clone(),
@@ -271,6 +273,7 @@ impl TemporaryNode {
         config.storage.disk_min_free_mb = limits.storage.disk_min_free_mb;
         config.server.bind_address = "127.0.0.1".to_string();
         config.server.port = 0;
+        config.continuous_queries.enabled = runs_queries;
         // `migrate finish` waits for backfills, which start at the next check.
         config.continuous_queries.run_interval = "200ms".to_string();
         let (config_path, log_path) = (scratch.join("node.toml"), scratch.join("node.log"));
