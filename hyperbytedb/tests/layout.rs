@@ -78,6 +78,7 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("flux", &["flux-syntax", "influxql"]),
     ("flux-syntax", &[]),
     ("http-client", &[]),
     ("influxdb-files", &[]),

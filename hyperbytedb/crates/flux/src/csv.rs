@@ -1,0 +1,281 @@
+//! Annotated CSV.
+
+mod dialect;
+
+use crate::error::Result;
+use crate::storage::Budget;
+use crate::stream::Tables;
+use crate::table::Table;
+use crate::text::{TimePrinter, push_float};
+use crate::value::Name;
+use crate::vector::{Cell, Type, Vector};
+
+pub use dialect::{Annotation, Dialect};
+
+/// A result that fails within its first chunk can still be answered with an error status.
+const CHUNK_BYTES: usize = 64 << 10;
+const NEWLINE: &[u8] = b"\r\n";
+
+/// Writes cells.
+struct Cells<'a> {
+    dialect: &'a Dialect,
+    delimiter: String,
+    /// Whether the delimiter can occur in a number or a time.
+    quotes_anything: bool,
+    times: TimePrinter,
+}
+
+impl<'a> Cells<'a> {
+    fn new(dialect: &'a Dialect) -> Self {
+        let quotes_anything =
+            dialect.delimiter.is_ascii_alphanumeric() || "+-.:".contains(dialect.delimiter);
+        Self {
+            dialect,
+            delimiter: dialect.delimiter.to_string(),
+            quotes_anything,
+            times: TimePrinter::default(),
+        }
+    }
+
+    /// Quotes as Go's writer does.
+    fn text(&self, out: &mut Vec<u8>, text: &str) {
+        let is_special =
+            |letter: char| letter == self.dialect.delimiter || matches!(letter, '"' | '\r' | '\n');
+        if !text.contains(is_special) && !text.starts_with(char::is_whitespace) && text != r"\." {
+            return out.extend_from_slice(text.as_bytes());
+        }
+        out.push(b'"');
+        for byte in text.bytes() {
+            match byte {
+                b'"' => out.extend_from_slice(b"\"\""),
+                b'\n' => out.extend_from_slice(NEWLINE),
+                b'\r' => {}
+                other => out.push(other),
+            }
+        }
+        out.push(b'"');
+    }
+
+    /// Writes a delimiter and a cell.
+    #[inline]
+    fn next(&mut self, out: &mut Vec<u8>, cell: Cell<'_>) {
+        out.extend_from_slice(self.delimiter.as_bytes());
+        let start = out.len();
+        match cell {
+            Cell::Null => {}
+            Cell::String(text) => return self.text(out, text),
+            Cell::Bool(value) => out.extend_from_slice(if value { b"true" } else { b"false" }),
+            Cell::Int(number) => {
+                out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes())
+            }
+            Cell::UInt(number) => {
+                out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes())
+            }
+            Cell::Float(number) => push_float(out, number),
+            Cell::Time(time) => self.times.push(out, time),
+        }
+        if self.quotes_anything {
+            let plain = out.split_off(start);
+            self.text(out, &String::from_utf8_lossy(&plain));
+        }
+    }
+
+    fn line<'c>(
+        &mut self,
+        out: &mut Vec<u8>,
+        first: &str,
+        cells: impl IntoIterator<Item = Cell<'c>>,
+    ) {
+        self.text(out, first);
+        cells.into_iter().for_each(|cell| self.next(out, cell));
+        out.extend_from_slice(NEWLINE);
+    }
+
+    /// Writes the annotations and the header. Each column has a name, a type, whether it is in the key, and a default.
+    fn head(&mut self, out: &mut Vec<u8>, columns: &[(&str, Type, bool, Cell<'_>)]) {
+        let type_name = |kind| match kind {
+            Type::Bool => "boolean",
+            Type::Int => "long",
+            Type::UInt => "unsignedLong",
+            Type::Float => "double",
+            Type::String => "string",
+            Type::Time => "dateTime:RFC3339",
+        };
+        for annotation in &self.dialect.annotations {
+            let columns = columns.iter();
+            match annotation {
+                Annotation::Datatype => self.line(
+                    out,
+                    "#datatype",
+                    columns.map(|column| Cell::String(type_name(column.1))),
+                ),
+                Annotation::Group => {
+                    self.line(out, "#group", columns.map(|column| Cell::Bool(column.2)))
+                }
+                Annotation::Default => self.line(out, "#default", columns.map(|column| column.3)),
+            }
+        }
+        if self.dialect.header {
+            self.line(out, "", columns.iter().map(|column| Cell::String(column.0)));
+        }
+    }
+}
+
+impl Dialect {
+    /// The table that ends a response which failed after some of it was sent.
+    #[must_use]
+    pub fn error_table(&self, message: &str) -> Vec<u8> {
+        let mut out = NEWLINE.to_vec();
+        let with_header = Self {
+            header: true,
+            ..self.clone()
+        };
+        let mut cells = Cells::new(&with_header);
+        cells.head(
+            &mut out,
+            &["error", "reference"].map(|name| (name, Type::String, true, Cell::Null)),
+        );
+        cells.line(&mut out, "", [Cell::String(message), Cell::Null]);
+        out.extend_from_slice(NEWLINE);
+        out
+    }
+}
+
+pub(crate) struct Writer<'a> {
+    cells: Cells<'a>,
+    budget: &'a dyn Budget,
+    send: &'a mut dyn FnMut(Vec<u8>) -> Result<()>,
+    out: Vec<u8>,
+}
+
+impl<'a> Writer<'a> {
+    pub fn new(
+        dialect: &'a Dialect,
+        budget: &'a dyn Budget,
+        send: &'a mut dyn FnMut(Vec<u8>) -> Result<()>,
+    ) -> Self {
+        Self {
+            cells: Cells::new(dialect),
+            budget,
+            send,
+            out: Vec::new(),
+        }
+    }
+
+    /// Writes one result, and returns the number of its rows.
+    pub fn result(&mut self, name: &str, tables: Tables<'_>) -> Result<u64> {
+        // The columns of the last header, if more rows may follow it.
+        let mut open: Option<Vec<(Name, Type, bool)>> = None;
+        let mut rows = 0;
+        for (number, table) in (0..).zip(tables) {
+            let table = table?;
+            let columns = || {
+                table
+                    .columns
+                    .iter()
+                    .map(|column| (&column.name, column.values.kind(), column.in_key))
+            };
+            let continues = open.as_ref().is_some_and(|open| {
+                open.iter()
+                    .map(|(name, kind, key)| (name, *kind, *key))
+                    .eq(columns())
+            });
+            if !continues || table.rows == 0 {
+                if number > 0 {
+                    self.out.extend_from_slice(NEWLINE);
+                }
+                self.head(name, number, &table);
+                open = (table.rows > 0).then(|| {
+                    columns()
+                        .map(|(name, kind, key)| (name.clone(), kind, key))
+                        .collect()
+                });
+            }
+            self.rows(name, number, &table)?;
+            self.send_if_full()?;
+            rows += table.rows as u64;
+        }
+        self.out.extend_from_slice(NEWLINE);
+        Ok(rows)
+    }
+
+    /// An empty table has its number and its key among the defaults.
+    fn head(&mut self, name: &str, number: i64, table: &Table) {
+        let default = |is_known: bool, cell| {
+            if is_known && table.rows == 0 {
+                cell
+            } else {
+                Cell::Null
+            }
+        };
+        let mut columns = vec![
+            ("result", Type::String, false, Cell::String(name)),
+            ("table", Type::Int, false, default(true, Cell::Int(number))),
+        ];
+        for column in &table.columns {
+            let key = column
+                .values
+                .constant()
+                .and_then(|value| value.cell())
+                .unwrap_or(Cell::Null);
+            columns.push((
+                &column.name,
+                column.values.kind(),
+                column.in_key,
+                default(column.in_key, key),
+            ));
+        }
+        self.cells.head(&mut self.out, &columns);
+    }
+
+    fn rows(&mut self, name: &str, number: i64, table: &Table) -> Result<()> {
+        // What all rows share is formatted once: the text before each varying column, and after the last.
+        let mut varying: Vec<(Vec<u8>, &Vector)> = Vec::new();
+        let mut shared = Vec::with_capacity(128);
+        let has_default = self
+            .cells
+            .dialect
+            .annotations
+            .contains(&Annotation::Default);
+        self.cells.next(
+            &mut shared,
+            Cell::String(if has_default { "" } else { name }),
+        );
+        self.cells.next(&mut shared, Cell::Int(number));
+        for column in &table.columns {
+            match &column.values {
+                values @ Vector::Varying(_) if table.rows > 1 => {
+                    varying.push((std::mem::take(&mut shared), values))
+                }
+                values if table.rows > 0 => self.cells.next(&mut shared, values.cell(0)),
+                _ => {}
+            }
+        }
+        shared.extend_from_slice(NEWLINE);
+        for row in 0..table.rows {
+            for (before, values) in &varying {
+                self.out.extend_from_slice(before);
+                self.cells.next(&mut self.out, values.cell(row));
+            }
+            self.out.extend_from_slice(&shared);
+            self.send_if_full()?;
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn send_if_full(&mut self) -> Result<()> {
+        if self.out.len() < CHUNK_BYTES {
+            return Ok(());
+        }
+        self.budget.check()?;
+        (self.send)(std::mem::replace(
+            &mut self.out,
+            Vec::with_capacity(CHUNK_BYTES + 1024),
+        ))
+    }
+
+    pub fn finish(self) -> Result<()> {
+        (self.send)(self.out)
+    }
+}

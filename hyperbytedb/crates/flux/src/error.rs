@@ -1,0 +1,131 @@
+//! Why a script failed.
+
+use std::fmt;
+
+use flux_syntax::{Position, Span, SyntaxError};
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+/// Who must change something for the script to succeed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErrorKind {
+    /// The script is wrong, or does not fit the data.
+    Script,
+    /// The script exceeds one of the [`Limits`](crate::Limits).
+    Limit,
+    /// The storage, the budget or the receiver of the output failed. [`Error::into_cause`] returns that error.
+    Node,
+}
+
+/// A failure, with the place in the script where it is known.
+#[derive(Debug)]
+pub struct Error(Box<Details>);
+
+#[derive(Debug)]
+struct Details {
+    kind: ErrorKind,
+    message: String,
+    /// The function that failed.
+    function: Option<&'static str>,
+    span: Span,
+    position: Option<Position>,
+    cause: Option<Cause>,
+}
+
+impl Error {
+    fn new(kind: ErrorKind, message: String, cause: Option<Cause>) -> Self {
+        Self(Box::new(Details {
+            kind,
+            message,
+            function: None,
+            span: Span::NONE,
+            position: None,
+            cause,
+        }))
+    }
+
+    pub(crate) fn script(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Script, message.into(), None)
+    }
+
+    pub(crate) fn limit(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::Limit, message.into(), None)
+    }
+
+    /// Wraps an error of the node, which passes through the interpreter unchanged.
+    pub fn node(cause: impl Into<Cause>) -> Self {
+        let cause = cause.into();
+        Self::new(ErrorKind::Node, cause.to_string(), Some(cause))
+    }
+
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        self.0.kind
+    }
+
+    /// The line and column. An error of the node or in `extern` has none.
+    #[must_use]
+    pub fn position(&self) -> Option<Position> {
+        self.0.position
+    }
+
+    /// Returns the error that was given to [`Error::node`].
+    ///
+    /// # Errors
+    /// Returns `self` if it wraps no `E`.
+    pub fn into_cause<E: std::error::Error + 'static>(mut self) -> Result<E, Self> {
+        match self.0.cause.take().map(|cause| cause.downcast::<E>()) {
+            Some(Ok(cause)) => Ok(*cause),
+            other => {
+                self.0.cause = other.and_then(Result::err);
+                Err(self)
+            }
+        }
+    }
+
+    /// Sets the place, unless a more precise one is known.
+    pub(crate) fn at(mut self, span: Span) -> Self {
+        if self.0.span == Span::NONE && self.0.kind != ErrorKind::Node {
+            self.0.span = span;
+        }
+        self
+    }
+
+    /// Sets the place and the name of the failing call, unless the error arose deeper.
+    pub(crate) fn in_call(mut self, function: &'static str, span: Span) -> Self {
+        if self.0.span == Span::NONE && self.0.kind != ErrorKind::Node {
+            self.0.function.get_or_insert(function);
+        }
+        self.at(span)
+    }
+
+    /// Turns the place into a line and a column.
+    pub(crate) fn located(mut self, source: &str) -> Self {
+        self.0.position = self.0.position.or_else(|| self.0.span.position(source));
+        self
+    }
+}
+
+impl From<SyntaxError> for Error {
+    fn from(error: SyntaxError) -> Self {
+        let mut converted = Self::script(error.message).at(error.span);
+        converted.0.position = error.position;
+        converted
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(position) = self.0.position {
+            write!(out, "{position}: ")?;
+        }
+        if let Some(function) = self.0.function {
+            write!(out, "{function}: ")?;
+        }
+        out.write_str(&self.0.message)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,489 @@
+//! The functions that add, remove and replace columns. If that changes the key, tables are divided and merged.
+
+use std::sync::Arc;
+
+use super::convert::convert_column;
+use super::{COLUMN, Call, Function, Literal, TABLES, TIME_COLUMN, maybe, optional, required};
+use crate::error::{Error, Result};
+use crate::machine::{RowFunction, expected};
+use crate::program::Kind;
+use crate::stream::{Bounds, Input, KeyShape, Operation, Run, Tables};
+use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value};
+use crate::time::Duration;
+use crate::value::{Closure, Name, Value};
+use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
+
+const COLUMNS_OR_FN: &[super::Parameter] = &[TABLES, maybe("columns"), maybe("fn")];
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    Function::tables(
+        "map",
+        &[TABLES, required("fn"), maybe("mergeKey")],
+        "Replaces each row by the record that `fn` returns. As in InfluxDB 2.9, `mergeKey` has no effect.",
+        |call| call.then(Map(call.closure("fn", &["r"])?)),
+    ),
+    Function::tables(
+        "keep",
+        COLUMNS_OR_FN,
+        "Keeps only the columns that are named, or for which `fn` is true.",
+        |call| choose(call, true),
+    ),
+    Function::tables(
+        "drop",
+        COLUMNS_OR_FN,
+        "Removes the columns that are named, or for which `fn` is true.",
+        |call| choose(call, false),
+    ),
+    Function::tables(
+        "rename",
+        COLUMNS_OR_FN,
+        "Renames columns by a record of new names, or by `fn`.",
+        rename,
+    ),
+    Function::tables(
+        "duplicate",
+        &[TABLES, required("column"), required("as")],
+        "Copies a column, outside the key.",
+        |call| {
+            call.then(Duplicate {
+                from: call.name("column")?,
+                to: call.name("as")?,
+            })
+        },
+    ),
+    Function::tables(
+        "set",
+        &[TABLES, required("key"), required("value")],
+        "Sets a column to a string.",
+        |call| {
+            let (name, value) = (
+                call.name("key")?,
+                Vector::Constant(Value::String(call.name("value")?)),
+            );
+            replace(call, name, move |_| Ok(Some(value.clone())))
+        },
+    ),
+    Function::tables(
+        "fill",
+        &[TABLES, COLUMN, maybe("value"), maybe("usePrevious")],
+        "Replaces the nulls of a column by `value`, or by the previous value.",
+        fill,
+    ),
+    Function::tables(
+        "timeShift",
+        &[
+            TABLES,
+            required("duration"),
+            optional("columns", Literal::Strings(&[START, STOP, TIME])),
+        ],
+        "Adds a duration to time columns.",
+        |call| {
+            call.then(TimeShift {
+                duration: call.duration("duration")?,
+                columns: call.names("columns")?,
+            })
+        },
+    ),
+    Function::tables(
+        "truncateTimeColumn",
+        &[TABLES, required("unit"), TIME_COLUMN],
+        "Rounds times down to a unit.",
+        truncate,
+    ),
+    Function::tables("toBool", &[TABLES], "Converts `_value` to bool.", |call| {
+        convert(call, Type::Bool)
+    }),
+    Function::tables(
+        "toFloat",
+        &[TABLES],
+        "Converts `_value` to float.",
+        |call| convert(call, Type::Float),
+    ),
+    Function::tables("toInt", &[TABLES], "Converts `_value` to int.", |call| {
+        convert(call, Type::Int)
+    }),
+    Function::tables(
+        "toString",
+        &[TABLES],
+        "Converts `_value` to string.",
+        |call| convert(call, Type::String),
+    ),
+    Function::tables("toUInt", &[TABLES], "Converts `_value` to uint.", |call| {
+        convert(call, Type::UInt)
+    }),
+];
+
+/// The keys after an operation that may change or remove key columns, but adds none.
+fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape {
+    if touches_only_values {
+        input
+    } else {
+        input.max(KeyShape::Tags)
+    }
+}
+
+/// An operation that the planner need not know, and that may change the key.
+struct Rewrite<F> {
+    touches_only_values: bool,
+    /// Whether a key column can get another name.
+    renames: bool,
+    change: F,
+}
+
+impl<F> Operation for Rewrite<F>
+where
+    F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
+{
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        input.rewrite(self.touches_only_values, move |table| {
+            (self.change)(table, run)
+        })
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        if self.renames && !self.touches_only_values {
+            KeyShape::Any
+        } else {
+            key_after(self.touches_only_values, input)
+        }
+    }
+}
+
+/// Adds an operation that may change the key, unless it touches only `_time` and `_value`.
+pub(super) fn rewrite<F>(
+    call: &Call<'_>,
+    (touches_only_values, renames): (bool, bool),
+    change: F,
+) -> Result<Value>
+where
+    F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
+{
+    call.then(Rewrite {
+        touches_only_values,
+        renames,
+        change,
+    })
+}
+
+/// Sets one column. `None` drops the table.
+fn replace(
+    call: &Call<'_>,
+    name: Name,
+    values: impl Fn(&Table) -> Result<Option<Vector>> + Send + Sync + 'static,
+) -> Result<Value> {
+    rewrite(
+        call,
+        (is_time_or_value(&name), false),
+        move |mut table, _| {
+            Ok(values(&table)?.map(|values| {
+                table.set(&name, values);
+                table
+            }))
+        },
+    )
+}
+
+struct Map(Arc<Closure>);
+
+impl Map {
+    /// Returns true for `(r) => ({r with _value: …})`.
+    fn touches_only_values(&self) -> bool {
+        let lambda = &self.0.lambda;
+        matches!(&lambda.result.kind, Kind::Record { base: Some(base), names, .. }
+            if matches!(base.kind, Kind::Local(0)) && &*lambda.parameters[0].0 == "r" && names.iter().all(|name| is_time_or_value(name)))
+    }
+}
+
+impl Operation for Map {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let function = RowFunction::for_map(&self.0, input.run);
+        input.rewrite(self.touches_only_values(), move |table| {
+            if table.rows == 0 {
+                return Ok(None);
+            }
+            let mut mapped = function.records(&[("r", &table)])?;
+            let keeps_key = self.touches_only_values();
+            for old in table.key_columns() {
+                if let Some(place) = mapped.position(&old.name) {
+                    mapped.columns[place].in_key = true;
+                    // Evaluated row by row, even an unchanged column is not constant.
+                    if keeps_key && !is_time_or_value(&old.name) {
+                        mapped.columns[place].values = old.values.clone();
+                    }
+                }
+            }
+            Ok(Some(mapped))
+        })
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        key_after(self.touches_only_values(), input)
+    }
+}
+
+fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Result<Option<Table>> {
+    let mut kept = Vec::with_capacity(table.columns.len());
+    for column in std::mem::take(&mut table.columns) {
+        if keeps(&column.name)? {
+            kept.push(column);
+        }
+    }
+    let rows = if kept.is_empty() { 0 } else { table.rows };
+    Ok(Some(Table::new(kept, rows)))
+}
+
+pub(crate) struct Keep(pub Vec<Name>);
+
+impl Operation for Keep {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        input.regroup(|table| retain(table, |name| Ok(self.0.contains(name))))
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        key_after(false, input)
+    }
+}
+
+/// The argument `fn`, unless `columns` is given instead.
+fn column_function(call: &Call<'_>) -> Result<Option<Arc<Closure>>> {
+    if call.given("columns").is_some() == call.given("fn").is_some() {
+        return Err(Error::script("give either the argument columns or fn"));
+    }
+    call.optional("fn", |call, name| call.closure(name, &["column"]))
+}
+
+fn choose(call: &Call<'_>, keeps_chosen: bool) -> Result<Value> {
+    if let Some(closure) = column_function(call)? {
+        return rewrite(call, (false, false), move |table, run| {
+            let function = RowFunction::new(&closure, run);
+            retain(table, |name| {
+                match function.call(&mut [("column", Value::String(name.clone()))])? {
+                    Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
+                    other => Err(expected("fn to return a bool", &other)),
+                }
+            })
+        });
+    }
+    let names = call.names("columns")?;
+    if keeps_chosen {
+        return call.then(Keep(names));
+    }
+    let touches_only_values = names.iter().all(|name| is_time_or_value(name));
+    rewrite(call, (touches_only_values, false), move |table, _| {
+        retain(table, |name| Ok(!names.contains(name)))
+    })
+}
+
+fn renamed(
+    mut table: Table,
+    mut new_name: impl FnMut(&Name) -> Result<Value>,
+) -> Result<Option<Table>> {
+    let mut seen = foldhash::HashSet::default();
+    for column in &mut table.columns {
+        column.name = match new_name(&column.name)? {
+            Value::String(name) => name,
+            other => return Err(expected("a string as the new name", &other)),
+        };
+        if !seen.insert(column.name.clone()) {
+            return Err(Error::script(format!(
+                "two columns would be named {:?}",
+                column.name
+            )));
+        }
+    }
+    Ok(Some(table))
+}
+
+fn rename(call: &Call<'_>) -> Result<Value> {
+    if let Some(closure) = column_function(call)? {
+        return rewrite(call, (false, true), move |table, run| {
+            let function = RowFunction::new(&closure, run);
+            renamed(table, |name| {
+                function.call(&mut [("column", Value::String(name.clone()))])
+            })
+        });
+    }
+    let names = call.record("columns")?.clone();
+    if let Some(other) = names
+        .values()
+        .iter()
+        .find(|name| !matches!(name, Value::String(_)))
+    {
+        return Err(expected("a string as the new name", other));
+    }
+    rewrite(
+        call,
+        (
+            names.names().iter().all(|name| is_time_or_value(name)),
+            true,
+        ),
+        move |table, _| {
+            names
+                .names()
+                .iter()
+                .try_for_each(|name| table.column(name).map(drop))?;
+            renamed(table, |name| {
+                Ok(names
+                    .get(name)
+                    .cloned()
+                    .unwrap_or_else(|| Value::String(name.clone())))
+            })
+        },
+    )
+}
+
+pub(crate) struct Duplicate {
+    pub from: Name,
+    pub to: Name,
+}
+
+impl Operation for Duplicate {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        input.rewrite(is_time_or_value(&self.to), |mut table| {
+            table.put(Column::new(
+                self.to.clone(),
+                table.column(&self.from)?.values.clone(),
+            ));
+            Ok(Some(table))
+        })
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        key_after(is_time_or_value(&self.to), input)
+    }
+}
+
+fn fill(call: &Call<'_>) -> Result<Value> {
+    let name = call.name("column")?;
+    let value = call.given("value").cloned();
+    if value.is_some() == call.optional("usePrevious", Call::bool)?.unwrap_or(false) {
+        return Err(Error::script(
+            "give either the argument value or usePrevious: true",
+        ));
+    }
+    if let Some(other) = value.as_ref().filter(|value| value.column_type().is_none()) {
+        return Err(expected("a value that a column can hold", other));
+    }
+    replace(call, name.clone(), move |table| {
+        let Some(value) = &value else {
+            let old = &table.column(&name)?.values;
+            let previous = (0..table.rows).scan(NO_ROW, |last, row| {
+                *last = if old.is_valid(row) { row as Row } else { *last };
+                Some(*last)
+            });
+            return Ok(Some(if old.constant().is_some() {
+                old.clone()
+            } else {
+                old.take(&previous.collect::<Vec<_>>())
+            }));
+        };
+        let filler = Vector::Constant(value.clone());
+        let Some(Column { values: old, .. }) = table.find(&name) else {
+            return Ok(Some(filler));
+        };
+        if old.kind() != filler.kind() {
+            let (column, given) = (old.kind().name(), filler.kind().name());
+            return Err(Error::script(format!(
+                "the column {name:?} is of type {column}, but the value is of type {given}"
+            )));
+        }
+        let cell = |row| {
+            if old.is_valid(row) {
+                old.cell(row)
+            } else {
+                filler.cell(0)
+            }
+        };
+        Ok(Some(match old {
+            _ if old.nulls(table.rows).is_none() => old.clone(),
+            Vector::Constant(_) => filler.clone(),
+            Vector::Varying(_) => Vector::from_cells(old.kind(), (0..table.rows).map(cell)),
+        }))
+    })
+}
+
+/// Changes each time of a column that is not null.
+fn map_times(times: &Vector, rows: usize, change: impl Fn(i64) -> Result<i64>) -> Result<Vector> {
+    Ok(match times {
+        Vector::Constant(Value::Time(time)) => Vector::Constant(Value::Time(change(*time)?)),
+        Vector::Constant(_) => times.clone(),
+        Vector::Varying(_) => {
+            let changed = (0..rows).map(|row| {
+                if let Cell::Time(time) = times.cell(row) {
+                    change(time)
+                } else {
+                    Ok(0)
+                }
+            });
+            Vector::new(
+                Type::Time,
+                changed.collect::<Result<_>>()?,
+                times.nulls(rows),
+            )
+        }
+    })
+}
+
+struct TimeShift {
+    duration: Duration,
+    columns: Vec<Name>,
+}
+
+impl Operation for TimeShift {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        // Months can move different days to the same one.
+        let keeps_keys_apart = input.key == KeyShape::Series || self.duration.months == 0;
+        let shift = |mut table: Table| {
+            for name in &self.columns {
+                if table.find(name).is_some() {
+                    let shifted =
+                        map_times(table.typed_column(name, Type::Time)?, table.rows, |time| {
+                            Ok(self.duration.saturating_add_to(time))
+                        })?;
+                    table.set(name, shifted);
+                }
+            }
+            Ok(Some(table))
+        };
+        if keeps_keys_apart {
+            Ok(input.map(shift))
+        } else {
+            input.regroup(shift)
+        }
+    }
+
+    fn bounds(&self, input: Option<Bounds>) -> Option<Bounds> {
+        let shift = |time| self.duration.saturating_add_to(time);
+        input.map(|Bounds { start, stop }| Bounds {
+            start: shift(start),
+            stop: shift(stop),
+        })
+    }
+}
+
+fn truncate(call: &Call<'_>) -> Result<Value> {
+    let (name, unit, location) = (
+        call.name("timeColumn")?,
+        call.duration("unit")?,
+        call.location()?,
+    );
+    location.truncate(0, unit)?;
+    replace(call, name.clone(), move |table| {
+        let truncated = || {
+            map_times(table.typed_column(&name, Type::Time)?, table.rows, |time| {
+                location.truncate(time, unit)
+            })
+        };
+        (table.rows > 0).then(truncated).transpose()
+    })
+}
+
+/// Like `map`, this drops empty tables.
+fn convert(call: &Call<'_>, kind: Type) -> Result<Value> {
+    replace(call, VALUE.into(), move |table| match table.find(VALUE) {
+        _ if table.rows == 0 => Ok(None),
+        Some(column) => convert_column(&column.values, table.rows, kind).map(Some),
+        None => Ok(Some(Vector::Constant(Value::TypedNull(kind)))),
+    })
+}

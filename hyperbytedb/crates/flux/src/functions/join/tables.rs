@@ -1,0 +1,208 @@
+//! The joins that pair tables with the same key, and build each row with a function.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flux_syntax::BinaryOperator;
+
+use super::{Matches, collect};
+use crate::error::{Error, Result};
+use crate::functions::Call;
+use crate::machine::RowFunction;
+use crate::program::{Expr, Kind};
+use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::table::{Column, GroupKey, TIME, Table};
+use crate::value::{Closure, Name, Value};
+use crate::vector::{NO_ROW, Row};
+
+struct JoinTables {
+    /// The columns that must be equal, for each side.
+    on: [Vec<Name>; 2],
+    /// For each side, whether its rows stay without a match.
+    keeps: [bool; 2],
+    build: Arc<Closure>,
+    parameters: [&'static str; 2],
+    /// `experimental.join` allows it, and InfluxDB's package `join` does not.
+    allows_no_tables: bool,
+}
+
+fn add(call: &Call<'_>, on: [Vec<Name>; 2], keeps: [bool; 2]) -> Result<Value> {
+    let is_experimental = call.given("fn").is_some();
+    let (argument, parameters) = if is_experimental {
+        ("fn", ["left", "right"])
+    } else {
+        ("as", ["l", "r"])
+    };
+    let join = JoinTables {
+        on,
+        keeps,
+        build: call.closure(argument, &parameters)?,
+        parameters,
+        allows_no_tables: is_experimental,
+    };
+    call.combine(vec![call.stream("left")?, call.stream("right")?], join)
+        .map(Value::Stream)
+}
+
+pub(super) fn on_time(call: &Call<'_>) -> Result<Value> {
+    let method = call.choice("method", &["inner", "left", "right", "full"])?;
+    add(
+        call,
+        [vec![TIME.into()], vec![TIME.into()]],
+        [method & 1 != 0, method & 2 != 0],
+    )
+}
+
+pub(super) fn experimental(call: &Call<'_>) -> Result<Value> {
+    add(call, [vec![TIME.into()], vec![TIME.into()]], [false, false])
+}
+
+pub(super) fn on_condition(call: &Call<'_>, keeps_left: bool) -> Result<Value> {
+    let condition = call.closure("on", &["l", "r"])?;
+    let lambda = &condition.lambda;
+    let member = |expr: &Expr| {
+        expr.local_member()
+            .and_then(|(local, name)| Some((lambda.parameters.get(local)?.0.clone(), name.clone())))
+    };
+    let pair = |expr: &Expr| {
+        let Kind::Binary { first, rest } = &expr.kind else {
+            return None;
+        };
+        let [(BinaryOperator::Equal, second)] = &rest[..] else {
+            return None;
+        };
+        let (first, second) = (member(first)?, member(second)?);
+        match (&*first.0, &*second.0) {
+            ("l", "r") => Some((first.1, second.1)),
+            ("r", "l") => Some((second.1, first.1)),
+            _ => None,
+        }
+    };
+    let pairs: Option<(Vec<_>, Vec<_>)> = lambda.result.conjuncts().into_iter().map(pair).collect();
+    let pairs = pairs.ok_or_else(|| {
+        Error::script("the argument on must have the form (l, r) => l.a == r.a and l.b == r.b")
+    })?;
+    add(call, pairs.into(), [keeps_left, false])
+}
+
+/// Stands in for the missing partner of `other`: its key, and the remaining columns of `like`, without rows.
+fn stand_in(other: &Table, like: &Table) -> Table {
+    let mut table = like.take(&[]);
+    table
+        .columns
+        .iter_mut()
+        .for_each(|column| column.in_key = false);
+    other
+        .key_columns()
+        .for_each(|column| table.put(column.clone()));
+    table
+}
+
+impl JoinTables {
+    fn join(
+        &self,
+        left: &Table,
+        right: &Table,
+        function: &RowFunction<'_>,
+        run: Run<'_>,
+    ) -> Result<Option<Table>> {
+        let sides = [(left, &self.on[0][..]), (right, &self.on[1][..])];
+        let sides: Vec<_> = sides
+            .into_iter()
+            .filter(|(table, _)| table.rows > 0)
+            .collect();
+        let matches = Matches::new(&sides, run)?;
+        matches.afford_pairs(left.rows, left.columns.len() + right.columns.len(), run)?;
+        let mut pairs: (Vec<Row>, Vec<Row>) = Default::default();
+        for (lefts, rights, can_match) in matches.sides(left.rows) {
+            let rights = rights.iter().map(|row| row - left.rows as Row);
+            if can_match && !lefts.is_empty() && rights.len() > 0 {
+                pairs.extend(
+                    lefts
+                        .iter()
+                        .flat_map(|&left| rights.clone().map(move |right| (left, right))),
+                );
+            } else {
+                pairs.extend(
+                    lefts
+                        .iter()
+                        .filter(|_| self.keeps[0])
+                        .map(|&left| (left, NO_ROW)),
+                );
+                pairs.extend(
+                    rights
+                        .filter(|_| self.keeps[1])
+                        .map(|right| (NO_ROW, right)),
+                );
+            }
+        }
+        if pairs.0.is_empty() {
+            return Ok(None);
+        }
+        let mut joined = function.records(&[
+            (self.parameters[0], &left.take(&pairs.0)),
+            (self.parameters[1], &right.take(&pairs.1)),
+        ])?;
+        for key in left.key_columns() {
+            let is_kept = |column: &Column| {
+                (0..joined.rows).all(|row| column.values.cell(row) == key.values.cell(0))
+            };
+            if !joined.find(&key.name).is_some_and(is_kept) {
+                return Err(Error::script(format!(
+                    "the joined row must keep the column {:?} of the group key unchanged",
+                    key.name
+                )));
+            }
+            joined.put(key.clone());
+        }
+        Ok(Some(joined))
+    }
+}
+
+impl Operation for JoinTables {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        let mut held = run.hold();
+        let sides = [
+            collect(input.tables, &mut held)?,
+            collect(Box::new(input.others.into_iter().flatten()), &mut held)?,
+        ];
+        let (Some(first_left), Some(first_right)) = (sides[0].first(), sides[1].first()) else {
+            if self.allows_no_tables || sides.iter().all(Vec::is_empty) {
+                return Ok(Box::new(std::iter::empty()));
+            }
+            let side = if sides[0].is_empty() { "left" } else { "right" };
+            return Err(Error::script(format!(
+                "cannot join on an empty table: the {side} stream has no tables"
+            )));
+        };
+        // Only regular expressions and functions have interior state, and no key holds one.
+        #[allow(clippy::mutable_key_type)]
+        let mut pairs: BTreeMap<GroupKey, [Option<&Table>; 2]> = BTreeMap::new();
+        for (side, tables) in sides.iter().enumerate() {
+            tables.iter().for_each(|table| {
+                pairs.entry(GroupKey::of(table)).or_default()[side] = Some(table)
+            });
+        }
+        let function = RowFunction::new(&self.build, run);
+        let mut merger = Merger::new(run);
+        for pair in pairs.into_values() {
+            let joined = match pair {
+                [Some(left), Some(right)] => self.join(left, right, &function, run)?,
+                [Some(left), None] if self.keeps[0] => {
+                    self.join(left, &stand_in(left, first_right), &function, run)?
+                }
+                [None, Some(right)] if self.keeps[1] => {
+                    self.join(&stand_in(right, first_left), right, &function, run)?
+                }
+                _ => None,
+            };
+            joined.map(|table| merger.push(table)).transpose()?;
+        }
+        Ok(merger.finish())
+    }
+
+    fn key(&self, _: KeyShape) -> KeyShape {
+        KeyShape::Any
+    }
+}

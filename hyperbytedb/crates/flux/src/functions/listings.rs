@@ -1,0 +1,179 @@
+//! The functions that list the values or the columns of each table.
+
+use super::{COLUMN, Function, TABLES, required};
+use crate::error::{Error, Result};
+use crate::stream::{Input, KeyShape, Operation, Run, Tables, each_table};
+use crate::table::{Column, Table, VALUE, is_time_or_value};
+use crate::value::{Name, Value};
+use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    Function::tables(
+        "distinct",
+        &[TABLES, COLUMN],
+        "Lists the values of a column in `_value`.",
+        |call| call.then(Distinct(call.name("column")?)),
+    ),
+    Function::tables(
+        "mode",
+        &[TABLES, COLUMN],
+        "Lists the most frequent values; null if all are equally frequent.",
+        |call| {
+            let column = call.name("column")?;
+            call.then(each_table(move |table, run| {
+                list(table, &column, run, most_frequent)
+            }))
+        },
+    ),
+    Function::tables(
+        "keys",
+        &[TABLES, COLUMN],
+        "Lists the columns of the group key.",
+        |call| {
+            call.then(ListColumns {
+                column: call.name("column")?,
+                only_key: true,
+            })
+        },
+    ),
+    Function::tables("columns", &[TABLES, COLUMN], "Lists the columns.", |call| {
+        call.then(ListColumns {
+            column: call.name("column")?,
+            only_key: false,
+        })
+    }),
+    Function::tables(
+        "keyValues",
+        &[TABLES, required("keyColumns")],
+        "Lists the values of some columns in `_key` and `_value`.",
+        |call| {
+            let names = call.names("keyColumns")?;
+            call.then(each_table(move |table, run| key_values(table, &names, run)))
+        },
+    ),
+];
+
+/// Lists the rows that `choose` picks. A key column lists its value, and a missing one an empty string.
+fn list(
+    table: Table,
+    column: &str,
+    run: Run<'_>,
+    choose: fn(&Vector, Classes) -> Vec<Row>,
+) -> Result<Table> {
+    let (values, rows) = match table.find(column) {
+        None => (Vector::Constant(Value::from("")), 1),
+        Some(column) if column.in_key => (column.values.clone(), 1),
+        Some(Column { values, .. }) => {
+            let rows = choose(values, Classes::new(&[values], table.rows, run.budget)?);
+            (values.take(&rows), rows.len())
+        }
+    };
+    Ok(listed(table, vec![Column::new(VALUE, values)], rows))
+}
+
+/// The key, followed by `columns`.
+fn listed(table: Table, columns: Vec<Column>, rows: usize) -> Table {
+    let mut table = table.into_aggregate(Vec::new(), rows);
+    columns.into_iter().for_each(|column| table.put(column));
+    table
+}
+
+fn most_frequent(values: &Vector, classes: Classes) -> Vec<Row> {
+    let mut counts = vec![0_usize; classes.firsts.len()];
+    classes
+        .of_row
+        .iter()
+        .for_each(|&class| counts[class as usize] += 1);
+    let counted: Vec<_> = classes
+        .firsts
+        .into_iter()
+        .zip(counts)
+        .filter(|&(row, _)| values.is_valid(row as usize))
+        .collect();
+    let most = counted.iter().map(|&(_, count)| count).max();
+    let mut rows: Vec<_> = counted
+        .iter()
+        .filter(|&&(_, count)| Some(count) == most)
+        .map(|&(row, _)| row)
+        .collect();
+    rows.sort_by_key(|&row| values.cell(row as usize));
+    if rows.len() == counted.len() {
+        vec![NO_ROW]
+    } else {
+        rows
+    }
+}
+
+pub(crate) struct Distinct(pub Name);
+
+impl Operation for Distinct {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        input.rewrite(true, move |table| {
+            list(table, &self.0, run, |_, classes| classes.firsts).map(Some)
+        })
+    }
+}
+
+pub(crate) struct ListColumns {
+    pub column: Name,
+    pub only_key: bool,
+}
+
+impl Operation for ListColumns {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        input.rewrite(is_time_or_value(&self.column), |table| {
+            let names: Vec<_> = table
+                .columns
+                .iter()
+                .filter(|column| column.in_key || !self.only_key)
+                .map(|column| &*column.name)
+                .collect();
+            let (rows, names) = (names.len(), Vector::from_strings(names));
+            Ok(Some(listed(
+                table,
+                vec![Column::new(self.column.clone(), names)],
+                rows,
+            )))
+        })
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        if is_time_or_value(&self.column) {
+            input
+        } else {
+            input.max(KeyShape::Tags)
+        }
+    }
+}
+
+fn key_values(table: Table, names: &[Name], run: Run<'_>) -> Result<Table> {
+    let columns: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
+    let Some(kind) = columns.first().map(|column| column.values.kind()) else {
+        return Err(Error::script(format!(
+            "the table has none of the columns {names:?}"
+        )));
+    };
+    let mut found = Vec::new();
+    for (place, column) in columns.iter().enumerate() {
+        if column.values.kind() != kind {
+            return Err(Error::script("all of keyColumns must have the same type"));
+        }
+        found.extend(
+            Classes::new(&[&column.values], table.rows, run.budget)?
+                .firsts
+                .into_iter()
+                .map(|row| (row as usize, place)),
+        );
+    }
+    found.sort_unstable();
+    let keys = Vector::from_strings(found.iter().map(|&(_, place)| &*columns[place].name));
+    let cells = found
+        .iter()
+        .map(|&(row, place)| -> Cell<'_> { columns[place].values.cell(row) });
+    let listing = vec![
+        Column::new("_key", keys),
+        Column::new(VALUE, Vector::from_cells(kind, cells)),
+    ];
+    Ok(listed(table, listing, found.len()))
+}

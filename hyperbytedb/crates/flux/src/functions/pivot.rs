@@ -1,0 +1,240 @@
+//! Turns values into columns.
+
+use foldhash::{HashMap, HashMapExt};
+
+use super::{Function, TABLES, required};
+use crate::error::{Error, Result};
+use crate::storage::FIELD;
+use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::table::{Column, GroupKey, TIME, Table, VALUE, check_rows, concat_vectors};
+use crate::text;
+use crate::value::Name;
+use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
+
+pub(super) const FUNCTIONS: &[Function] = &[Function::tables(
+    "pivot",
+    &[
+        TABLES,
+        required("rowKey"),
+        required("columnKey"),
+        required("valueColumn"),
+    ],
+    "Makes a row for each value of `rowKey`, and a column for each value of `columnKey`.",
+    |call| {
+        let (row_key, column_key) = (call.names("rowKey")?, call.names("columnKey")?);
+        if let Some(both) = row_key.iter().find(|name| column_key.contains(name)) {
+            return Err(Error::script(format!(
+                "the column {both:?} is in both rowKey and columnKey"
+            )));
+        }
+        call.then(Pivot {
+            row_key,
+            column_key,
+            value: call.name("valueColumn")?,
+        })
+    },
+)];
+
+/// Values, and the rows of the result that they go to.
+type Placed = (Vector, Vec<Row>);
+
+pub(super) struct Pivot {
+    row_key: Vec<Name>,
+    column_key: Vec<Name>,
+    value: Name,
+}
+
+impl Pivot {
+    pub fn of_fields() -> Self {
+        Self {
+            row_key: vec![TIME.into()],
+            column_key: vec![FIELD.into()],
+            value: VALUE.into(),
+        }
+    }
+
+    /// Keeps the columns that the result needs, and gives the table the key of the result.
+    fn prepare(&self, mut table: Table) -> Result<Table> {
+        let named = || {
+            self.row_key
+                .iter()
+                .chain(&self.column_key)
+                .chain([&self.value])
+        };
+        named().try_for_each(|name| table.column(name).map(drop))?;
+        table
+            .columns
+            .retain(|column| column.in_key || named().any(|name| *name == column.name));
+        for column in &mut table.columns {
+            column.in_key &= column.name != self.value && !self.column_key.contains(&column.name);
+        }
+        Ok(table)
+    }
+
+    fn column_name(key: &[&Vector], row: usize) -> String {
+        let part = |values: &&Vector| match values.cell(row) {
+            Cell::Null => "null".to_string(),
+            cell => text::to_string(cell),
+        };
+        key.iter().map(part).collect::<Vec<_>>().join("_")
+    }
+
+    /// The columns of the row key for all tables, and the row of the result for each of their rows. There is no such
+    /// list if all tables have the rows of the result, as the fields of a series mostly do.
+    fn result_rows(
+        &self,
+        tables: &[Table],
+        run: Run<'_>,
+    ) -> Result<(Vec<Vector>, usize, Option<Vec<Row>>)> {
+        if let [name] = &self.row_key[..]
+            && let Ok(first) = tables[0].times(name)
+            && first.is_sorted_by(|one, next| one < next)
+            && tables[1..]
+                .iter()
+                .all(|table| table.times(name).is_ok_and(|times| times == first))
+        {
+            return Ok((
+                vec![tables[0].column(name)?.values.clone()],
+                first.len(),
+                None,
+            ));
+        }
+        let rows = tables.iter().map(|table| table.rows).sum();
+        check_rows(rows)?;
+        run.afford(rows * (8 * self.row_key.len() + 16))?;
+        let mut key = Vec::new();
+        for name in &self.row_key {
+            let (mut pieces, mut start) = (Vec::new(), 0);
+            for table in tables {
+                pieces.push((start, table.rows, &table.column(name)?.values));
+                start += table.rows;
+            }
+            key.push(concat_vectors(name, &pieces, rows, Cell::Null)?);
+        }
+        let classes = Classes::new(&key.iter().collect::<Vec<_>>(), rows, run.budget)?;
+        Ok((
+            key.iter()
+                .map(|values| values.take(&classes.firsts))
+                .collect(),
+            classes.firsts.len(),
+            Some(classes.of_row),
+        ))
+    }
+
+    /// Makes one table of those with the same key.
+    fn merge(&self, tables: &[Table], run: Run<'_>) -> Result<Table> {
+        let (row_key, rows, result_rows) = self.result_rows(tables, run)?;
+        let kept = tables[0].columns.iter().filter_map(|column| {
+            match self.row_key.iter().position(|name| *name == column.name) {
+                _ if column.in_key => Some(column.clone()),
+                place => Some(Column::new(column.name.clone(), row_key[place?].clone())),
+            }
+        });
+        let mut result = Table::new(kept.collect(), rows);
+
+        let mut sources: Vec<(String, Vec<Placed>)> = Vec::new();
+        let mut places = HashMap::new();
+        let mut start = 0;
+        for table in tables {
+            let key = self
+                .column_key
+                .iter()
+                .map(|name| Ok(&table.column(name)?.values))
+                .collect::<Result<Vec<_>>>()?;
+            let values = &table.column(&self.value)?.values;
+            for members in Classes::new(&key, table.rows, run.budget)?.members() {
+                let name = Self::column_name(&key, members[0] as usize);
+                let place = *places.entry(name.clone()).or_insert(sources.len());
+                if place == sources.len() {
+                    sources.push((name, Vec::new()));
+                }
+                let values = if members.len() == table.rows {
+                    values.clone()
+                } else {
+                    values.take(&members)
+                };
+                let target = |row: Row| {
+                    result_rows
+                        .as_ref()
+                        .map_or(row, |all| all[start + row as usize])
+                };
+                sources[place]
+                    .1
+                    .push((values, members.into_iter().map(target).collect()));
+            }
+            start += table.rows;
+        }
+        run.afford(rows.saturating_mul(8 * sources.len()))?;
+        let kept = result.columns.len();
+        for (name, parts) in sources {
+            run.check()?;
+            if result.columns[..kept]
+                .iter()
+                .any(|column| *column.name == name)
+            {
+                return Err(Error::script(format!(
+                    "there already is a column {name:?}; rename it before the pivot"
+                )));
+            }
+            let values = place_values(&name, &parts, rows)?;
+            result.columns.push(Column::new(name, values));
+        }
+        Ok(result)
+    }
+}
+
+/// Builds a column from values and their rows. Of several values for a row, the last one stays.
+fn place_values(name: &str, parts: &[Placed], rows: usize) -> Result<Vector> {
+    let (mut pieces, mut count) = (Vec::new(), 0);
+    let mut sources = vec![NO_ROW; rows];
+    for (values, targets) in parts {
+        pieces.push((count, targets.len(), values));
+        for &target in targets {
+            sources[target as usize] = count as Row;
+            count += 1;
+        }
+    }
+    let all = concat_vectors(name, &pieces, count, Cell::Null)?;
+    Ok(if sources.iter().copied().eq(0..count as Row) {
+        all
+    } else {
+        all.take(&sources)
+    })
+}
+
+impl Operation for Pivot {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        let mut prepared = input.tables.map(|table| self.prepare(table?)).peekable();
+        if input.key != KeyShape::Series
+            || self.column_key != [FIELD.into()]
+            || &*self.value != VALUE
+        {
+            let mut merger = Merger::new(run);
+            for table in prepared {
+                merger.push(table?)?;
+            }
+            return Ok(merger.finish_with(move |tables| self.merge(&tables, run)));
+        }
+        // Storage returns the fields of a series together, so only one series is held.
+        Ok(Box::new(std::iter::from_fn(move || {
+            let merged = prepared.next()?.and_then(|first| {
+                let (key, mut held, mut tables) = (GroupKey::of(&first), run.hold(), vec![first]);
+                while let Some(table) = prepared
+                    .next_if(|next| next.as_ref().map_or(true, |next| GroupKey::of(next) == key))
+                {
+                    let table = table?;
+                    held.add(table.bytes())?;
+                    tables.push(table);
+                }
+                self.merge(&tables, run)
+            });
+            Some(merged)
+        })))
+    }
+
+    /// A new column can have any name, but is never in the key.
+    fn key(&self, input: KeyShape) -> KeyShape {
+        input.max(KeyShape::Tags)
+    }
+}

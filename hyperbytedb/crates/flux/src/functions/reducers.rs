@@ -1,0 +1,311 @@
+//! Reduces ranges of rows to one row each. A whole table is one range.
+//!
+//! An *aggregate* computes a value and keeps only the key beside it. A *selector* picks a row and keeps all its columns.
+
+use std::ops::Range;
+
+use crate::error::{Error, Result};
+use crate::storage::AggregateFunction;
+use crate::stream::{Input, Operation, Run, Tables};
+use crate::table::{Column, TIME, Table};
+use crate::value::Name;
+use crate::vector::{NO_ROW, Row, Type, Vector};
+
+/// The column in which storage tells how many points a row stands for. It only exists between a scan and its aggregate.
+pub(crate) const WEIGHT: &str = "\0points";
+/// The rows between two checks of the budget.
+const CHECK_ROWS: usize = 1 << 16;
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum Reducer {
+    Count,
+    Sum,
+    Mean,
+    Spread,
+    Stddev {
+        of_sample: bool,
+    },
+    /// The default quantile, which InfluxDB estimates.
+    Quantile(f64),
+    ExactMean(f64),
+    ExactSelector(f64),
+    Min,
+    Max,
+    /// By position.
+    First,
+    Last,
+    /// By time.
+    Earliest,
+    Latest,
+}
+
+impl Reducer {
+    pub fn is_selector(self) -> bool {
+        matches!(
+            self,
+            Self::ExactSelector(_)
+                | Self::Min
+                | Self::Max
+                | Self::First
+                | Self::Last
+                | Self::Earliest
+                | Self::Latest
+        )
+    }
+
+    pub fn in_storage(self) -> Option<AggregateFunction> {
+        Some(match self {
+            Self::Count => AggregateFunction::Count,
+            Self::Sum => AggregateFunction::Sum,
+            Self::Mean => AggregateFunction::Mean,
+            Self::Min => AggregateFunction::Min,
+            Self::Max => AggregateFunction::Max,
+            Self::First | Self::Earliest => AggregateFunction::First,
+            Self::Last | Self::Latest => AggregateFunction::Last,
+            _ => return None,
+        })
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Reduce {
+    pub reducer: Reducer,
+    pub column: Name,
+}
+
+/// The ranges to reduce, and the column that tells which of their rows count.
+struct Ranges<'a> {
+    ranges: &'a [Range<usize>],
+    values: &'a Vector,
+    run: Run<'a>,
+}
+
+/// The rows of a range that are not null.
+#[derive(Clone)]
+struct Valid<'a>(Range<usize>, &'a Vector);
+
+impl Iterator for Valid<'_> {
+    type Item = usize;
+
+    #[inline]
+    fn next(&mut self) -> Option<usize> {
+        self.0.find(|&row| self.1.is_valid(row))
+    }
+}
+
+impl Ranges<'_> {
+    fn map<T>(&self, mut reduce: impl FnMut(Valid<'_>) -> T) -> Result<Vec<T>> {
+        let mut unchecked = 0;
+        let mut results = Vec::with_capacity(self.ranges.len());
+        for range in self.ranges {
+            unchecked += 1 + range.len();
+            if unchecked >= CHECK_ROWS {
+                unchecked = 0;
+                self.run.check()?;
+            }
+            results.push(reduce(Valid(range.clone(), self.values)));
+        }
+        Ok(results)
+    }
+
+    fn floats(&self, reduce: impl FnMut(Valid<'_>) -> Option<f64>) -> Result<Vector> {
+        Ok(Vector::from_options(Type::Float, self.map(reduce)?))
+    }
+}
+
+/// The first row that no other one beats.
+fn best(rows: Valid<'_>, beats: impl Fn(usize, usize) -> bool) -> Option<usize> {
+    rows.reduce(|best, row| if beats(row, best) { row } else { best })
+}
+
+/// Interpolates between the sorted values around a position.
+fn interpolated(values: &mut [f64], position: impl Fn(f64) -> f64) -> Option<f64> {
+    let last = values.len().checked_sub(1)?;
+    let position = position(values.len() as f64).clamp(0.0, last as f64);
+    let (_, &mut below, larger) = values.select_nth_unstable_by(position as usize, f64::total_cmp);
+    let above = larger
+        .iter()
+        .copied()
+        .min_by(f64::total_cmp)
+        .filter(|_| position.fract() > 0.0);
+    Some(above.map_or(below, |above| {
+        below * (1.0 - position.fract()) + above * position.fract()
+    }))
+}
+
+fn stddev(rows: Valid<'_>, values: &[f64], of_sample: bool) -> Option<f64> {
+    let (mut count, mut mean, mut squares) = (0.0, 0.0, 0.0);
+    for row in rows {
+        let distance = values[row] - mean;
+        count += 1.0;
+        mean += distance / count;
+        squares += distance * (values[row] - mean);
+    }
+    (count > 0.0).then(|| (squares / (count - f64::from(of_sample))).sqrt())
+}
+
+impl Reduce {
+    /// The row of each range, or `NO_ROW`.
+    pub fn select(&self, table: &Table, ranges: &[Range<usize>], run: Run<'_>) -> Result<Vec<Row>> {
+        let column = table.column(&self.column)?;
+        let (values, kind) = (&column.values, column.values.kind());
+        let ranges = Ranges {
+            ranges,
+            values,
+            run,
+        };
+        let rows = match self.reducer {
+            Reducer::First => ranges.map(|mut rows| rows.next()),
+            Reducer::Last => ranges.map(|rows| rows.0.rev().find(|&row| values.is_valid(row))),
+            Reducer::Earliest | Reducer::Latest => {
+                let (times, latest) = (table.times(TIME)?, self.reducer == Reducer::Latest);
+                ranges.map(|rows| best(rows, |row, other| (times[row] >= times[other]) == latest))
+            }
+            Reducer::ExactSelector(quantile) => ranges.map(|rows| {
+                let mut rows: Vec<_> = rows.map(|row| (values.cell(row), row)).collect();
+                let place = ((quantile * rows.len() as f64).ceil() as usize).saturating_sub(1);
+                (place < rows.len()).then(|| rows.select_nth_unstable(place).1.1)
+            }),
+            _ if !kind.is_number() && kind != Type::Time => return Err(column.unsupported()),
+            reducer => {
+                let flip = if reducer == Reducer::Min { u64::MAX } else { 0 };
+                let ranks = values.ranks(table.rows);
+                ranges.map(|rows| best(rows, |row, other| ranks[row] ^ flip > ranks[other] ^ flip))
+            }
+        };
+        Ok(rows?
+            .into_iter()
+            .map(|row| row.map_or(NO_ROW, |row| row as Row))
+            .collect())
+    }
+
+    /// The value of each range.
+    pub fn aggregate(
+        &self,
+        table: &Table,
+        ranges: &[Range<usize>],
+        run: Run<'_>,
+    ) -> Result<Column> {
+        let column = table.column(&self.column)?;
+        let (values, kind) = (&column.values, column.values.kind());
+        if column.in_key {
+            return Err(Error::script(format!(
+                "the column {:?} is in the group key, so it cannot be aggregated",
+                column.name
+            )));
+        }
+        let is_supported = match self.reducer {
+            Reducer::Count => kind != Type::Time,
+            Reducer::ExactMean(_) => kind == Type::Float,
+            _ => kind.is_number(),
+        };
+        if !is_supported {
+            return Err(column.unsupported());
+        }
+        let ranges = Ranges {
+            ranges,
+            values,
+            run,
+        };
+        let weights = table
+            .find(WEIGHT)
+            .map(|weights| weights.values.ints(table.rows));
+        let result = match (self.reducer, kind) {
+            (Reducer::Count, _) => {
+                let count = |rows: Valid<'_>| match &weights {
+                    Some(weights) => weights[rows.0].iter().copied().fold(0, i64::wrapping_add),
+                    None => rows.0.len() as i64,
+                };
+                Vector::new(Type::Int, ranges.map(count)?, None)
+            }
+            (Reducer::Sum, Type::Int | Type::UInt) => {
+                let ints = values.ints(table.rows);
+                Vector::from_options(
+                    kind,
+                    ranges.map(|rows| rows.map(|row| ints[row]).reduce(i64::wrapping_add))?,
+                )
+            }
+            (Reducer::Spread, Type::Int | Type::UInt) => {
+                let ranks = values.ranks(table.rows);
+                let spread = |rows: Valid<'_>| {
+                    Some(
+                        rows.clone().map(|row| ranks[row]).max()?
+                            - rows.map(|row| ranks[row]).min()?,
+                    )
+                };
+                Vector::from_options(kind, ranges.map(spread)?)
+            }
+            _ => self.aggregate_floats(&ranges, &values.floats(table.rows), weights.as_deref())?,
+        };
+        Ok(Column::new(self.column.clone(), result))
+    }
+
+    fn aggregate_floats(
+        &self,
+        ranges: &Ranges<'_>,
+        values: &[f64],
+        weights: Option<&[i64]>,
+    ) -> Result<Vector> {
+        let mut scratch = Vec::new();
+        let mut quantile = |rows: Valid<'_>, position: &dyn Fn(f64) -> f64| {
+            scratch.clear();
+            scratch.extend(rows.map(|row| values[row]).filter(|value| !value.is_nan()));
+            interpolated(&mut scratch, position)
+        };
+        match self.reducer {
+            Reducer::Mean => ranges.floats(|mut rows| {
+                if rows.0.len() == 1 {
+                    return rows.next().map(|row| values[row]);
+                }
+                let weighted = rows.map(|row| {
+                    (
+                        values[row],
+                        weights.map_or(1.0, |weights| weights[row] as f64),
+                    )
+                });
+                let (sum, count) = weighted.fold((0.0, 0.0), |(sum, count), (value, weight)| {
+                    (sum + value * weight, count + weight)
+                });
+                (count > 0.0).then(|| sum / count)
+            }),
+            Reducer::Spread => ranges.floats(|rows| {
+                let values = rows.map(|row| values[row]);
+                Some(values.clone().reduce(f64::max)? - values.reduce(f64::min)?)
+            }),
+            Reducer::Stddev { of_sample } => ranges.floats(|rows| stddev(rows, values, of_sample)),
+            Reducer::Quantile(share) => {
+                ranges.floats(|rows| quantile(rows, &|count| share * count - 0.5))
+            }
+            Reducer::ExactMean(share) => {
+                ranges.floats(|rows| quantile(rows, &|count| share * (count - 1.0)))
+            }
+            _ => ranges.floats(|rows| rows.map(|row| values[row]).reduce(|sum, value| sum + value)),
+        }
+    }
+
+    /// Returns true if a selector gives a row of nulls, not an empty table, where it finds no value.
+    pub fn always_has_row(&self) -> bool {
+        matches!(self.reducer, Reducer::ExactSelector(_))
+    }
+}
+
+impl Operation for Reduce {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        Ok(input.map(move |table| {
+            let all = 0..table.rows;
+            let all = std::slice::from_ref(&all);
+            if !self.reducer.is_selector() {
+                let column = self.aggregate(&table, all, run)?;
+                return Ok(Some(table.into_aggregate(vec![column], 1)));
+            }
+            let mut rows = self.select(&table, all, run)?;
+            rows.retain(|&row| row != NO_ROW || self.always_has_row());
+            Ok(Some(if table.rows == 1 && rows == [0] {
+                table
+            } else {
+                table.take(&rows)
+            }))
+        }))
+    }
+}

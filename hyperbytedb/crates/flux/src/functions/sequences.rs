@@ -1,0 +1,412 @@
+//! The functions that compute each row from the rows before it.
+
+use super::{
+    COLUMNS, Call, Function, Literal, Parameter, TABLES, TIME_COLUMN, UNIT, optional, required,
+};
+use crate::error::{Error, Result};
+use crate::stream::{Input, Operation, Tables, each_table};
+use crate::table::{Column, TIME, Table, VALUE};
+use crate::time::Duration;
+use crate::value::{Name, Value};
+use crate::vector::{Cell, Row, Type, Vector};
+use crate::windows::Counter;
+
+const NON_NEGATIVE: Parameter = optional("nonNegative", Literal::Bool(false));
+const INITIAL_ZERO: Parameter = optional("initialZero", Literal::Bool(false));
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    Function::tables(
+        "derivative",
+        &[
+            TABLES,
+            UNIT,
+            NON_NEGATIVE,
+            COLUMNS,
+            TIME_COLUMN,
+            INITIAL_ZERO,
+        ],
+        "Computes the change from the previous value per `unit`.",
+        |call| {
+            call.then(Derivative {
+                unit: call.duration("unit")?,
+                non_negative: call.bool("nonNegative")?,
+                initial_zero: call.bool("initialZero")?,
+                columns: call.names("columns")?,
+                times: call.name("timeColumn")?,
+            })
+        },
+    ),
+    Function::tables(
+        "difference",
+        &[
+            TABLES,
+            NON_NEGATIVE,
+            COLUMNS,
+            optional("keepFirst", Literal::Bool(false)),
+            INITIAL_ZERO,
+        ],
+        "Subtracts the previous value.",
+        |call| {
+            let (non_negative, keeps_first) = (call.bool("nonNegative")?, call.bool("keepFirst")?);
+            let rule = Difference {
+                non_negative,
+                keeps_first,
+                initial_zero: call.bool("initialZero")?,
+            };
+            let columns = call.names("columns")?;
+            call.then(each_table(move |table, _| rule.apply(table, &columns)))
+        },
+    ),
+    Function::tables(
+        "increase",
+        &[TABLES, COLUMNS],
+        "Adds up the increases of a counter, across its resets.",
+        |call| {
+            let rule = Difference {
+                non_negative: true,
+                keeps_first: true,
+                initial_zero: true,
+            };
+            let columns = call.names("columns")?;
+            let steps = call.behind(
+                call.stream("tables")?,
+                each_table(move |table, _| rule.apply(table, &columns)),
+            )?;
+            let columns = call.names("columns")?;
+            call.behind(
+                steps,
+                each_table(move |table, _| Ok(cumulative_sum(table, &columns))),
+            )
+            .map(Value::Stream)
+        },
+    ),
+    Function::tables(
+        "cumulativeSum",
+        &[TABLES, COLUMNS],
+        "Adds up the values so far.",
+        |call| {
+            let columns = call.names("columns")?;
+            call.then(each_table(move |table, _| {
+                Ok(cumulative_sum(table, &columns))
+            }))
+        },
+    ),
+    Function::tables(
+        "movingAverage",
+        &[TABLES, required("n")],
+        "Averages the values of the last `n` rows.",
+        |call| call.then(MovingAverage(call.positive("n")?)),
+    ),
+    Function::tables(
+        "elapsed",
+        &[
+            TABLES,
+            UNIT,
+            TIME_COLUMN,
+            optional("columnName", Literal::String("elapsed")),
+        ],
+        "Adds the time since the previous row, in whole units.",
+        elapsed,
+    ),
+    Function::tables(
+        "interpolate.linear",
+        &[TABLES, required("every")],
+        "Inserts rows at each step of `every`.",
+        |call| call.then(Interpolate(call.positive_ns("every")?)),
+    ),
+];
+
+/// The named columns that the table has. They must be numbers outside the key.
+fn numbers<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
+    let found: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
+    match found
+        .iter()
+        .find(|column| column.in_key || !column.values.kind().is_number())
+    {
+        Some(column) => Err(column.unsupported()),
+        None => Ok(found),
+    }
+}
+
+/// For each of `rows`: the row, and the last one before it that has a value. `None` if it has none itself.
+fn with_previous(
+    values: &Vector,
+    rows: impl Iterator<Item = usize>,
+) -> impl Iterator<Item = Option<(usize, Option<usize>)>> {
+    let mut previous = None;
+    rows.map(move |row| values.is_valid(row).then(|| (row, previous.replace(row))))
+}
+
+/// `row` minus `previous` for integers, which floats would round.
+fn exact_change(values: &Vector, row: usize, previous: usize) -> Option<i128> {
+    match (values.cell(row), values.cell(previous)) {
+        (Cell::Int(value), Cell::Int(before)) => Some(i128::from(value) - i128::from(before)),
+        (Cell::UInt(value), Cell::UInt(before)) => Some(i128::from(value) - i128::from(before)),
+        _ => None,
+    }
+}
+
+pub(super) struct Derivative {
+    unit: Duration,
+    non_negative: bool,
+    initial_zero: bool,
+    columns: Vec<Name>,
+    times: Name,
+}
+
+impl Derivative {
+    pub fn of_counters(unit: Duration) -> Self {
+        Self {
+            unit,
+            non_negative: true,
+            initial_zero: false,
+            columns: vec![VALUE.into()],
+            times: TIME.into(),
+        }
+    }
+
+    fn apply(&self, table: &Table) -> Result<Table> {
+        let times = table.ascending_times(&self.times)?;
+        // Of rows with the same time, the first one counts.
+        let rows: Vec<Row> = (0..table.rows)
+            .filter(|&row| row == 0 || times[row] != times[row - 1])
+            .map(|row| row as Row)
+            .collect();
+        let mut result = table.take(rows.get(1..).unwrap_or_default());
+        let unit = self.unit.approximate_ns() as f64;
+        for Column { name, values, .. } in numbers(table, &self.columns)? {
+            let floats = values.floats(table.rows);
+            let rate = |pair: Option<(usize, Option<usize>)>| {
+                let (row, previous) = pair?;
+                let previous = previous?;
+                let change = exact_change(values, row, previous)
+                    .map_or(floats[row] - floats[previous], |change| change as f64);
+                if self.non_negative && change < 0.0 {
+                    return self.initial_zero.then_some(0.0);
+                }
+                Some(change / (times[row].abs_diff(times[previous]) as f64 / unit))
+            };
+            let rates = with_previous(values, rows.iter().map(|&row| row as usize))
+                .map(rate)
+                .skip(1);
+            result.set(name, Vector::from_options(Type::Float, rates));
+        }
+        Ok(result)
+    }
+}
+
+impl Operation for Derivative {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        Ok(input.map(|table| self.apply(&table).map(Some)))
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Difference {
+    non_negative: bool,
+    keeps_first: bool,
+    /// The first value, and one after a decrease, follow a zero.
+    initial_zero: bool,
+}
+
+impl Difference {
+    fn differences<T: Copy + Default + PartialOrd>(
+        self,
+        column: &Vector,
+        values: &[T],
+        subtract: fn(T, T) -> T,
+    ) -> Vec<Option<T>> {
+        let zero = T::default();
+        let difference = |pair: Option<(usize, Option<usize>)>| match pair? {
+            (_, None) => (self.keeps_first && self.initial_zero).then_some(zero),
+            (row, Some(previous)) => match subtract(values[row], values[previous]) {
+                change if self.non_negative && change < zero => {
+                    Some(values[row]).filter(|&value| self.initial_zero && value >= zero)
+                }
+                change => Some(change),
+            },
+        };
+        with_previous(column, 0..values.len())
+            .map(difference)
+            .skip(usize::from(!self.keeps_first))
+            .collect()
+    }
+
+    fn apply(self, table: Table, names: &[Name]) -> Result<Table> {
+        let mut result = table.slice(usize::from(!self.keeps_first).min(table.rows)..table.rows);
+        for Column { name, values, .. } in numbers(&table, names)? {
+            let changes = match values.kind() {
+                Type::Float => Vector::from_options(
+                    Type::Float,
+                    self.differences(values, &values.floats(table.rows), |one, other| one - other),
+                ),
+                _ => Vector::from_options(
+                    Type::Int,
+                    self.differences(values, &values.ints(table.rows), i64::wrapping_sub),
+                ),
+            };
+            result.set(name, changes);
+        }
+        Ok(result)
+    }
+}
+
+fn running<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T) -> Vec<T> {
+    let mut sum = T::default();
+    let sums = values.iter().enumerate().map(|(row, &value)| {
+        sum = if column.is_valid(row) {
+            add(sum, value)
+        } else {
+            sum
+        };
+        sum
+    });
+    sums.collect()
+}
+
+/// Leaves columns alone that are no numbers.
+fn cumulative_sum(mut table: Table, names: &[Name]) -> Table {
+    for Column { values, .. } in table
+        .columns
+        .iter_mut()
+        .filter(|column| names.contains(&column.name))
+    {
+        *values = match values.kind() {
+            Type::Float => Vector::new(
+                Type::Float,
+                running(values, &values.floats(table.rows), |sum, value| sum + value),
+                None,
+            ),
+            kind @ (Type::Int | Type::UInt) => Vector::new(
+                kind,
+                running(values, &values.ints(table.rows), i64::wrapping_add),
+                None,
+            ),
+            _ => continue,
+        };
+    }
+    table
+}
+
+struct MovingAverage(usize);
+
+impl MovingAverage {
+    /// A table with fewer rows gives the mean of all. InfluxDB precedes that with an empty table.
+    fn apply(&self, table: &Table) -> Result<Vec<Table>> {
+        table.column(VALUE)?;
+        let column = &numbers(table, &[VALUE.into()])?[0].values;
+        let values = column.floats(table.rows);
+        let (mut sum, mut count) = (0.0, 0);
+        let means = (0..table.rows).map(|row| {
+            if let Some(old) = row.checked_sub(self.0).filter(|&old| column.is_valid(old)) {
+                count -= 1;
+                sum = if count == 0 { 0.0 } else { sum - values[old] };
+            }
+            if column.is_valid(row) {
+                (sum, count) = (sum + values[row], count + 1);
+            }
+            (count > 0).then(|| sum / f64::from(count))
+        });
+        let first = self.0.min(table.rows).saturating_sub(1);
+        let mut result = table.slice(first..table.rows);
+        result.set(
+            &VALUE.into(),
+            Vector::from_options(Type::Float, means.skip(first)),
+        );
+        let empty = (1..self.0).contains(&table.rows).then(|| result.take(&[]));
+        Ok(empty.into_iter().chain([result]).collect())
+    }
+}
+
+impl Operation for MovingAverage {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        Ok(Box::new(input.tables.flat_map(
+            |table| match table.and_then(|table| self.apply(&table)) {
+                Ok(tables) => tables.into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(error)],
+            },
+        )))
+    }
+}
+
+fn elapsed(call: &Call<'_>) -> Result<Value> {
+    let (unit, times, name) = (
+        call.positive_ns("unit")?,
+        call.name("timeColumn")?,
+        call.name("columnName")?,
+    );
+    call.then(each_table(move |table, _| {
+        let times = table.times(&times)?;
+        let gaps = times
+            .windows(2)
+            .map(|pair| pair[1].saturating_sub(pair[0]) / unit);
+        let mut result = table.slice(table.rows.min(1)..table.rows);
+        result.set(&name, Vector::new(Type::Int, gaps.collect(), None));
+        Ok(result)
+    }))
+}
+
+/// The step in nanoseconds.
+struct Interpolate(i64);
+
+impl Interpolate {
+    fn apply(&self, table: Table, counter: &mut Counter<'_>) -> Result<Table> {
+        if let Some(column) = table
+            .columns
+            .iter()
+            .find(|column| column.in_key == crate::table::is_time_or_value(&column.name))
+        {
+            return Err(Error::script(format!(
+                "the group key must have all columns but _time and _value; {:?} is misplaced",
+                column.name
+            )));
+        }
+        let (column, times) = (
+            table.typed_column(VALUE, Type::Float)?,
+            table.ascending_times(TIME)?,
+        );
+        if column.nulls(table.rows).is_some() {
+            return Err(Error::script(
+                "_value has a null; filter such rows out first",
+            ));
+        }
+        let values = column.floats(table.rows);
+        let span = times
+            .first()
+            .zip(times.last())
+            .map_or(0, |(first, last)| first.abs_diff(*last));
+        counter.expect((span / self.0.unsigned_abs()).into())?;
+        let (mut new_times, mut new_values) = (Vec::new(), Vec::new());
+        for (row, (&time, &value)) in times.iter().zip(&*values).enumerate() {
+            new_times.push(time);
+            new_values.push(value);
+            let Some(&next) = times.get(row + 1) else {
+                break;
+            };
+            let slope = (values[row + 1] - value) / next.abs_diff(time) as f64;
+            let mut step = time.saturating_add(self.0 - time.rem_euclid(self.0));
+            while step < next {
+                new_times.push(step);
+                new_values.push(value + slope * step.abs_diff(time) as f64);
+                step = step.saturating_add(self.0);
+            }
+        }
+        let rows = new_times.len();
+        counter.add(rows - table.rows);
+        let times = Column::new(TIME, Vector::new(Type::Time, new_times, None));
+        Ok(table.into_aggregate(
+            vec![
+                times,
+                Column::new(VALUE, Vector::new(Type::Float, new_values, None)),
+            ],
+            rows,
+        ))
+    }
+}
+
+impl Operation for Interpolate {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let mut counter = Counter::new(input.run);
+        Ok(input.map(move |table| self.apply(table, &mut counter).map(Some)))
+    }
+}

@@ -1,0 +1,314 @@
+//! Writes tables to a bucket, and passes them on.
+
+use std::sync::Arc;
+
+use arrow_array::Int64Array;
+
+use super::sources::bucket;
+use super::{Call, Function, Literal, TABLES, TIME_COLUMN, maybe, optional};
+use crate::error::{Error, Result};
+use crate::machine::RowFunction;
+use crate::storage::{BucketRef, FIELD, MEASUREMENT, Points};
+use crate::stream::{Input, Operation, Run, Tables};
+use crate::table::{Column, TIME, Table, VALUE, is_bound};
+use crate::value::{Closure, Name, Value};
+use crate::vector::{Cell, Classes, NO_ROW, Row, Type, Vector};
+
+/// The size from which points are handed to storage.
+const BATCH_BYTES: usize = 1 << 20;
+
+pub(super) const FUNCTIONS: &[Function] = &[
+    Function::tables(
+        "to",
+        &[
+            TABLES,
+            maybe("bucket"),
+            maybe("bucketID"),
+            maybe("org"),
+            maybe("orgID"),
+            TIME_COLUMN,
+            optional("measurementColumn", Literal::String(MEASUREMENT)),
+            maybe("tagColumns"),
+            maybe("fieldFn"),
+        ],
+        "Writes `_value` as the field `_field`, with the other string columns as tags. Nulls are skipped.",
+        |call| {
+            let layout = Layout {
+                time: call.name("timeColumn")?,
+                measurement: call.name("measurementColumn")?,
+                tags: call.optional("tagColumns", Call::names)?,
+                fields: call.optional("fieldFn", |call, name| call.closure(name, &["r"]))?,
+            };
+            add(call, Some(layout))
+        },
+    ),
+    Function::tables(
+        "experimental.to",
+        &[
+            TABLES,
+            maybe("bucket"),
+            maybe("bucketID"),
+            maybe("org"),
+            maybe("orgID"),
+        ],
+        "Writes pivoted tables: the key gives the tags, and the other columns are fields.",
+        |call| add(call, None),
+    ),
+];
+
+fn add(call: &Call<'_>, layout: Option<Layout>) -> Result<Value> {
+    let stream = call.behind(
+        call.stream("tables")?,
+        To {
+            bucket: bucket(call)?,
+            layout,
+        },
+    )?;
+    call.machine.effects.borrow_mut().push(stream.clone());
+    Ok(Value::Stream(stream))
+}
+
+/// The arguments of `to`.
+struct Layout {
+    time: Name,
+    measurement: Name,
+    tags: Option<Vec<Name>>,
+    fields: Option<Arc<Closure>>,
+}
+
+pub(crate) struct To {
+    pub bucket: BucketRef,
+    /// `None` for pivoted tables.
+    layout: Option<Layout>,
+}
+
+/// The columns of a table that make up its points.
+struct Parts<'a> {
+    time: &'a str,
+    measurement: &'a Vector,
+    tags: Vec<&'a Column>,
+    fields: Vec<Column>,
+    /// The column that names the only field.
+    field_names: Option<&'a Vector>,
+}
+
+impl Layout {
+    fn parts<'a>(&'a self, table: &'a Table, run: Run<'_>) -> Result<Parts<'a>> {
+        let is_read_for_field = |name: &Name| {
+            let lambda = self.fields.as_ref().map(|closure| &closure.lambda);
+            lambda.is_some_and(|lambda| {
+                lambda.result.contains(&mut |expr| {
+                    expr.local_member().is_some_and(|member| member.1 == name)
+                })
+            })
+        };
+        let is_tag = |column: &&Column| match &self.tags {
+            Some(names) => names.contains(&column.name),
+            None => {
+                let is_reserved =
+                    [FIELD, VALUE, MEASUREMENT, &self.measurement].contains(&&*column.name);
+                column.values.kind() == Type::String
+                    && !is_reserved
+                    && !is_read_for_field(&column.name)
+            }
+        };
+        let (fields, field_names) = match &self.fields {
+            Some(closure) => (
+                RowFunction::new(closure, run)
+                    .records(&[("r", table)])?
+                    .columns,
+                None,
+            ),
+            None => (
+                vec![table.column(VALUE)?.clone()],
+                Some(table.typed_column(FIELD, Type::String)?),
+            ),
+        };
+        let measurement = table.typed_column(&self.measurement, Type::String)?;
+        Ok(Parts {
+            time: &self.time,
+            measurement,
+            tags: table.columns.iter().filter(is_tag).collect(),
+            fields,
+            field_names,
+        })
+    }
+}
+
+fn pivoted_parts(table: &Table) -> Result<Parts<'_>> {
+    if !table.column(MEASUREMENT)?.in_key
+        || table.key_columns().any(|column| &*column.name == FIELD)
+    {
+        return Err(Error::script(
+            "the group key must have _measurement, and must not have _field; pivot the fields first",
+        ));
+    }
+    let columns = || {
+        table.columns.iter().filter(|column| {
+            !is_bound(&column.name) && ![TIME, MEASUREMENT].contains(&&*column.name)
+        })
+    };
+    Ok(Parts {
+        time: TIME,
+        measurement: table.typed_column(MEASUREMENT, Type::String)?,
+        tags: columns().filter(|column| column.in_key).collect(),
+        fields: columns().filter(|column| !column.in_key).cloned().collect(),
+        field_names: None,
+    })
+}
+
+/// Storage holds neither nulls nor floats that are not finite.
+fn is_stored(values: &Vector, row: Row) -> bool {
+    match values.cell(row as usize) {
+        Cell::Null => false,
+        Cell::Float(number) => number.is_finite(),
+        _ => true,
+    }
+}
+
+impl Parts<'_> {
+    /// The points of some rows of one series.
+    fn points(&self, rows: &[Row], times: &[i64]) -> Result<Points> {
+        let first = rows[0] as usize;
+        let name = |values: &Vector, what: &str| match values.string(first) {
+            Some(name) if !name.is_empty() => Ok(Name::from(name)),
+            _ => Err(Error::script(format!("a row has no {what}"))),
+        };
+        let tags = self.tags.iter().filter_map(|tag| {
+            Some((
+                tag.name.clone(),
+                tag.values
+                    .string(first)
+                    .filter(|text| !text.is_empty())?
+                    .into(),
+            ))
+        });
+        let mut tags: Vec<_> = tags.collect();
+        tags.sort_unstable();
+        let mut fields = Vec::new();
+        for field in &self.fields {
+            let stored: Vec<_> = rows
+                .iter()
+                .map(|&row| {
+                    if is_stored(&field.values, row) {
+                        row
+                    } else {
+                        NO_ROW
+                    }
+                })
+                .collect();
+            if stored.iter().any(|&row| row != NO_ROW) {
+                let name = self
+                    .field_names
+                    .map_or(Ok(field.name.clone()), |names| name(names, "_field"))?;
+                fields.push((name, field.values.take(&stored).to_arrow(rows.len())));
+            }
+        }
+        let times = Int64Array::from_iter_values(rows.iter().map(|&row| times[row as usize]));
+        Ok(Points {
+            measurement: name(self.measurement, "measurement")?,
+            tags: tags.into(),
+            times,
+            fields,
+        })
+    }
+}
+
+/// The points that are not written yet.
+struct Batch<'a> {
+    bucket: &'a BucketRef,
+    run: Run<'a>,
+    points: Vec<Points>,
+    bytes: usize,
+}
+
+impl Batch<'_> {
+    fn add(&mut self, table: &Table, parts: &Parts<'_>) -> Result<()> {
+        if let Some(tag) = parts
+            .tags
+            .iter()
+            .find(|tag| tag.values.kind() != Type::String)
+        {
+            return Err(Error::script(format!(
+                "the column {:?} would be a tag, so it must be of type string",
+                tag.name
+            )));
+        }
+        let times = table.times(parts.time)?;
+        let series: Vec<_> = parts
+            .tags
+            .iter()
+            .map(|tag| &tag.values)
+            .chain([parts.measurement])
+            .chain(parts.field_names)
+            .collect();
+        for mut rows in Classes::new(&series, table.rows, self.run.budget)?.members() {
+            rows.retain(|&row| {
+                parts
+                    .fields
+                    .iter()
+                    .any(|field| is_stored(&field.values, row))
+            });
+            self.bytes += 64 * series.len();
+            let mut start = 0;
+            for (place, &row) in rows.iter().enumerate() {
+                self.bytes += parts
+                    .fields
+                    .iter()
+                    .map(|field| 16 + field.values.string(row as usize).map_or(0, str::len))
+                    .sum::<usize>();
+                if self.bytes >= BATCH_BYTES || place + 1 == rows.len() {
+                    self.points
+                        .push(parts.points(&rows[start..=place], &times)?);
+                    start = place + 1;
+                }
+                if self.bytes >= BATCH_BYTES {
+                    self.write()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&mut self) -> Result<()> {
+        let points = std::mem::take(&mut self.points);
+        self.bytes = 0;
+        self.run.check()?;
+        if points.is_empty() {
+            Ok(())
+        } else {
+            self.run.storage.write(self.bucket, &points)
+        }
+    }
+}
+
+impl To {
+    pub fn is_wide(&self) -> bool {
+        self.layout.is_none()
+    }
+}
+
+impl Operation for To {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let Input {
+            run, mut tables, ..
+        } = input;
+        let mut batch = Batch {
+            bucket: &self.bucket,
+            run,
+            points: Vec::new(),
+            bytes: 0,
+        };
+        let mut next = move || -> Result<Option<Table>> {
+            let table = tables.next().transpose()?;
+            match (&table, &self.layout) {
+                (None, _) => batch.write()?,
+                (Some(table), _) if table.rows == 0 => {}
+                (Some(table), Some(layout)) => batch.add(table, &layout.parts(table, run)?)?,
+                (Some(table), None) => batch.add(table, &pivoted_parts(table)?)?,
+            }
+            Ok(table)
+        };
+        Ok(Box::new(std::iter::from_fn(move || next().transpose())))
+    }
+}

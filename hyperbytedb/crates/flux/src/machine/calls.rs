@@ -1,0 +1,244 @@
+//! Calls of functions.
+
+use flux_syntax::Span;
+
+use super::{Frame, Machine, expected, vectors};
+use crate::error::{Error, Result};
+use crate::functions::{Body, Call, Function};
+use crate::program::{Expr, Invocation, Lambda, Passing};
+use crate::value::{Callable, Closure, Value};
+
+/// The arguments of a call. Their values are taken.
+type Arguments<'a, 'n> = &'a mut [(&'n str, Value)];
+
+fn take(value: &mut Value) -> Value {
+    std::mem::replace(value, Value::Null)
+}
+
+fn missing_argument(name: &str) -> Error {
+    Error::script(format!("the argument {name} is missing"))
+}
+
+/// Puts a piped value into the place of the piped parameter.
+fn pipe_into(
+    places: &mut [Option<Value>],
+    place: Option<usize>,
+    piped: Option<Value>,
+) -> Result<()> {
+    match (place, piped) {
+        (_, None) => Ok(()),
+        (None, _) => Err(Error::script("the function takes no piped input")),
+        (Some(place), _) if places[place].is_some() => {
+            Err(Error::script("the piped input is also given by name"))
+        }
+        (Some(place), piped) => {
+            places[place] = piped;
+            Ok(())
+        }
+    }
+}
+
+/// Fails unless a function of the script can be called with exactly these arguments.
+pub(crate) fn check_parameters(lambda: &Lambda, names: &[&str]) -> Result<()> {
+    let parameters = &lambda.parameters;
+    let has_all = names
+        .iter()
+        .all(|name| parameters.iter().any(|(other, _)| &**other == *name));
+    let needs_more = parameters.iter().any(|(name, passing)| {
+        !matches!(passing, Passing::Default(_)) && !names.contains(&&**name)
+    });
+    if !has_all || needs_more {
+        return Err(Error::script(format!(
+            "the function must have the form ({}) => …",
+            names.join(", ")
+        )));
+    }
+    Ok(())
+}
+
+impl Machine<'_> {
+    pub(super) fn calls(
+        &self,
+        input: Option<&Expr>,
+        calls: &[Invocation],
+        frame: &Frame<'_>,
+    ) -> Result<Value> {
+        let mut piped = input.map(|input| self.evaluate(input, frame)).transpose()?;
+        for call in calls {
+            let callee = self.evaluate(&call.callee, frame)?;
+            let mut arguments = Vec::with_capacity(call.arguments.len());
+            for (name, value) in &call.arguments {
+                arguments.push((&**name, self.evaluate(value, frame)?));
+            }
+            piped = Some(self.call(&callee, &mut arguments, piped, call.span)?);
+        }
+        Ok(piped.unwrap_or(Value::Null))
+    }
+
+    pub fn call(
+        &self,
+        callee: &Value,
+        arguments: Arguments<'_, '_>,
+        piped: Option<Value>,
+        span: Span,
+    ) -> Result<Value> {
+        match callee {
+            Value::Function(Callable::Builtin(function)) => self
+                .call_builtin(function, arguments, piped, span)
+                .map_err(|error| error.in_call(function.name, span)),
+            Value::Function(Callable::Script(closure)) => self
+                .call_closure(closure, arguments, piped)
+                .map_err(|error| error.at(span)),
+            other => Err(expected("a function", other).at(span)),
+        }
+    }
+
+    pub(super) fn call_closure(
+        &self,
+        closure: &Closure,
+        arguments: Arguments<'_, '_>,
+        piped: Option<Value>,
+    ) -> Result<Value> {
+        let lambda = &closure.lambda;
+        let parameters = &lambda.parameters;
+        self.work(parameters.len() + parameters.len() * arguments.len() / 32)?;
+        let mut places = vec![None; parameters.len()];
+        for (name, value) in arguments {
+            let place = parameters.iter().position(|(other, _)| &**other == *name);
+            places[place
+                .ok_or_else(|| Error::script(format!("the function has no parameter {name}")))?] =
+                Some(take(value));
+        }
+        pipe_into(
+            &mut places,
+            parameters
+                .iter()
+                .position(|(_, passing)| *passing == Passing::Piped),
+            piped,
+        )?;
+        let locals = places
+            .into_iter()
+            .zip(parameters)
+            .map(|(value, (name, passing))| match (value, passing) {
+                (Some(value), _) => Ok(value),
+                (None, Passing::Default(capture)) => Ok(closure.captured[*capture].clone()),
+                (None, _) => Err(missing_argument(name)),
+            });
+        let mut frame = Frame {
+            locals: locals.collect::<Result<_>>()?,
+            captured: &closure.captured,
+        };
+
+        let (depth, limit) = (self.call_depth.get(), self.settings().limits.max_call_depth);
+        if depth >= limit {
+            return Err(Error::limit(format!(
+                "calls are nested more than {limit} levels deep"
+            )));
+        }
+        self.call_depth.set(depth + 1);
+        let result = self
+            .execute(&lambda.statements, &mut frame)
+            .and_then(|_| self.evaluate(&lambda.result, &frame));
+        self.call_depth.set(depth);
+        result
+    }
+
+    fn call_builtin(
+        &self,
+        function: &'static Function,
+        arguments: Arguments<'_, '_>,
+        piped: Option<Value>,
+        span: Span,
+    ) -> Result<Value> {
+        let parameters = function.parameters;
+        let mut places = vec![None; parameters.len()];
+        for (name, value) in arguments {
+            places[function.position(name).map_err(Error::script)?] = Some(take(value));
+        }
+        pipe_into(
+            &mut places,
+            parameters.iter().position(|parameter| parameter.is_piped()),
+            piped,
+        )?;
+        for (place, parameter) in places.iter_mut().zip(parameters) {
+            if place.is_none() {
+                if parameter.is_lacking(false) {
+                    return Err(missing_argument(parameter.name));
+                }
+                *place = parameter.default();
+            }
+        }
+        let result = match function.body {
+            Body::Scalar(body) => self.call_scalar(function, body, places, span)?,
+            // A table function could keep a vector beyond the rows that it belongs to.
+            Body::Tables(_) if self.rows.get().is_some() => {
+                return Err(vectors::needs_single_rows());
+            }
+            Body::Tables(body) => body(&Call {
+                function,
+                arguments: &places,
+                machine: self,
+                span,
+            })?,
+            Body::Constant(value) => value(),
+        };
+        self.check_depth(result.depth())?;
+        Ok(result)
+    }
+
+    fn call_scalar(
+        &self,
+        function: &'static Function,
+        body: fn(&Call<'_>) -> Result<Value>,
+        mut places: Vec<Option<Value>>,
+        span: Span,
+    ) -> Result<Value> {
+        let apply = |places: &mut [Option<Value>]| {
+            let mut null_type = None;
+            for value in places.iter_mut().flatten() {
+                match value {
+                    Value::TypedNull(kind) => {
+                        null_type = null_type.or(Some(*kind));
+                        *value = Value::Null;
+                    }
+                    Value::String(text) => self.work(text.len() / 256)?,
+                    _ => {}
+                }
+            }
+            Ok(
+                match (
+                    body(&Call {
+                        function,
+                        arguments: places,
+                        machine: self,
+                        span,
+                    })?,
+                    null_type,
+                ) {
+                    (Value::Null, Some(kind)) => Value::TypedNull(kind),
+                    (result, _) => result,
+                },
+            )
+        };
+        if self.rows.get().is_none() {
+            return apply(&mut places);
+        }
+        let given: Vec<Value> = places.iter().flatten().cloned().collect();
+        if let Some(converted) = self.convert_vector(function.name, &given) {
+            return converted;
+        }
+        // The function would not see a vector inside a record.
+        let holds_vector = |value: &Value| matches!(value, Value::Vector(_) | Value::Record(_));
+        if given.iter().any(|value| matches!(value, Value::Record(record) if record.values().iter().any(holds_vector))) {
+            return Err(vectors::needs_single_rows());
+        }
+        self.for_each_row(&given, |row| {
+            places
+                .iter_mut()
+                .flatten()
+                .zip(row)
+                .for_each(|(place, value)| *place = value.clone());
+            apply(&mut places)
+        })
+    }
+}

@@ -1,0 +1,337 @@
+//! Applies a function of the script to the rows of tables.
+
+use std::sync::Arc;
+
+use super::{Machine, expected, operators};
+use crate::error::{Error, ErrorKind, Result};
+use crate::program::{Expr, Kind, Lambda};
+use crate::stream::Run;
+use crate::table::{Column, Table, concat};
+use crate::value::{Callable, Closure, Name, Record, Value};
+use crate::vector::{Builder, Cell, Row, Type, Vector};
+
+/// The rows that are evaluated together. Their intermediate results fit into the processor's cache.
+const CHUNK_ROWS: usize = 8192;
+
+/// The tables whose rows are the arguments, by parameter. They have the same number of rows.
+type Sources<'a> = [(&'a str, &'a Table)];
+
+pub(crate) struct RowFunction<'a> {
+    machine: Machine<'a>,
+    closure: &'a Closure,
+    run: Run<'a>,
+}
+
+impl<'a> RowFunction<'a> {
+    pub fn new(closure: &'a Closure, run: Run<'a>) -> Self {
+        Self {
+            machine: Machine::new(*run.settings, Some(run)),
+            closure,
+            run,
+        }
+    }
+
+    /// The function of `map`. InfluxDB runs the simple ones on vectors, where logic has three values.
+    pub fn for_map(closure: &'a Closure, run: Run<'a>) -> Self {
+        let mut function = Self::new(closure, run);
+        function.machine.has_three_truth_values = is_simple(&closure.lambda);
+        function
+    }
+
+    /// One evaluation, with its own limits.
+    pub fn call(&self, arguments: &mut [(&str, Value)]) -> Result<Value> {
+        self.machine.spent.set((0, 0));
+        self.machine.effects.borrow_mut().clear();
+        self.machine.call_closure(self.closure, arguments, None)
+    }
+
+    /// Evaluates all rows together. `None` means that they must be evaluated one by one.
+    fn call_together(&self, sources: &Sources<'_>, rows: usize) -> Result<Option<Value>> {
+        let record = |table: &Table| {
+            let members = table
+                .columns
+                .iter()
+                .map(|column| (column.name.clone(), column.values.clone().into()));
+            Value::Record(Record::from_pairs(members))
+        };
+        let mut arguments: Vec<_> = sources
+            .iter()
+            .map(|&(name, table)| (name, record(table)))
+            .collect();
+        self.machine.rows.set(Some(rows));
+        let result = self.call(&mut arguments);
+        self.machine.rows.set(None);
+        match result {
+            Err(error) if error.kind() == ErrorKind::Node => Err(error),
+            result => Ok(result.ok()),
+        }
+    }
+
+    fn call_one_by_one(
+        &self,
+        sources: &Sources<'_>,
+        rows: usize,
+        mut accept: impl FnMut(usize, Value) -> Result<()>,
+    ) -> Result<()> {
+        let names: Vec<_> = sources
+            .iter()
+            .map(|(_, table)| column_names(table))
+            .collect();
+        let mut arguments: Vec<_> = sources
+            .iter()
+            .map(|&(name, _)| (name, Value::Null))
+            .collect();
+        for row in 0..rows {
+            for ((argument, (_, table)), names) in arguments.iter_mut().zip(sources).zip(&names) {
+                argument.1 = row_record(table, names, row);
+            }
+            accept(row, self.call(&mut arguments)?)?;
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with the first row, the number of rows and the sources of each chunk.
+    fn for_each_chunk(
+        sources: &Sources<'_>,
+        mut visit: impl FnMut(usize, usize, &Sources<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let rows = sources.first().map_or(0, |(_, table)| table.rows);
+        if (1..=CHUNK_ROWS).contains(&rows) {
+            return visit(0, rows, sources);
+        }
+        for start in (0..rows).step_by(CHUNK_ROWS) {
+            let chunk = start..rows.min(start + CHUNK_ROWS);
+            let tables: Vec<_> = sources
+                .iter()
+                .map(|(_, table)| table.slice(chunk.clone()))
+                .collect();
+            let sources: Vec<_> = sources.iter().map(|(name, _)| *name).zip(&tables).collect();
+            visit(start, chunk.len(), &sources)?;
+        }
+        Ok(())
+    }
+
+    /// The rows for which `(r) => …` is true.
+    pub fn matching_rows(&self, table: &Table) -> Result<Vec<Row>> {
+        let mut matching = Vec::new();
+        Self::for_each_chunk(&[("r", table)], |start, rows, sources| {
+            let numbered = |row: usize| (start + row) as Row;
+            match self.call_together(sources, rows)? {
+                Some(Value::Vector(truths)) if truths.kind() == Type::Bool => {
+                    let values = truths.ints(rows);
+                    matching.extend(
+                        (0..rows)
+                            .filter(|&row| values[row] != 0 && truths.is_valid(row))
+                            .map(numbered),
+                    );
+                }
+                Some(truth) => {
+                    if operators::truth(&truth)? == Some(true) {
+                        matching.extend((0..rows).map(numbered));
+                    }
+                }
+                None => self.call_one_by_one(sources, rows, |row, truth| {
+                    matching.extend(
+                        operators::truth(&truth)?
+                            .filter(|&truth| truth)
+                            .map(|_| numbered(row)),
+                    );
+                    Ok(())
+                })?,
+            }
+            Ok(())
+        })?;
+        Ok(matching)
+    }
+
+    /// The table of the records that the function returns. It has no key, and no column for a member without a type.
+    pub fn records(&self, sources: &Sources<'_>) -> Result<Table> {
+        let mut chunks = Vec::new();
+        let mut held = self.run.hold();
+        Self::for_each_chunk(sources, |_, rows, sources| {
+            let chunk = match self.call_together(sources, rows)? {
+                Some(record) => Table::new(Self::columns(&record)?, rows),
+                None => {
+                    let mut builder = RecordsBuilder::default();
+                    self.call_one_by_one(sources, rows, |row, record| {
+                        builder.push(row, &record)?;
+                        self.run.afford(builder.bytes())
+                    })?;
+                    builder.finish(rows)
+                }
+            };
+            held.add(chunk.bytes())?;
+            chunks.push(chunk);
+            Ok(())
+        })?;
+        concat(chunks, Cell::Null, self.run)
+    }
+
+    /// The members of a record as columns.
+    pub fn columns(record: &Value) -> Result<Vec<Column>> {
+        let mut columns = Vec::new();
+        for (name, value) in as_record(record)?.iter() {
+            match (member_type(name, value)?, value) {
+                (None, _) => {}
+                (_, Value::Vector(vector)) => {
+                    columns.push(Column::new(name.clone(), Vector::clone(vector)))
+                }
+                (_, constant) => columns.push(Column::new(
+                    name.clone(),
+                    Vector::Constant(constant.clone()),
+                )),
+            }
+        }
+        Ok(columns)
+    }
+
+    /// Folds the rows with `(r, accumulator) => …`.
+    pub fn fold(&self, table: &Table, identity: Value) -> Result<Value> {
+        let names = column_names(table);
+        (0..table.rows).try_fold(identity, |accumulator, row| {
+            let next = self.call(&mut [
+                ("r", row_record(table, &names, row)),
+                ("accumulator", accumulator),
+            ])?;
+            // Only columns may be carried from row to row, so that the accumulator cannot outgrow the limits.
+            let mut bytes = 0;
+            for (name, value) in as_record(&next)?.iter() {
+                member_type(name, value)?;
+                bytes += if let Value::String(text) = value {
+                    text.len()
+                } else {
+                    0
+                };
+            }
+            self.machine.reserve(bytes)?;
+            Ok(next)
+        })
+    }
+}
+
+fn column_names(table: &Table) -> Arc<[Name]> {
+    table
+        .columns
+        .iter()
+        .map(|column| column.name.clone())
+        .collect()
+}
+
+fn row_record(table: &Table, names: &Arc<[Name]>, row: usize) -> Value {
+    Value::Record(Record::new(
+        names.clone(),
+        table
+            .columns
+            .iter()
+            .map(|column| column.values.value(row))
+            .collect(),
+    ))
+}
+
+fn as_record(value: &Value) -> Result<&Record> {
+    match value {
+        Value::Record(record) => Ok(record),
+        other => Err(expected("the function to return a record", other)),
+    }
+}
+
+/// The type of the column for a member; `None` for a null without a type.
+fn member_type(name: &str, value: &Value) -> Result<Option<Type>> {
+    match value.column_type() {
+        None if !value.is_null() => Err(Error::script(format!(
+            "the column {name:?} cannot hold a value of type {}",
+            value.type_name()
+        ))),
+        kind => Ok(kind),
+    }
+}
+
+/// Returns true for a function that only builds a record with operators and `float`.
+fn is_simple(lambda: &Lambda) -> bool {
+    let is_float = |callee: &Expr| matches!(callee.kind, Kind::Constant(Value::Function(Callable::Builtin(function))) if function.name == "float");
+    lambda.statements.is_empty()
+        && !lambda.result.contains(&mut |expr| match &expr.kind {
+            Kind::Calls { calls, .. } => !calls.iter().all(|call| is_float(&call.callee)),
+            Kind::Interpolation(_)
+            | Kind::Array(_)
+            | Kind::Dictionary(_)
+            | Kind::Function(_)
+            | Kind::Index { .. } => true,
+            _ => false,
+        })
+}
+
+/// Collects records as the rows of a table.
+#[derive(Default)]
+struct RecordsBuilder {
+    /// A column has no builder until one of its values has a type.
+    columns: Vec<(Name, Option<Builder>)>,
+}
+
+impl RecordsBuilder {
+    fn push(&mut self, row: usize, record: &Value) -> Result<()> {
+        for (index, (name, value)) in as_record(record)?.iter().enumerate() {
+            let place = match self.columns.get(index) {
+                Some((usual, _)) if usual == name => index,
+                _ => self
+                    .columns
+                    .iter()
+                    .position(|(other, _)| other == name)
+                    .unwrap_or(self.columns.len()),
+            };
+            if place == self.columns.len() {
+                self.columns.push((name.clone(), None));
+            }
+            let Some(kind) = member_type(name, value)? else {
+                continue;
+            };
+            let builder = self.columns[place]
+                .1
+                .get_or_insert_with(|| Builder::new(kind));
+            if builder.kind() != kind {
+                let (one, other) = (builder.kind().name(), kind.name());
+                return Err(Error::script(format!(
+                    "the column {name:?} would be both of type {one} and {other}"
+                )));
+            }
+            builder.repeat(Cell::Null, row - builder.rows());
+            builder.push(value.cell().unwrap_or(Cell::Null));
+        }
+        Ok(())
+    }
+
+    fn bytes(&self) -> usize {
+        self.columns
+            .iter()
+            .flat_map(|(_, builder)| builder)
+            .map(Builder::bytes)
+            .sum()
+    }
+
+    fn finish(self, rows: usize) -> Table {
+        let columns = self.columns.into_iter().filter_map(|(name, builder)| {
+            let mut builder = builder?;
+            builder.repeat(Cell::Null, rows - builder.rows());
+            Some(Column::new(name, builder.finish()))
+        });
+        Table::new(columns.collect(), rows)
+    }
+}
+
+/// Builds a table from records, as `array.from` does.
+pub(crate) fn table_of_records(records: &[Value]) -> Result<Table> {
+    let mut builder = RecordsBuilder::default();
+    for (row, record) in records.iter().enumerate() {
+        builder.push(row, record)?;
+    }
+    match builder
+        .columns
+        .iter()
+        .find(|(_, builder)| builder.is_none())
+    {
+        Some((name, _)) => Err(Error::script(format!(
+            "the column {name:?} has only nulls, so its type is unknown"
+        ))),
+        None => Ok(builder.finish(records.len())),
+    }
+}

@@ -1,0 +1,295 @@
+//! Compiles a script, and runs it.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use flux_syntax::Script;
+
+use crate::csv::{Dialect, Writer};
+use crate::error::{Error, Result};
+use crate::functions::sources::{FromBucket, Yield};
+use crate::functions::to::To;
+use crate::limits::Limits;
+use crate::machine::{Frame, Machine};
+use crate::planner;
+use crate::program::Program;
+use crate::storage::{Access, BucketRef, Budget, Storage};
+use crate::stream::{Executor, Run, Settings, Stream, Tables, upstream_first};
+use crate::time::Location;
+use crate::value::Name;
+
+/// What a request adds to its script.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The value of `now()`, unless the script sets the option.
+    pub now_ns: i64,
+    /// Statements that precede the script.
+    pub externs: Option<Script>,
+    pub limits: Limits,
+    /// Whether storage filters and aggregates. Turning this off changes no answer.
+    pub speed_ups: bool,
+}
+
+impl Options {
+    #[must_use]
+    pub fn new(now_ns: i64) -> Self {
+        Self {
+            now_ns,
+            externs: None,
+            limits: Limits::default(),
+            speed_ups: true,
+        }
+    }
+}
+
+/// Stops the evaluation of a script that reads tables before it knows its results.
+#[derive(Debug)]
+pub(crate) struct NeedsStorage;
+
+impl fmt::Display for NeedsStorage {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("the script cannot be evaluated without its tables")
+    }
+}
+
+impl std::error::Error for NeedsStorage {}
+
+/// The results of a script, ready to run.
+struct Graph {
+    settings: Settings,
+    names: Vec<Name>,
+    streams: Vec<Stream>,
+    buckets: Buckets,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Buckets {
+    read: Vec<BucketRef>,
+    written: Vec<BucketRef>,
+}
+
+/// A script that is ready to run.
+pub struct Plan {
+    source: String,
+    program: Program,
+    settings: Settings,
+    /// `None` if the script must read tables to build it.
+    graph: Option<Graph>,
+    buckets: Buckets,
+}
+
+impl fmt::Debug for Plan {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Plan")
+            .field("buckets", &self.buckets)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Parses, checks and evaluates a script without reading anything.
+///
+/// # Errors
+/// Fails if the script is wrong or exceeds a limit.
+pub fn compile(source: &str, options: &Options) -> Result<Plan> {
+    let compiled = || {
+        let program = Program::new(
+            &flux_syntax::parse(source)?,
+            options.externs.as_ref(),
+            &options.limits,
+        )?;
+        let Options {
+            now_ns,
+            limits,
+            speed_ups,
+            ..
+        } = *options;
+        let settings = Settings {
+            now_ns,
+            location: Location::default(),
+            limits,
+            speed_ups,
+        };
+        let machine = Machine::new(settings, None);
+        let (buckets, graph) = match Graph::new(&program, &machine) {
+            Ok(graph) => (graph.buckets.clone(), Some(graph)),
+            Err(error) => {
+                error.into_cause::<NeedsStorage>()?;
+                (Buckets::of(&machine.effects.borrow()), None)
+            }
+        };
+        Ok(Plan {
+            source: source.to_string(),
+            program,
+            settings,
+            graph,
+            buckets,
+        })
+    };
+    crate::with_stack(compiled).map_err(|error: Error| error.located(source))
+}
+
+impl Buckets {
+    fn of(roots: &[Stream]) -> Self {
+        let (mut read, mut written) = (BTreeSet::new(), BTreeSet::new());
+        for stream in upstream_first(roots) {
+            read.extend(stream.operation().map(|FromBucket(bucket)| bucket.clone()));
+            written.extend(stream.operation::<To>().map(|to| to.bucket.clone()));
+        }
+        Self {
+            read: read.into_iter().collect(),
+            written: written.into_iter().collect(),
+        }
+    }
+
+    fn authorize(&self, storage: &dyn Storage) -> Result<()> {
+        self.read
+            .iter()
+            .try_for_each(|bucket| storage.authorize(bucket, Access::Read))?;
+        self.written
+            .iter()
+            .try_for_each(|bucket| storage.authorize(bucket, Access::Write))
+    }
+}
+
+impl Graph {
+    /// The results are the streams of `yield`, and those that stand alone or end in `to` and that nothing else uses.
+    fn new(program: &Program, machine: &Machine<'_>) -> Result<Self> {
+        let alone = machine.execute(
+            &program.statements,
+            &mut Frame {
+                locals: Vec::new(),
+                captured: &[],
+            },
+        )?;
+        let mut candidates = machine.effects.take();
+        candidates.extend(alone);
+        let all = upstream_first(&candidates);
+        let used: BTreeSet<_> = all
+            .iter()
+            .flat_map(|stream| &stream.inputs)
+            .map(Stream::id)
+            .collect();
+        let (mut names, mut roots, mut taken) = (Vec::new(), Vec::new(), BTreeSet::new());
+        for (number, &stream) in all.iter().enumerate() {
+            let name: Name = match (stream.operation::<Yield>(), stream.operation::<To>()) {
+                (Some(Yield(name)), _) => name.clone(),
+                _ if used.contains(&stream.id()) => continue,
+                // InfluxDB names such a result after its place in the graph.
+                (_, Some(to)) => {
+                    format!("{}{number}", if to.is_wide() { "wide-to" } else { "to" }).into()
+                }
+                _ => "_result".into(),
+            };
+            if !taken.insert(name.clone()) {
+                let message = format!(
+                    "there is more than one result named {name:?}; name them with yield(name: …)"
+                );
+                return Err(Error::script(message).at(stream.span));
+            }
+            names.push(name);
+            roots.push(stream.clone());
+        }
+        if roots.is_empty() {
+            let last = program
+                .statements
+                .last()
+                .map_or(flux_syntax::Span::NONE, |statement| statement.value.span);
+            return Err(Error::script("the script returns no tables; end it with a stream that is not assigned to a variable").at(last));
+        }
+        let settings = machine.settings();
+        Ok(Self {
+            settings,
+            names,
+            streams: planner::plan(&roots, &settings)?,
+            buckets: Buckets::of(&roots),
+        })
+    }
+}
+
+impl Plan {
+    /// The buckets that the script reads. With `findRecord` or `findColumn`, there may be more.
+    #[must_use]
+    pub fn reads(&self) -> &[BucketRef] {
+        &self.buckets.read
+    }
+
+    /// The buckets that the script writes. With `findRecord` or `findColumn`, there may be more.
+    #[must_use]
+    pub fn writes(&self) -> &[BucketRef] {
+        &self.buckets.written
+    }
+
+    /// Returns true if the script mentions a function that writes.
+    #[must_use]
+    pub fn may_write(&self) -> bool {
+        self.program.may_write
+    }
+
+    /// Runs the script, and passes its results to `send` as CSV, in chunks that end with a row. Returns the number of rows.
+    ///
+    /// # Errors
+    /// Fails if the script does not fit the data, or with an error of the node. What was not yet sent is dropped.
+    pub fn write_csv(
+        &self,
+        storage: &dyn Storage,
+        budget: &dyn Budget,
+        dialect: &Dialect,
+        send: &mut dyn FnMut(Vec<u8>) -> Result<()>,
+    ) -> Result<u64> {
+        let mut writer = Writer::new(dialect, budget, send);
+        let rows = self.execute(storage, budget, &mut |name, tables| {
+            writer.result(name, tables)
+        })?;
+        writer.finish().map(|()| rows)
+    }
+
+    /// Runs the script for what it writes. Returns the number of rows of its results.
+    ///
+    /// # Errors
+    /// As [`Plan::write_csv`].
+    pub fn run(&self, storage: &dyn Storage, budget: &dyn Budget) -> Result<u64> {
+        self.execute(storage, budget, &mut |_, tables| {
+            tables
+                .map(|table| table.map(|table| table.rows as u64))
+                .sum::<Result<u64>>()
+        })
+    }
+
+    fn execute(
+        &self,
+        storage: &dyn Storage,
+        budget: &dyn Budget,
+        consume: &mut dyn FnMut(&str, Tables<'_>) -> Result<u64>,
+    ) -> Result<u64> {
+        let executed = || {
+            self.buckets.authorize(storage)?;
+            let run = Run {
+                storage,
+                budget,
+                settings: &self.settings,
+                call_depth: 0,
+            };
+            let built;
+            let graph = match &self.graph {
+                Some(graph) => graph,
+                None => {
+                    built = Graph::new(&self.program, &Machine::new(self.settings, Some(run)))?;
+                    built.buckets.authorize(storage)?;
+                    &built
+                }
+            };
+            let executor = Executor::new(
+                &graph.streams,
+                Run {
+                    settings: &graph.settings,
+                    ..run
+                },
+            );
+            let results = graph.names.iter().zip(&graph.streams);
+            results
+                .map(|(name, stream)| consume(name, executor.tables(stream)))
+                .sum::<Result<u64>>()
+        };
+        crate::with_stack(executed).map_err(|error: Error| error.located(&self.source))
+    }
+}

@@ -1,0 +1,247 @@
+//! Divides the condition of a filter into what storage tests and what is left.
+
+use std::sync::Arc;
+
+use flux_syntax::{BinaryOperator, LogicalOperator, UnaryOperator};
+
+use crate::machine::{Frame, Machine, comparison};
+use crate::program::{Expr, Kind, Lambda};
+use crate::storage::{Comparison, FieldValue, Predicate, TextTest};
+use crate::stream::Settings;
+use crate::table::{VALUE, is_bound, is_time_or_value};
+use crate::value::{Callable, Closure, Name, Value};
+
+pub(super) struct Split {
+    pub predicate: Predicate,
+    /// Whether the predicate includes something that InfluxDB's storage cannot test.
+    pub is_beyond_influxdb: bool,
+    pub rest: Option<Arc<Closure>>,
+}
+
+/// What a translated condition must mean.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Meaning {
+    /// As in InfluxDB's storage: a missing tag is empty, and a test of a value of another type is false.
+    Storage,
+    /// As anywhere else: a row is dropped if a tested tag is missing.
+    Interpreter,
+}
+
+/// `None` if storage can test nothing.
+pub(super) fn split(
+    condition: &Closure,
+    is_behind_storage: bool,
+    may_speed_up: bool,
+    settings: &Settings,
+) -> Option<Split> {
+    let lambda = &condition.lambda;
+    if !lambda.statements.is_empty() || lambda.parameters.len() != 1 {
+        return None;
+    }
+    let frame = Frame {
+        locals: vec![Value::Null],
+        captured: &condition.captured,
+    };
+    let translator = Translator {
+        machine: Machine::new(*settings, None),
+        frame,
+    };
+    let (mut taken, mut left, mut is_beyond_influxdb) = (Vec::new(), Vec::new(), false);
+    for conjunct in lambda.result.conjuncts() {
+        if let Some(predicate) = is_behind_storage
+            .then(|| translator.translate(conjunct, Meaning::Storage))
+            .flatten()
+        {
+            taken.push(predicate);
+        } else if may_speed_up
+            // An earlier operand could fail for the rows that this one would remove.
+            && left.is_empty()
+            && let Some(predicate) = translator.translate(conjunct, Meaning::Interpreter)
+        {
+            taken.push(predicate);
+            is_beyond_influxdb = true;
+        } else {
+            left.push(conjunct.clone());
+        }
+    }
+    let rest = (!left.is_empty()).then(|| {
+        let result = Expr {
+            span: lambda.result.span,
+            kind: Kind::Logical {
+                operator: LogicalOperator::And,
+                operands: left,
+            },
+        };
+        let lambda = Lambda {
+            parameters: lambda.parameters.clone(),
+            captures: Vec::new(),
+            statements: Vec::new(),
+            result,
+        };
+        Arc::new(Closure {
+            lambda: Arc::new(lambda),
+            captured: condition.captured.clone(),
+            depth: condition.depth,
+        })
+    });
+    (!taken.is_empty()).then(|| Split {
+        predicate: Predicate::all(taken),
+        is_beyond_influxdb,
+        rest,
+    })
+}
+
+struct Translator<'a> {
+    machine: Machine<'a>,
+    frame: Frame<'a>,
+}
+
+/// The name in `r.name`, if that can be a tag.
+fn tag(expr: &Expr) -> Option<Name> {
+    expr.local_member()
+        .map(|(_, name)| name.clone())
+        .filter(|name| !is_time_or_value(name) && !is_bound(name))
+}
+
+impl Translator<'_> {
+    /// The value of an expression that does not depend on the row.
+    fn constant(&self, expr: &Expr) -> Option<Value> {
+        if expr.contains(&mut |inner| matches!(inner.kind, Kind::Local(_))) {
+            return None;
+        }
+        self.machine.evaluate(expr, &self.frame).ok()
+    }
+
+    fn translate(&self, expr: &Expr, meaning: Meaning) -> Option<Predicate> {
+        if let Some(value) = self.constant(expr) {
+            return if let Value::Bool(value) = value {
+                Some(Predicate::Constant(value))
+            } else {
+                None
+            };
+        }
+        let exists = |expr: &Expr, test: fn(Arc<str>) -> TextTest| match &expr.kind {
+            Kind::Unary {
+                operator: UnaryOperator::Exists,
+                operand,
+            } => Some(Predicate::Tag {
+                key: tag(operand)?,
+                test: test("".into()),
+            }),
+            _ => None,
+        };
+        match &expr.kind {
+            Kind::Logical { operator, operands } => {
+                let operands = operands
+                    .iter()
+                    .map(|operand| crate::with_stack(|| self.translate(operand, meaning)));
+                let operands: Vec<_> = operands.collect::<Option<_>>()?;
+                Some(if *operator == LogicalOperator::And {
+                    Predicate::all(operands)
+                } else {
+                    Predicate::any(operands)
+                })
+            }
+            Kind::Unary {
+                operator: UnaryOperator::Not,
+                operand,
+            } => exists(operand, TextTest::Equal),
+            Kind::Unary { .. } => exists(expr, TextTest::NotEqual),
+            Kind::Binary { first, rest } => match &rest[..] {
+                [(operator, second)] => self.test(first, *operator, second, meaning),
+                _ => None,
+            },
+            Kind::If {
+                branches,
+                otherwise,
+            } if meaning == Meaning::Interpreter => {
+                for (test, result) in branches {
+                    let Value::Bool(is_taken) = self.constant(test)? else {
+                        return None;
+                    };
+                    if is_taken {
+                        return self.translate(result, meaning);
+                    }
+                }
+                self.translate(otherwise, meaning)
+            }
+            Kind::Calls { input: None, calls } if meaning == Meaning::Interpreter => {
+                let call = calls.first()?;
+                let Kind::Constant(Value::Function(Callable::Builtin(function))) = call.callee.kind
+                else {
+                    return None;
+                };
+                let argument = |name: &str| {
+                    call.arguments
+                        .iter()
+                        .find(|(other, _)| &**other == name)
+                        .map(|(_, value)| value)
+                };
+                let key = tag(argument("value").filter(|_| function.name == "contains")?)?;
+                let Value::Array(set) = self.constant(argument("set")?)? else {
+                    return None;
+                };
+                let tests = set.iter().map(|member| match member {
+                    Value::String(text) if !text.is_empty() => Some(Predicate::Tag {
+                        key: key.clone(),
+                        test: TextTest::Equal(text.clone()),
+                    }),
+                    _ => None,
+                });
+                tests.collect::<Option<Vec<_>>>().map(Predicate::any)
+            }
+            _ => None,
+        }
+    }
+
+    fn test(
+        &self,
+        first: &Expr,
+        operator: BinaryOperator,
+        second: &Expr,
+        meaning: Meaning,
+    ) -> Option<Predicate> {
+        let (member, literal, comparison) = match first.local_member() {
+            Some(_) => (first, second, comparison(operator)),
+            None => (second, first, Some(comparison(operator)?.flipped())),
+        };
+        let is_value = &**member.local_member()?.1 == VALUE && meaning == Meaning::Storage;
+        let literal = self.constant(literal)?;
+        let is_equality = matches!(comparison, Some(Comparison::Equal | Comparison::NotEqual));
+        let test = match (comparison, literal) {
+            (Some(Comparison::Equal), Value::String(text)) if is_value || !text.is_empty() => {
+                TextTest::Equal(text)
+            }
+            (Some(Comparison::NotEqual), Value::String(text)) => TextTest::NotEqual(text),
+            (None, Value::Regex(pattern)) if operator == BinaryOperator::Matches => {
+                TextTest::Matches(pattern)
+            }
+            (None, Value::Regex(pattern)) if operator == BinaryOperator::NotMatches => {
+                TextTest::NotMatches(pattern)
+            }
+            (Some(comparison), literal) if is_value => {
+                let literal = match literal {
+                    Value::Float(number) if number.is_finite() => FieldValue::Float(number),
+                    Value::Int(number) => FieldValue::Int(number),
+                    Value::UInt(number) => FieldValue::UInt(number),
+                    Value::Bool(value) if is_equality => FieldValue::Bool(value),
+                    _ => return None,
+                };
+                return Some(Predicate::Value(comparison, literal));
+            }
+            _ => return None,
+        };
+        if is_value {
+            return Some(Predicate::Text(test));
+        }
+        let key = tag(member)?;
+        let must_exist = meaning == Meaning::Interpreter && test.accepts("");
+        let exists = must_exist.then(|| Predicate::Tag {
+            key: key.clone(),
+            test: TextTest::NotEqual("".into()),
+        });
+        Some(Predicate::all(
+            exists.into_iter().chain([Predicate::Tag { key, test }]),
+        ))
+    }
+}

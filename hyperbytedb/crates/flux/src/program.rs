@@ -1,0 +1,219 @@
+//! A script with its names resolved: variables are numbered, and functions and literals are values.
+
+mod resolve;
+
+use std::sync::Arc;
+
+use flux_syntax::{BinaryOperator, LogicalOperator, Script, Span, UnaryOperator};
+
+use crate::error::Result;
+use crate::limits::Limits;
+use crate::value::{Name, Value};
+
+use resolve::Resolver;
+
+pub(crate) struct Program {
+    pub statements: Vec<Statement>,
+    /// Whether the script mentions a function that writes.
+    pub may_write: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct Statement {
+    pub effect: Effect,
+    pub value: Expr,
+}
+
+/// What becomes of the value of a statement. All but `Result` make it the next local variable.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Effect {
+    Result,
+    Variable,
+    SetNow,
+    SetLocation,
+}
+
+#[derive(Clone)]
+pub(crate) struct Expr {
+    pub span: Span,
+    pub kind: Kind,
+}
+
+#[derive(Clone)]
+pub(crate) enum Kind {
+    Constant(Value),
+    /// A parameter, or a variable after the parameters.
+    Local(usize),
+    /// One of [`Lambda::captures`].
+    Captured(usize),
+    Interpolation(Vec<Expr>),
+    Array(Vec<Expr>),
+    Dictionary(Vec<(Expr, Expr)>),
+    Record {
+        base: Option<Box<Expr>>,
+        names: Arc<[Name]>,
+        values: Vec<Expr>,
+    },
+    Function(Arc<Lambda>),
+    Member {
+        object: Box<Expr>,
+        name: Name,
+    },
+    Index {
+        array: Box<Expr>,
+        index: Box<Expr>,
+    },
+    /// Each call is piped the result of the one before.
+    Calls {
+        input: Option<Box<Expr>>,
+        calls: Vec<Invocation>,
+    },
+    Unary {
+        operator: UnaryOperator,
+        operand: Box<Expr>,
+    },
+    Binary {
+        first: Box<Expr>,
+        rest: Vec<(BinaryOperator, Expr)>,
+    },
+    Logical {
+        operator: LogicalOperator,
+        operands: Vec<Expr>,
+    },
+    If {
+        branches: Vec<(Expr, Expr)>,
+        otherwise: Box<Expr>,
+    },
+}
+
+#[derive(Clone)]
+pub(crate) struct Invocation {
+    pub span: Span,
+    pub callee: Expr,
+    pub arguments: Vec<(Name, Expr)>,
+}
+
+/// A function of the script.
+#[derive(Clone)]
+pub(crate) struct Lambda {
+    pub parameters: Vec<(Name, Passing)>,
+    /// Evaluated where the function is written: the variables that it uses, and the defaults.
+    pub captures: Vec<Expr>,
+    pub statements: Vec<Statement>,
+    pub result: Expr,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Passing {
+    Required,
+    Piped,
+    /// The number of the capture that holds the default.
+    Default(usize),
+}
+
+impl Expr {
+    /// Returns true if `test` holds for this expression or one inside it. Of a function, only the captures are searched.
+    pub fn contains(&self, test: &mut dyn FnMut(&Self) -> bool) -> bool {
+        if test(self) {
+            return true;
+        }
+        let mut within = |inner: &Self| inner.contains(test);
+        match &self.kind {
+            Kind::Constant(_) | Kind::Local(_) | Kind::Captured(_) => false,
+            Kind::Interpolation(all) | Kind::Array(all) | Kind::Logical { operands: all, .. } => {
+                all.iter().any(within)
+            }
+            Kind::Dictionary(pairs) => pairs
+                .iter()
+                .flat_map(|(key, value)| [key, value])
+                .any(within),
+            Kind::Record { base, values, .. } => {
+                base.as_deref().into_iter().chain(values).any(within)
+            }
+            Kind::Function(lambda) => lambda.captures.iter().any(within),
+            Kind::Member { object: inner, .. } | Kind::Unary { operand: inner, .. } => {
+                within(inner)
+            }
+            Kind::Index { array, index } => within(array) || within(index),
+            Kind::Calls { input, calls } => {
+                let parts = calls.iter().flat_map(|call| {
+                    call.arguments
+                        .iter()
+                        .map(|(_, value)| value)
+                        .chain([&call.callee])
+                });
+                input.as_deref().into_iter().chain(parts).any(within)
+            }
+            Kind::Binary { first, rest } => {
+                within(first) || rest.iter().any(|(_, operand)| within(operand))
+            }
+            Kind::If {
+                branches,
+                otherwise,
+            } => branches
+                .iter()
+                .flat_map(|(test, result)| [test, result])
+                .chain([&**otherwise])
+                .any(within),
+        }
+    }
+
+    /// The number of the local variable and the name, if this is `variable.name`.
+    pub fn local_member(&self) -> Option<(usize, &Name)> {
+        match &self.kind {
+            Kind::Member { object, name } => match object.kind {
+                Kind::Local(local) => Some((local, name)),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+
+    /// The operands of `and`, however they are nested, or else the expression itself.
+    pub fn conjuncts(&self) -> Vec<&Self> {
+        match &self.kind {
+            Kind::Logical {
+                operator: LogicalOperator::And,
+                operands,
+            } => operands.iter().flat_map(Self::conjuncts).collect(),
+            _ => vec![self],
+        }
+    }
+}
+
+impl Program {
+    /// Fails with the first unknown name, or with a call of a built-in function that has the wrong parameters.
+    pub fn new(script: &Script, externs: Option<&Script>, limits: &Limits) -> Result<Self> {
+        crate::with_stack(|| {
+            Resolver::new(Some(limits)).program(externs.into_iter().chain([script]))
+        })
+    }
+}
+
+/// Something that a script uses and this interpreter does not have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Missing {
+    pub span: Span,
+    /// Such as `holtWinters`, `http.post` or `from(host:)`.
+    pub name: String,
+    /// The error that the script would get.
+    pub message: String,
+}
+
+/// Lists the unknown functions and parameters of a script, in the order of the text. Other unknown names are taken for
+/// variables that a client would supply.
+#[must_use]
+pub fn missing(script: &Script) -> Vec<Missing> {
+    let mut resolver = Resolver::new(None);
+    // Without limits, the resolver only takes notes and cannot fail.
+    let _ = crate::with_stack(|| resolver.program([script].into_iter()));
+    resolver.missing.sort_by_key(|missing| missing.span.start);
+    resolver.missing
+}
+
+/// Returns true if a script mentions a function that writes.
+#[must_use]
+pub fn may_write(script: &Script) -> bool {
+    crate::with_stack(|| Resolver::new(None).program([script].into_iter()))
+        .is_ok_and(|program| program.may_write)
+}

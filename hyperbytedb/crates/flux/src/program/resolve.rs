@@ -1,0 +1,479 @@
+//! Turns a syntax tree into a [`Program`].
+
+use std::sync::Arc;
+
+use flux_syntax::{self as ast, ExprKind, ParameterKind, Span, StringPart};
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
+
+use super::{Effect, Expr, Invocation, Kind, Lambda, Missing, Passing, Program, Statement};
+use crate::error::{Error, Result};
+use crate::functions::{self, Function};
+use crate::limits::Limits;
+use crate::pattern::Pattern;
+use crate::value::{Callable, Name, Value};
+
+/// The variables of the script, or of one function.
+#[derive(Default)]
+struct Scope {
+    /// `Kind::Local` or `Kind::Captured`.
+    names: HashMap<Name, Kind>,
+    /// The names that cannot be assigned again. Options can.
+    assigned: HashSet<Name>,
+    locals: usize,
+    captures: Vec<Expr>,
+}
+
+impl Scope {
+    fn declare(&mut self, name: &Name) {
+        self.names.insert(name.clone(), Kind::Local(self.locals));
+        self.locals += 1;
+    }
+
+    fn capture(&mut self, value: Expr) -> usize {
+        self.captures.push(value);
+        self.captures.len() - 1
+    }
+}
+
+pub(super) struct Resolver<'a> {
+    /// `None` only looks for what is missing.
+    limits: Option<&'a Limits>,
+    scope: Scope,
+    outer_scopes: Vec<Scope>,
+    /// The path of each imported name.
+    imports: HashMap<Name, Arc<str>>,
+    patterns: HashMap<Arc<str>, Arc<Pattern>>,
+    pattern_steps: usize,
+    may_write: bool,
+    pub missing: Vec<Missing>,
+}
+
+impl<'a> Resolver<'a> {
+    pub fn new(limits: Option<&'a Limits>) -> Self {
+        Self {
+            limits,
+            scope: Scope::default(),
+            outer_scopes: Vec::new(),
+            imports: HashMap::new(),
+            patterns: HashMap::new(),
+            pattern_steps: 0,
+            may_write: false,
+            missing: Vec::new(),
+        }
+    }
+
+    fn refuse(&self, span: Span, message: String) -> Result<Kind> {
+        match self.limits {
+            Some(_) => Err(Error::script(message).at(span)),
+            None => Ok(Kind::Constant(Value::Null)),
+        }
+    }
+
+    fn lack(&mut self, span: Span, name: String, message: String) -> Result<Kind> {
+        self.missing.push(Missing {
+            span,
+            name,
+            message: message.clone(),
+        });
+        self.refuse(span, message)
+    }
+
+    pub fn program<'s>(
+        &mut self,
+        scripts: impl Iterator<Item = &'s ast::Script>,
+    ) -> Result<Program> {
+        let mut statements = Vec::new();
+        for script in scripts {
+            for import in &script.imports {
+                if !functions::is_standard_package(&import.path) {
+                    self.lack(
+                        import.span,
+                        import.path.to_string(),
+                        format!("there is no package {:?}", import.path),
+                    )?;
+                }
+                self.imports
+                    .insert(import.name.text.clone(), import.path.clone());
+            }
+            for statement in options_first(&script.statements) {
+                statements.push(self.statement(statement)?);
+            }
+        }
+        Ok(Program {
+            statements,
+            may_write: self.may_write,
+        })
+    }
+
+    fn statement(&mut self, statement: &ast::Statement) -> Result<Statement> {
+        let value = self.expr(statement.value())?;
+        let effect = match statement {
+            ast::Statement::Expr(_) => Effect::Result,
+            ast::Statement::Variable(ast::Variable { name, .. }) => {
+                if !self.scope.assigned.insert(name.text.clone()) {
+                    self.refuse(
+                        name.span,
+                        format!(
+                            "the variable {} is assigned twice; give it a new name",
+                            name.text
+                        ),
+                    )?;
+                }
+                self.scope.declare(&name.text);
+                Effect::Variable
+            }
+            ast::Statement::Option {
+                span,
+                package: Some(package),
+                name,
+                ..
+            } => {
+                let name = format!("{}.{}", package.text, name.text);
+                self.lack(
+                    *span,
+                    name.clone(),
+                    format!("the option {name} is not supported"),
+                )?;
+                Effect::Result
+            }
+            ast::Statement::Option { name, .. } => {
+                self.scope.declare(&name.text);
+                match &*name.text {
+                    "now" => Effect::SetNow,
+                    "location" => Effect::SetLocation,
+                    _ => Effect::Variable,
+                }
+            }
+        };
+        Ok(Statement { effect, value })
+    }
+
+    /// Finds a variable, and captures it in each function between its scope and the current one.
+    fn variable(&mut self, name: &Name, span: Span) -> Option<Kind> {
+        let mut scopes: Vec<_> = self
+            .outer_scopes
+            .iter_mut()
+            .chain([&mut self.scope])
+            .collect();
+        let home = scopes
+            .iter()
+            .rposition(|scope| scope.names.contains_key(name))?;
+        let mut kind = scopes[home].names.get(name)?.clone();
+        for scope in &mut scopes[home + 1..] {
+            kind = Kind::Captured(scope.capture(Expr { span, kind }));
+            scope.names.insert(name.clone(), kind.clone());
+        }
+        Some(kind)
+    }
+
+    fn builtin(&mut self, function: &'static Function) -> Kind {
+        self.may_write |= function.writes();
+        Kind::Constant(function.value())
+    }
+
+    fn identifier(&mut self, name: &Name, span: Span, is_called: bool) -> Result<Kind> {
+        if let Some(variable) = self.variable(name, span) {
+            return Ok(variable);
+        }
+        match functions::find("universe", name) {
+            _ if self.imports.contains_key(name) => self.refuse(
+                span,
+                format!("{name} is a package; name one of its members"),
+            ),
+            Some(function) => Ok(self.builtin(function)),
+            None if matches!(&**name, "true" | "false") => {
+                Ok(Kind::Constant(Value::Bool(&**name == "true")))
+            }
+            None if is_called => self.lack(
+                span,
+                name.to_string(),
+                format!("the function {name} is unknown or not supported"),
+            ),
+            None => {
+                let import =
+                    functions::import_path(name).map(|path| format!("; add import {path:?}"));
+                self.refuse(
+                    span,
+                    format!("undefined identifier {name}{}", import.unwrap_or_default()),
+                )
+            }
+        }
+    }
+
+    fn member(&mut self, object: &ast::Expr, member: &ast::Name, span: Span) -> Result<Kind> {
+        if let ExprKind::Identifier(name) = &object.kind
+            && self.variable(name, span).is_none()
+            && let Some(path) = self.imports.get(name)
+        {
+            if let Some(function) = functions::find(path, &member.text) {
+                return Ok(self.builtin(function));
+            }
+            let name = format!(
+                "{}.{}",
+                path.rsplit('/').next().unwrap_or_default(),
+                member.text
+            );
+            return self.lack(
+                span,
+                name.clone(),
+                format!("the function {name} is unknown or not supported"),
+            );
+        }
+        Ok(Kind::Member {
+            object: self.boxed(object)?,
+            name: member.text.clone(),
+        })
+    }
+
+    fn pattern(&mut self, source: &Arc<str>) -> Result<Value> {
+        let Some(limits) = self.limits else {
+            return Ok(Value::Null);
+        };
+        if let Some(known) = self.patterns.get(source) {
+            return Ok(Value::Regex(known.clone()));
+        }
+        Pattern::check_literal(source)?;
+        let pattern = Arc::new(Pattern::compile(source, |steps| {
+            self.pattern_steps += steps;
+            if self.pattern_steps > limits.max_steps {
+                return Err(Error::limit(
+                    "the script has too many regular expressions, or too large ones",
+                ));
+            }
+            Ok(())
+        })?);
+        self.patterns.insert(source.clone(), pattern.clone());
+        Ok(Value::Regex(pattern))
+    }
+
+    fn boxed(&mut self, expr: &ast::Expr) -> Result<Box<Expr>> {
+        self.expr(expr).map(Box::new)
+    }
+
+    fn all(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    fn pairs(&mut self, pairs: &[(ast::Expr, ast::Expr)]) -> Result<Vec<(Expr, Expr)>> {
+        pairs
+            .iter()
+            .map(|(first, second)| Ok((self.expr(first)?, self.expr(second)?)))
+            .collect()
+    }
+
+    fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let kind = crate::with_stack(|| self.kind(expr)).map_err(|error| error.at(expr.span))?;
+        Ok(Expr {
+            span: expr.span,
+            kind,
+        })
+    }
+
+    /// An expression that should be a function.
+    fn callee(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        match &expr.kind {
+            ExprKind::Identifier(name) => Ok(Expr {
+                span: expr.span,
+                kind: self.identifier(name, expr.span, true)?,
+            }),
+            _ => self.expr(expr),
+        }
+    }
+
+    fn kind(&mut self, expr: &ast::Expr) -> Result<Kind> {
+        Ok(match &expr.kind {
+            ExprKind::Identifier(name) => self.identifier(name, expr.span, false)?,
+            ExprKind::Int(number) => Kind::Constant(Value::Int(*number)),
+            ExprKind::UInt(number) => Kind::Constant(Value::UInt(*number)),
+            ExprKind::Bool(value) => Kind::Constant(Value::Bool(*value)),
+            ExprKind::Float(number) => Kind::Constant(Value::Float(*number)),
+            ExprKind::String(text) => Kind::Constant(Value::String(text.clone())),
+            ExprKind::Time(time) => Kind::Constant(Value::Time(*time)),
+            ExprKind::Duration(duration) => Kind::Constant(Value::Duration((*duration).into())),
+            ExprKind::Regex(source) => Kind::Constant(self.pattern(source)?),
+            ExprKind::Interpolation(parts) => {
+                let parts = parts.iter().map(|part| match part {
+                    StringPart::Text(text) => Ok(Expr {
+                        span: expr.span,
+                        kind: Kind::Constant(Value::String(text.clone())),
+                    }),
+                    StringPart::Expr(inner) => self.expr(inner),
+                });
+                Kind::Interpolation(parts.collect::<Result<_>>()?)
+            }
+            ExprKind::Array(elements) => Kind::Array(self.all(elements)?),
+            ExprKind::Dictionary(entries) => Kind::Dictionary(self.pairs(entries)?),
+            ExprKind::Record { base, properties } => self.record(base.as_deref(), properties)?,
+            ExprKind::Function(function) => Kind::Function(Arc::new(self.lambda(function)?)),
+            ExprKind::Member { object, name } => self.member(object, name, expr.span)?,
+            ExprKind::Index { array, index } => Kind::Index {
+                array: self.boxed(array)?,
+                index: self.boxed(index)?,
+            },
+            ExprKind::Call(call) => Kind::Calls {
+                input: None,
+                calls: vec![self.invocation(call, false)?],
+            },
+            ExprKind::Pipe { input, calls } => Kind::Calls {
+                input: Some(self.boxed(input)?),
+                calls: calls
+                    .iter()
+                    .map(|call| self.invocation(call, true))
+                    .collect::<Result<_>>()?,
+            },
+            ExprKind::Unary { operator, operand } => Kind::Unary {
+                operator: *operator,
+                operand: self.boxed(operand)?,
+            },
+            ExprKind::Binary { first, rest } => Kind::Binary {
+                first: self.boxed(first)?,
+                rest: rest
+                    .iter()
+                    .map(|(operator, operand)| Ok((*operator, self.expr(operand)?)))
+                    .collect::<Result<_>>()?,
+            },
+            ExprKind::Logical { operator, operands } => Kind::Logical {
+                operator: *operator,
+                operands: self.all(operands)?,
+            },
+            ExprKind::If {
+                branches,
+                otherwise,
+            } => Kind::If {
+                branches: self.pairs(branches)?,
+                otherwise: self.boxed(otherwise)?,
+            },
+        })
+    }
+
+    fn record(&mut self, base: Option<&ast::Expr>, properties: &[ast::Property]) -> Result<Kind> {
+        let base = base.map(|base| self.boxed(base)).transpose()?;
+        let mut places = HashMap::new();
+        let (mut names, mut values) = (Vec::new(), Vec::new());
+        for property in properties {
+            let value = self.expr(&property.value)?;
+            let place = *places.entry(&property.name.text).or_insert(names.len());
+            if place == names.len() {
+                names.push(property.name.text.clone());
+                values.push(value);
+            } else {
+                values[place] = value;
+            }
+        }
+        Ok(Kind::Record {
+            base,
+            names: names.into(),
+            values,
+        })
+    }
+
+    fn lambda(&mut self, function: &ast::Function) -> Result<Lambda> {
+        let mut scope = Scope::default();
+        let mut parameters = Vec::new();
+        for ast::Parameter { name, kind } in &function.parameters {
+            let passing = match kind {
+                ParameterKind::Required => Passing::Required,
+                ParameterKind::Piped => Passing::Piped,
+                ParameterKind::Default(default) => {
+                    Passing::Default(scope.capture(self.expr(default)?))
+                }
+            };
+            parameters.push((name.text.clone(), passing));
+            scope.assigned.insert(name.text.clone());
+            scope.declare(&name.text);
+        }
+        self.outer_scopes
+            .push(std::mem::replace(&mut self.scope, scope));
+        let statements = function
+            .body
+            .statements
+            .iter()
+            .map(|statement| self.statement(statement))
+            .collect::<Result<_>>()?;
+        let result = self.expr(&function.body.result)?;
+        let scope = std::mem::replace(&mut self.scope, self.outer_scopes.pop().unwrap_or_default());
+        Ok(Lambda {
+            parameters,
+            captures: scope.captures,
+            statements,
+            result,
+        })
+    }
+
+    fn invocation(&mut self, call: &ast::Call, is_piped: bool) -> Result<Invocation> {
+        let callee = self.callee(&call.callee)?;
+        if let Kind::Constant(Value::Function(Callable::Builtin(function))) = callee.kind {
+            for ast::Property { name, .. } in &call.arguments {
+                if let Err(message) = function.position(&name.text) {
+                    self.lack(
+                        name.span,
+                        format!("{}({}:)", function.name, name.text),
+                        message,
+                    )?;
+                }
+            }
+            let is_given = |name: &str| {
+                call.arguments
+                    .iter()
+                    .any(|argument| &*argument.name.text == name)
+            };
+            if let Some(lacking) = function
+                .parameters
+                .iter()
+                .find(|one| one.is_lacking(is_piped) && !is_given(one.name))
+            {
+                self.refuse(
+                    call.span,
+                    format!(
+                        "{}: the argument {} is missing",
+                        function.name, lacking.name
+                    ),
+                )?;
+            }
+        }
+        let arguments = call.arguments.iter().map(|ast::Property { name, value }| {
+            Ok((
+                name.text.clone(),
+                if &*name.text == "fn" {
+                    self.callee(value)?
+                } else {
+                    self.expr(value)?
+                },
+            ))
+        });
+        Ok(Invocation {
+            span: call.span,
+            callee,
+            arguments: arguments.collect::<Result<_>>()?,
+        })
+    }
+}
+
+/// Moves the options that need no variable to the front, so that they hold for the whole script.
+fn options_first(statements: &[ast::Statement]) -> Vec<&ast::Statement> {
+    fn uses(expr: &ast::Expr, names: &HashSet<&Name>) -> bool {
+        let mut found = matches!(&expr.kind, ExprKind::Identifier(name) if names.contains(name));
+        expr.for_each_child(&mut |child| found = found || uses(child, names));
+        found
+    }
+    let mut defined_later = HashSet::new();
+    let (mut first, mut later) = (Vec::new(), Vec::new());
+    for statement in statements {
+        match statement {
+            ast::Statement::Option { name, value, .. }
+                if !defined_later.contains(&name.text) && !uses(value, &defined_later) =>
+            {
+                first.push(statement);
+                continue;
+            }
+            ast::Statement::Option { name, .. }
+            | ast::Statement::Variable(ast::Variable { name, .. }) => {
+                defined_later.insert(&name.text);
+            }
+            ast::Statement::Expr(_) => {}
+        }
+        later.push(statement);
+    }
+    first.append(&mut later);
+    first
+}

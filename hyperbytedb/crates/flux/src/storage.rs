@@ -1,0 +1,178 @@
+//! What the interpreter needs from the node: buckets, points and the tag index.
+//!
+//! The node checks the rights in every call. It returns its own errors through [`Error::node`](crate::Error::node).
+
+mod predicate;
+
+use std::fmt;
+use std::sync::Arc;
+
+use arrow_array::{ArrayRef, Int64Array};
+
+use crate::error::Result;
+
+pub use predicate::{Comparison, FieldType, FieldValue, Predicate, TextTest};
+
+/// The pseudo tag that holds the measurement.
+pub const MEASUREMENT: &str = "_measurement";
+/// The pseudo tag that holds the name of the field.
+pub const FIELD: &str = "_field";
+
+/// Tag keys with their values, sorted by key. No value is empty.
+pub type Tags = Arc<[(Arc<str>, Arc<str>)]>;
+
+/// How a script names a bucket.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum BucketRef {
+    /// A name, or `database/policy`.
+    Name(String),
+    /// As the script wrote it; the node checks its form.
+    Id(String),
+}
+
+impl fmt::Display for BucketRef {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Name(text) | Self::Id(text)) = self;
+        out.write_str(text)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    Write,
+}
+
+/// A row of `buckets()`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Bucket {
+    pub name: String,
+    pub id: String,
+    pub organization_id: String,
+    pub retention_policy: String,
+    /// 0 means forever.
+    pub retention_period_ns: i64,
+}
+
+/// The points to read.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Read {
+    pub bucket: BucketRef,
+    /// Included. Always before `stop_ns`.
+    pub start_ns: i64,
+    /// Excluded.
+    pub stop_ns: i64,
+    /// Must be applied exactly: the interpreter does not test the rows again.
+    pub predicate: Predicate,
+}
+
+/// The values of one field of one series.
+#[derive(Debug, Clone)]
+pub struct Series {
+    pub measurement: Arc<str>,
+    pub field: Arc<str>,
+    /// The type of the stored values, also if `values` holds their counts or means.
+    pub field_type: FieldType,
+    pub tags: Tags,
+    /// Ascending, without nulls, at least one.
+    pub times: Int64Array,
+    /// Float64, Int64, `UInt64`, Boolean or Utf8, without nulls.
+    pub values: ArrayRef,
+    /// The number of points behind each value, if [`Aggregate::with_counts`] asks for it.
+    pub counts: Option<Int64Array>,
+}
+
+/// Series in the order of their measurement, then their tags, then their field. Each appears once and whole.
+pub type SeriesStream<'a> = Box<dyn Iterator<Item = Result<Series>> + 'a>;
+
+/// A reduction of each window of a series to one row. Windows without a point have no row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Aggregate {
+    pub function: AggregateFunction,
+    /// `None` is one window over the whole range.
+    pub window: Option<FixedWindow>,
+    /// Only with a selector: the row must have the time of the selected point. Otherwise any time in the window will
+    /// do, such as its start, even if that is before the range.
+    pub with_times: bool,
+    /// Asks for [`Series::counts`].
+    pub with_counts: bool,
+    /// Only with `Count`, `Sum` and `Mean`: the series of a measurement that agree in these tags may be combined, for each
+    /// field. [`Series::tags`] then holds only these tags. Sorted, and without `_measurement` and `_field`.
+    pub group_by: Option<Vec<Arc<str>>>,
+}
+
+/// `Count` gives Int64 and `Mean` gives Float64; the others keep the field's type. Integer sums wrap around. Among equal
+/// values, `Min` and `Max` select the earliest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AggregateFunction {
+    Count,
+    Sum,
+    Mean,
+    Min,
+    Max,
+    First,
+    Last,
+}
+
+/// Windows that begin at `offset_ns + n * every_ns`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FixedWindow {
+    /// Positive.
+    pub every_ns: i64,
+    /// In `0..every_ns`.
+    pub offset_ns: i64,
+}
+
+/// Points of one series, to be written.
+#[derive(Debug, Clone)]
+pub struct Points {
+    pub measurement: Arc<str>,
+    pub tags: Tags,
+    /// In any order, without nulls. Of two values with the same time and field, the later one wins.
+    pub times: Int64Array,
+    /// Arrays like [`Series::values`], but a null means that the point lacks the field. Each point has some field.
+    pub fields: Vec<(Arc<str>, ArrayRef)>,
+}
+
+/// The node, as one client sees it.
+///
+/// Every method fails if the bucket is missing or the client lacks the right. Several streams may be open at once.
+#[allow(clippy::missing_errors_doc)]
+pub trait Storage {
+    /// Called for every bucket of a script before its first table is read, so that the failure precedes the output.
+    fn authorize(&self, bucket: &BucketRef, access: Access) -> Result<()>;
+
+    /// The buckets that the client may see, sorted by name.
+    fn buckets(&self) -> Result<Vec<Bucket>>;
+
+    fn read(&self, read: &Read) -> Result<SeriesStream<'_>>;
+
+    /// Like [`Storage::read`], with one row for each window.
+    ///
+    /// `None` declines, and the interpreter reads the points instead. The node must decline if `Sum`, `Mean`, `Min` or
+    /// `Max` meets a field that is no number.
+    fn aggregate(&self, read: &Read, aggregate: &Aggregate) -> Result<Option<SeriesStream<'_>>>;
+
+    /// The tag keys of the matching series, in any order and with repetitions, without `_measurement` and `_field`.
+    ///
+    /// The predicate tests no values. The range may be widened to the shard groups that it touches.
+    fn tag_keys(&self, read: &Read) -> Result<Vec<String>>;
+
+    /// The values of a tag, which may be `_measurement` or `_field`. Otherwise like [`Storage::tag_keys`].
+    fn tag_values(&self, read: &Read, key: &str) -> Result<Vec<String>>;
+
+    /// Returns when the points are stored. A partial write is an error.
+    fn write(&self, bucket: &BucketRef, points: &[Points]) -> Result<()>;
+}
+
+/// The memory and the time that a running script may use.
+#[allow(clippy::missing_errors_doc)]
+pub trait Budget {
+    /// Fails if the script must stop. Called every few thousand rows or steps.
+    fn check(&self) -> Result<()>;
+
+    /// Fails if the script would hold too much. The bytes are released later in either case.
+    fn reserve(&self, bytes: usize) -> Result<()>;
+
+    fn release(&self, bytes: usize);
+}

@@ -1,0 +1,148 @@
+//! Runs a graph of operations.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
+
+use super::{Hold, Input, KeyShape, Run, Stream, Tables, joint_bounds};
+use crate::error::Result;
+use crate::scan::Scan;
+use crate::table::Table;
+
+/// The streams that `roots` need, each once and after its inputs.
+pub(crate) fn upstream_first(roots: &[Stream]) -> Vec<&Stream> {
+    let mut seen = HashSet::new();
+    let mut order = Vec::new();
+    let mut pending: Vec<_> = roots.iter().rev().map(|root| (root, false)).collect();
+    while let Some((stream, is_ready)) = pending.pop() {
+        if is_ready {
+            order.push(stream);
+        } else if seen.insert(stream.id()) {
+            pending.push((stream, true));
+            pending.extend(stream.inputs.iter().rev().map(|input| (input, false)));
+        }
+    }
+    order
+}
+
+/// How often each stream is a root or an input, by its id.
+pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
+    let mut uses = HashMap::new();
+    for used in upstream_first(roots)
+        .into_iter()
+        .flat_map(|stream| &stream.inputs)
+        .chain(roots)
+    {
+        *uses.entry(used.id()).or_default() += 1;
+    }
+    uses
+}
+
+/// A stream with several users. It runs once, and its tables stay until the last user is done.
+struct Shared<'a> {
+    users_left: usize,
+    tables: Option<Rc<(Vec<Table>, Hold<'a>)>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Executor<'a> {
+    run: Run<'a>,
+    shared: Rc<RefCell<HashMap<usize, Shared<'a>>>>,
+}
+
+impl<'a> Executor<'a> {
+    pub fn new(roots: &[Stream], run: Run<'a>) -> Self {
+        let shared = count_uses(roots).into_iter().filter(|&(_, uses)| uses > 1);
+        let shared = shared.map(|(id, users_left)| {
+            (
+                id,
+                Shared {
+                    users_left,
+                    tables: None,
+                },
+            )
+        });
+        Self {
+            run,
+            shared: Rc::new(RefCell::new(shared.collect())),
+        }
+    }
+
+    /// The tables of a stream. Nothing happens until the first one is wanted.
+    pub fn tables(&self, stream: &'a Stream) -> Tables<'a> {
+        self.lazily(stream, Self::open)
+    }
+
+    fn lazily(
+        &self,
+        stream: &'a Stream,
+        open: fn(&Self, &'a Stream) -> Result<Tables<'a>>,
+    ) -> Tables<'a> {
+        let executor = self.clone();
+        let mut opened: Option<Tables<'a>> = None;
+        let mut next = move || -> Result<Option<Table>> {
+            let tables = match &mut opened {
+                Some(tables) => tables,
+                None => opened.insert(open(&executor, stream)?),
+            };
+            let table = tables.next().transpose()?;
+            match &table {
+                Some(table) => executor.run.afford(table.bytes())?,
+                None => *tables = Box::new(std::iter::empty()),
+            }
+            executor.run.check()?;
+            Ok(table)
+        };
+        Box::new(std::iter::from_fn(move || {
+            crate::with_stack(&mut next)
+                .map_err(|error| error.in_call(stream.function, stream.span))
+                .transpose()
+        }))
+    }
+
+    fn open(&self, stream: &'a Stream) -> Result<Tables<'a>> {
+        let cached = self
+            .shared
+            .borrow()
+            .get(&stream.id())
+            .map(|shared| shared.tables.clone());
+        let tables = match cached {
+            Some(Some(tables)) => tables,
+            // Storage can be read again, which needs no memory.
+            Some(None) if stream.operation::<Scan>().is_none() => {
+                let (mut tables, mut held) = (Vec::new(), self.run.hold());
+                for table in self.lazily(stream, Self::open_operation) {
+                    let table = table?;
+                    held.add(table.bytes())?;
+                    tables.push(table);
+                }
+                Rc::new((tables, held))
+            }
+            _ => return self.open_operation(stream),
+        };
+        if let Some(shared) = self.shared.borrow_mut().get_mut(&stream.id()) {
+            shared.users_left = shared.users_left.saturating_sub(1);
+            shared.tables = (shared.users_left > 0).then(|| tables.clone());
+        }
+        Ok(Box::new(
+            (0..tables.0.len()).map(move |index| Ok(tables.0[index].clone())),
+        ))
+    }
+
+    fn open_operation(&self, stream: &'a Stream) -> Result<Tables<'a>> {
+        let mut inputs = stream.inputs.iter().map(|input| self.tables(input));
+        stream.operation.open(Input {
+            run: self.run,
+            tables: inputs
+                .next()
+                .unwrap_or_else(|| Box::new(std::iter::empty())),
+            others: inputs.collect(),
+            key: stream
+                .inputs
+                .first()
+                .map_or(KeyShape::Any, |input| input.key),
+            bounds: joint_bounds(&stream.inputs),
+        })
+    }
+}

@@ -1,0 +1,409 @@
+//! Divides rows into windows of time.
+//!
+//! Window `n` begins when the clocks of the location show `offset + n * every` since the epoch, and lasts for `period`
+//! on those clocks.
+
+use std::ops::Range;
+
+use crate::error::{Error, Result};
+use crate::storage::FixedWindow;
+use crate::stream::{Bounds, Run};
+use crate::time::{Duration, Location, month_number, month_start, saturate};
+use crate::vector::Row;
+
+/// The length `inf`: one window for all time.
+pub(crate) const INFINITE: Duration = Duration::from_ns(i64::MAX);
+/// The most calendar windows that are listed to find the step that storage can aggregate by.
+const MAX_LISTED_WINDOWS: i128 = 50_000;
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Grid {
+    every: Duration,
+    period: Duration,
+    offset: Duration,
+    location: Location,
+}
+
+/// A window, cut to the range of the stream.
+#[derive(Debug, Clone)]
+pub(crate) struct Window {
+    pub start: i64,
+    pub stop: i64,
+    pub rows: Range<usize>,
+}
+
+pub(crate) struct Assignment {
+    /// The rows that [`Window::rows`] refers to, unless those are the table's own.
+    pub order: Option<Vec<Row>>,
+    pub windows: Vec<Window>,
+}
+
+/// Counts the windows of one call against the limit.
+pub(crate) struct Counter<'a> {
+    run: Run<'a>,
+    count: usize,
+}
+
+impl<'a> Counter<'a> {
+    pub fn new(run: Run<'a>) -> Self {
+        Self { run, count: 0 }
+    }
+
+    /// Fails unless `count` more are allowed, and there is memory for them.
+    pub fn expect(&self, count: i128) -> Result<()> {
+        let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
+        let limit = self.run.settings.limits.max_windows;
+        if limit > 0 && self.count.saturating_add(count) > limit {
+            return Err(Error::limit(format!(
+                "there would be more than {limit} windows; use a larger `every` or a shorter range"
+            )));
+        }
+        crate::table::check_rows(count)?;
+        self.run.afford(count * size_of::<Window>())
+    }
+
+    pub fn add(&mut self, count: usize) {
+        self.count += count;
+    }
+}
+
+/// The first place from `from` on whose time is not before `time`.
+fn first_at(times: &[i64], from: usize, time: i64) -> usize {
+    let rest = &times[from..];
+    let mut reach = 2;
+    while reach < rest.len() && rest[reach - 1] < time {
+        reach *= 2;
+    }
+    from + rest[..reach.min(rest.len())].partition_point(|&other| other < time)
+}
+
+fn gcd(one: u64, other: u64) -> u64 {
+    if other == 0 {
+        one
+    } else {
+        gcd(other, one % other)
+    }
+}
+
+impl Grid {
+    /// A length of 0 takes the other one.
+    pub fn new(
+        every: Duration,
+        period: Duration,
+        offset: Duration,
+        location: Location,
+    ) -> Result<Self> {
+        let or = |length: Duration, other| {
+            if length == Duration::ZERO {
+                other
+            } else {
+                length
+            }
+        };
+        let (every, period) = (or(every, period), or(period, every));
+        if every == Duration::ZERO || every.is_negative() {
+            return Err(Error::script(
+                "the argument every, or else period, must be longer than 0s",
+            ));
+        }
+        if every.months != 0 && every.nanoseconds != 0 {
+            return Err(Error::script(
+                "the argument every cannot mix months with shorter units",
+            ));
+        }
+        Ok(Self {
+            every,
+            period,
+            offset,
+            location,
+        })
+    }
+
+    pub fn infinite() -> Self {
+        Self {
+            every: INFINITE,
+            period: INFINITE,
+            offset: Duration::ZERO,
+            location: Location::default(),
+        }
+    }
+
+    pub fn is_infinite(&self) -> bool {
+        self.every == INFINITE
+    }
+
+    /// The start and the stop of a window.
+    fn at(&self, index: i128) -> (i64, i64) {
+        let Self {
+            every,
+            period,
+            offset,
+            location,
+        } = *self;
+        let (start, stop) = if every.months == 0 {
+            let zero = offset.saturating_add_to(0);
+            let start = index
+                .saturating_mul(every.nanoseconds.into())
+                .saturating_add(zero.into());
+            let stop = i64::try_from(start)
+                .ok()
+                .and_then(|start| period.checked_add_to(start));
+            (
+                start,
+                stop.map_or(
+                    start.saturating_add(period.approximate_ns().into()),
+                    i128::from,
+                ),
+            )
+        } else {
+            let month =
+                saturate(index.saturating_mul(every.months.into())).saturating_add(offset.months);
+            let shift = i128::from(offset.nanoseconds);
+            let stop =
+                month_start(month.saturating_add(period.months)) + i128::from(period.nanoseconds);
+            (month_start(month) + shift, stop + shift)
+        };
+        let time = |clock: i128| {
+            i64::try_from(clock).map_or(saturate(clock), |clock| location.time_at(clock))
+        };
+        (time(start.min(stop)), time(start.max(stop)))
+    }
+
+    /// The first window that ends after `time`.
+    fn first_ending_after(&self, time: i64) -> i128 {
+        let ends_after = |index: i128| self.at(index).1 > time.min(i64::MAX - 1);
+        let lead = i128::from(self.offset.approximate_ns())
+            + i128::from(self.period.approximate_ns().max(0));
+        let clock = i128::from(self.location.clock_at(time)) - lead;
+        let guess = match self.every.months {
+            0 => clock.div_euclid(self.every.nanoseconds.into()),
+            months => month_number(saturate(clock)).div_euclid(months).into(),
+        };
+        let (mut before, mut after) = (guess, guess + 1);
+        for step in (0..100).map(|power| 1_i128 << power) {
+            if ends_after(before) {
+                (before, after) = (before - step, before);
+            } else if ends_after(after) {
+                break;
+            } else {
+                (before, after) = (after, after + step);
+            }
+        }
+        while after - before > 1 {
+            let middle = before + (after - before) / 2;
+            if ends_after(middle) {
+                after = middle
+            } else {
+                before = middle
+            }
+        }
+        after
+    }
+
+    /// The longest fixed windows that no boundary within `bounds` cuts through, and whether they are these windows.
+    pub fn common_step(&self, bounds: Bounds) -> Option<(Option<FixedWindow>, bool)> {
+        if self.is_infinite() {
+            return Some((None, true));
+        }
+        let fixed = |step: u64, boundary: i64| {
+            let every_ns = i64::try_from(step).ok()?;
+            Some(FixedWindow {
+                every_ns,
+                offset_ns: boundary.rem_euclid(every_ns),
+            })
+        };
+        if let (Some(ahead), 0, 0) = (
+            self.location.fixed_offset_ns(),
+            self.every.months,
+            self.period.months,
+        ) {
+            let step = gcd(
+                self.every.nanoseconds.unsigned_abs(),
+                self.period.nanoseconds.unsigned_abs(),
+            );
+            let boundary = self.offset.checked_add_to(0)?.checked_sub(ahead)?;
+            return Some((Some(fixed(step, boundary)?), self.every == self.period));
+        }
+        let first = self.first_ending_after(bounds.start);
+        let mut anchor = None;
+        let mut step = 0;
+        for index in first..first + MAX_LISTED_WINDOWS {
+            let (start, stop) = self.at(index);
+            for boundary in [start, stop]
+                .into_iter()
+                .filter(|&time| bounds.start < time && time < bounds.stop)
+            {
+                step = gcd(boundary.abs_diff(*anchor.get_or_insert(boundary)), step);
+            }
+            if start >= bounds.stop {
+                let step = if step == 0 {
+                    bounds.stop.abs_diff(bounds.start)
+                } else {
+                    step
+                };
+                return Some((Some(fixed(step, anchor.unwrap_or(bounds.start))?), false));
+            }
+        }
+        None
+    }
+
+    /// The windows that overlap the bounds, for ascending times.
+    fn overlapping(
+        &self,
+        times: &[i64],
+        bounds: Bounds,
+        keep_empty: bool,
+        counter: &mut Counter<'_>,
+    ) -> Result<Vec<Window>> {
+        let mut index = self.first_ending_after(bounds.start);
+        if keep_empty {
+            counter.expect(self.first_ending_after(bounds.stop) - index)?;
+        } else if !times.is_empty() {
+            counter.expect((self.period.approximate_ns() / self.every.approximate_ns()).into())?;
+        }
+        let mut windows: Vec<Window> = Vec::new();
+        let (mut previous_start, mut first) = (i64::MIN, 0);
+        for turn in 1_usize.. {
+            if turn % 4096 == 0 {
+                counter.run.check()?;
+                counter.expect(windows.len() as i128)?;
+            }
+            let (start, stop) = self.at(index);
+            if start >= bounds.stop {
+                break;
+            }
+            first = first_at(
+                times,
+                if start >= previous_start { first } else { 0 },
+                start,
+            );
+            previous_start = start;
+            let rows = first..first_at(times, first, stop);
+            index += 1;
+            if start == stop {
+                // The clocks skipped this window.
+                index = index.max(self.first_ending_after(stop));
+            } else if keep_empty || !rows.is_empty() {
+                windows.push(Window {
+                    start: start.max(bounds.start),
+                    stop: stop.min(bounds.stop),
+                    rows,
+                });
+            } else if let Some(&next) = times.get(first) {
+                index = index.max(self.first_ending_after(next));
+            } else {
+                break;
+            }
+        }
+        counter.expect(windows.len() as i128)?;
+        counter.add(windows.len());
+        Ok(windows)
+    }
+
+    /// The rows that fall into windows outside the bounds. InfluxDB gives them a window as long as the bounds.
+    fn outside(&self, times: &[i64], bounds: Bounds) -> Vec<Window> {
+        let is_in_window = |time: i64| self.at(self.first_ending_after(time)).0 <= time;
+        let mut found = Vec::new();
+        if times.first().is_some_and(|&first| first < bounds.start) {
+            found.push(
+                0..first_at(
+                    times,
+                    0,
+                    self.at(self.first_ending_after(bounds.start) - 1).1,
+                ),
+            );
+        }
+        if times.last().is_some_and(|&last| last >= bounds.stop) {
+            let reach = saturate(
+                i128::from(bounds.stop) + i128::from(self.period.approximate_ns()).abs() - 1,
+            );
+            let near = self.first_ending_after(reach);
+            let starts = (near - 2..near + 3).map(|index| self.at(index).0);
+            let beyond = starts
+                .into_iter()
+                .find(|&start| start >= bounds.stop)
+                .unwrap_or(i64::MAX);
+            found.push(first_at(times, 0, beyond)..times.len());
+        }
+        found.retain(|rows| times[rows.clone()].iter().any(|&time| is_in_window(time)));
+        found
+            .into_iter()
+            .map(|rows| Window {
+                start: bounds.start,
+                stop: bounds.stop,
+                rows,
+            })
+            .collect()
+    }
+
+    /// Assigns rows to windows. `valid` tells which rows have a time.
+    ///
+    /// With `as_tables`, windows are what `window()` makes of them: sorted, and merged if they are equal once cut.
+    pub fn assign(
+        &self,
+        (times, valid): (&[i64], Option<&arrow_buffer::NullBuffer>),
+        bounds: Bounds,
+        (keep_empty, as_tables): (bool, bool),
+        counter: &mut Counter<'_>,
+    ) -> Result<Assignment> {
+        let with_time = || {
+            (0..times.len() as Row)
+                .filter(|&row| valid.is_none_or(|valid| valid.is_valid(row as usize)))
+        };
+        if self.is_infinite() {
+            let order: Option<Vec<Row>> = valid.map(|_| with_time().collect());
+            let rows = 0..order.as_ref().map_or(times.len(), Vec::len);
+            let window = (keep_empty || !rows.is_empty()).then_some(Window {
+                start: bounds.start,
+                stop: bounds.stop,
+                rows,
+            });
+            return Ok(Assignment {
+                order,
+                windows: window.into_iter().collect(),
+            });
+        }
+        let by_time = (valid.is_some() || !times.is_sorted()).then(|| {
+            let mut pairs: Vec<_> = with_time().map(|row| (times[row as usize], row)).collect();
+            pairs.sort();
+            pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>()
+        });
+        let times = by_time.as_ref().map_or(times, |(times, _)| times);
+        let mut windows = self.overlapping(times, bounds, keep_empty, counter)?;
+        let key = |window: &Window| (window.start, window.stop);
+        if as_tables {
+            windows.extend(self.outside(times, bounds));
+            windows.sort_by_key(key);
+        }
+        let is_same = |one: &Window, other: &Window| as_tables && key(one) == key(other);
+        if by_time.is_none() && !windows.windows(2).any(|pair| is_same(&pair[0], &pair[1])) {
+            return Ok(Assignment {
+                order: None,
+                windows,
+            });
+        }
+        let total = windows.iter().map(|window| window.rows.len()).sum();
+        crate::table::check_rows(total)?;
+        counter.run.afford(total * size_of::<Row>())?;
+        let (mut order, mut merged) = (Vec::with_capacity(total), Vec::new());
+        for same in windows.chunk_by(is_same) {
+            let first = order.len();
+            let places = same.iter().flat_map(|window| window.rows.clone());
+            order.extend(places.map(|place| {
+                by_time
+                    .as_ref()
+                    .map_or(place as Row, |(_, rows)| rows[place])
+            }));
+            // Within a window, rows keep the order that they had.
+            order[first..].sort_unstable();
+            merged.push(Window {
+                rows: first..order.len(),
+                ..same[0]
+            });
+        }
+        Ok(Assignment {
+            order: Some(order),
+            windows: merged,
+        })
+    }
+}
