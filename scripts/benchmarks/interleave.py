@@ -17,7 +17,7 @@ from .servers import Server
 TIMEOUT_S = 600
 RECEIVE_BYTES = 1 << 16
 CONTENT_LENGTH = re.compile(rb"\r\ncontent-length: *(\d+)", re.IGNORECASE)
-# Uncompressed JSON contains no carriage return, so only the end of a chunked body looks like this.
+# JSON contains no carriage return, and Flux's rows begin with a comma, so only the end of a chunked body looks so.
 LAST_CHUNK = b"\r\n0\r\n\r\n"
 
 
@@ -30,9 +30,13 @@ class TimedConnection:
     def close(self) -> None:
         self.socket.close()
 
-    def seconds(self, path: str) -> float:
-        """Returns the time from sending a GET request to the last byte of its response."""
-        request = f"GET {path} HTTP/1.1\r\nHost: {self.authority}\r\n\r\n".encode()
+    def seconds(self, path: str, flux: str | None = None) -> float:
+        """Returns the time from sending a GET request, or posting a script, to the last byte of the response."""
+        method, headers, body = "GET", f"Host: {self.authority}\r\n", (flux or "").encode()
+        if flux:
+            method = "POST"
+            headers += f"Content-Type: application/vnd.flux\r\nContent-Length: {len(body)}\r\n"
+        request = f"{method} {path} HTTP/1.1\r\n{headers}\r\n".encode() + body
         response = bytearray()
         began = time.perf_counter()
         self.socket.sendall(request)

@@ -224,6 +224,12 @@ def sql(part: ReportPart) -> Rows:
             yield block, (label, *table.cells(label, *columns))
 
 
+def flux(part: ReportPart) -> Rows:
+    yield "workloads", (part.find(r"Data: (.*)[.]") + ", on compacted files; both languages' values must be equal",)
+    for panel, _ in part.column("relative"):
+        yield "flux_panels", (panel, *part.cells(panel, "Flux, ms", "InfluxQL, ms", "relative"))
+
+
 def scaling(part: ReportPart) -> Rows:
     headings = ("More days", "More measurements", "More hosts", "More files")
     cells = [cell for heading in headings for cell in part.under(heading).column("100\N{MULTIPLICATION SIGN}")]
@@ -306,6 +312,7 @@ SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
         *(ingest, small_writes, graphite, compare, compare_large, realistic, long_range, clients, cardinality, floats),
-        *(startup, formats, wide, sql, scaling, compaction, cluster, bucket, bucket_load, backup, iceberg, migration),
+        *(startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket, bucket_load, backup, iceberg),
+        migration,
     )
 }
