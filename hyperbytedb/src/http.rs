@@ -2,7 +2,7 @@
 //!
 //! - `common` defines requests, responses and errors.
 //! - `route_table` describes every route.
-//! - `v1`, `v2`, `v3`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
+//! - `v1`, `v2`, `v3`, `flux`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
 //! - `clickhouse` serves ClickHouse's HTTP interface through the same middleware.
@@ -12,6 +12,7 @@ mod clickhouse;
 mod common;
 mod console;
 mod dispatch;
+mod flux;
 mod iceberg_catalog;
 mod layers;
 mod replicate;

@@ -23,7 +23,15 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &["common", "service"],
             &["route_table"],
-            &["console", "iceberg_catalog", "replicate", "sql", "v1", "v2"],
+            &[
+                "console",
+                "flux",
+                "iceberg_catalog",
+                "replicate",
+                "sql",
+                "v1",
+                "v2",
+            ],
             &["admin", "v3"],
             &["dispatch"],
             &["clickhouse", "layers"],
@@ -92,6 +100,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("listener-formats", &["points"]),
     ("storage", &["points"]),
     ("query", &["influxql", "points", "storage"]),
+    ("flux-reader", &["flux", "query", "storage"]),
     ("config", &["influxql", "listener-formats", "origins", "points"]),
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),
@@ -105,8 +114,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("sql", &["auth", "export-formats", "points", "query", "storage"]),
     ("clickhouse-http", &[]),
     ("services", &[
-        "auth", "config", "http-client", "http-server", "influxql", "migration-protocol", "mirror", "points",
-        "query", "replication", "sql", "storage",
+        "auth", "config", "flux", "flux-reader", "flux-syntax", "http-client", "http-server", "influxql",
+        "migration-protocol", "mirror", "points", "query", "replication", "sql", "storage",
     ]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("continuous-queries", &[
@@ -190,6 +199,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "commands",
         "continuous-queries",
         "export-formats",
+        "flux-reader",
         "iceberg-node",
         "listeners",
         "migrate",

@@ -44,7 +44,7 @@ use super::v1::{ping, query, remote_read, remote_write, write};
 use super::v2::errors::ForV2Client;
 use super::v2::management;
 use super::v2::{buckets, delete};
-use super::{console, iceberg_catalog, replicate, sql, v3};
+use super::{console, flux, iceberg_catalog, replicate, sql, v3};
 
 /// The service that dispatches requests.
 #[derive(Clone)]
@@ -122,7 +122,6 @@ pub fn check_head(
         RouteAction::WriteV3 => {
             v3::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
-        RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
         RouteAction::DeleteV2 => {
             delete::check(parameters, identity, admission.is_v2_client, engine).map(|_| ())
         }
@@ -221,6 +220,14 @@ impl RouteBackends {
         }
     }
 
+    async fn query_flux(
+        &self,
+        request: &mut HttpRequest,
+        unknown_page: Option<UnknownPage>,
+    ) -> Result<HttpResponse, HttpError> {
+        flux::handle(&self.reads, request, unknown_page, &self.statements).await
+    }
+
     /// Handlers that wait are boxed, because otherwise the future of every request would have to reserve space for the
     /// largest of them. The line protocol handler is small, so it is not boxed.
     async fn dispatch(
@@ -255,7 +262,7 @@ impl RouteBackends {
             RouteAction::WriteV3 => {
                 Box::pin(v3::write(self.write.clone(), queries, request, engine)).await
             }
-            RouteAction::QueryV2 => Err(HttpError::FluxUnsupported),
+            RouteAction::QueryV2 => Box::pin(self.query_flux(request, unknown_page)).await,
             RouteAction::DeleteV2 => Box::pin(delete::handle(queries, request, engine)).await,
             RouteAction::BucketsV2
             | RouteAction::BucketV2

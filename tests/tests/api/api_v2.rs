@@ -110,21 +110,14 @@ fn write_errors_are_the_same_as_in_influxdb_1_8() {
 }
 
 #[test]
-fn flux_query_is_rejected_with_advice_to_use_influxql() {
+fn flux_query_is_answered_and_may_come_from_a_web_page() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let flux = json!({"query": "from(bucket:\"db\")", "type": "flux"}).to_string();
+    node.client().run("CREATE DATABASE db");
+    let flux = json!({"query": "buckets()", "type": "flux"}).to_string();
     let reply = post(&node, "/api/v2/query?org=o", &flux);
-    assert_eq!(reply.status, 403);
-    let text = reply.json()["error"]
-        .as_str()
-        .unwrap_or_default()
-        .to_string();
-    assert!(text.starts_with("Flux query service disabled."), "{text}");
-    assert!(
-        text.contains("InfluxQL") && text.contains("/query"),
-        "{text}"
-    );
+    assert_eq!(reply.status, 200);
+    assert!(reply.text().contains(",db/autogen,"), "{}", reply.text());
     let options = node
         .client()
         .send("OPTIONS", "/api/v2/query", &[("Origin", "http://x")], ())

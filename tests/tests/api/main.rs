@@ -10,6 +10,7 @@ mod clock_changes;
 mod compat;
 mod devices;
 mod field_types;
+mod flux;
 mod http;
 mod http_settings;
 mod kill_query;

@@ -76,8 +76,8 @@ const ROUTE_CASES: &[RouteCase] = &[
     (
         "POST",
         "/api/v2/query",
-        "",
-        [401, 401, 403, 403, 403, 403, 403],
+        r#"{"query": "from(bucket: \"db\") |> range(start: -1h)"}"#,
+        [401, 401, 404, 200, 404, 200, 200],
     ),
     (
         "GET",

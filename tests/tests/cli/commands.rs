@@ -211,7 +211,7 @@ fn exit_codes_match_documentation() {
     fs::write(directory.join("points.lp"), "m v=1 1\nm v=\nm v=2 2\n").expect("a file");
     fs::write(
         directory.join("influxdb.conf"),
-        "[http]\nflux-enabled = true\n",
+        "[http]\nflux-testing = true\n",
     )
     .expect("a file");
     fs::write(directory.join("wrong.toml"), "[server]\nport = -1\n").expect("a file");

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::{run_against_empty_node, script_path};
 
 #[test]
-fn library_can_write_and_is_told_to_use_influxql_instead_of_flux() {
+fn library_can_write_and_query_with_parameters() {
     let install_dir = match tools::npm_install(&["@influxdata/influxdb-client@1.35.0"]) {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library of 2.x", &reason),

@@ -7,7 +7,7 @@ use process_tests::{Sandbox, tools};
 use crate::{run_against_empty_node, script_path};
 
 #[test]
-fn library_can_write_and_delete_and_is_told_to_use_influxql_instead_of_flux() {
+fn library_can_write_delete_and_query_with_parameters() {
     let python = match tools::python(&["influxdb-client==1.50.0"]) {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("the Python library of 2.x", &reason),

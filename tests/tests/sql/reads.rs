@@ -24,6 +24,8 @@ struct ReadKind {
     body: Vec<u8>,
     /// A part of its text in `SHOW QUERIES`.
     listed: &'static str,
+    /// The status for a user without the privilege.
+    refusal: u16,
 }
 
 fn kind(user: &'static str, target: &str, listed: &'static str) -> ReadKind {
@@ -33,6 +35,7 @@ fn kind(user: &'static str, target: &str, listed: &'static str) -> ReadKind {
         accept: "*/*",
         body: Vec::new(),
         listed,
+        refusal: 403,
     }
 }
 
@@ -44,8 +47,29 @@ fn sql(user: &'static str, text: &str, listed: &'static str) -> ReadKind {
     kind(user, &format!("/api/v1/sql?q={}", url_encode(text)), listed)
 }
 
+/// A bucket that may not be read looks missing.
+fn flux(script: &str, listed: &'static str) -> ReadKind {
+    ReadKind {
+        body: serde_json::json!({"query": script})
+            .to_string()
+            .into_bytes(),
+        refusal: 404,
+        ..kind("ann", "/api/v2/query?org=any", listed)
+    }
+}
+
+/// Computes for many minutes and returns no row: each filter makes 2^16 calls for each series.
+fn slow_script() -> String {
+    let double = |level: u32| format!("f{} = (x) => f{level}(x: f{level}(x: x))\n", level + 1);
+    let functions: String = (0..15).map(double).collect();
+    let filters = " |> filter(fn: (r) => f15(x: r._value) > 0.0)".repeat(100);
+    format!(
+        "f0 = (x) => x + 1.0\n{functions}from(bucket: \"db\") |> range(start: 0){filters} |> filter(fn: (r) => r._value + 1.0 > 9.0)"
+    )
+}
+
 /// Each kind of read, for the measurement `m`. Where it can, it first reads `a`.
-fn read_kinds() -> [ReadKind; 9] {
+fn read_kinds() -> [ReadKind; 10] {
     let select = || influxql("ann", "SELECT value FROM a, m", "FROM a, m");
     let export = |format| format!("/api/v1/export?format={format}&rp=autogen&measurement=m&day=0");
     // A Snappy literal that holds the protocol buffer for `{__name__="m"}` in the first half hour of 1970.
@@ -56,6 +80,10 @@ fn read_kinds() -> [ReadKind; 9] {
             accept: CSV.1,
             ..select()
         },
+        flux(
+            r#"from(bucket: "db") |> range(start: 0) |> filter(fn: (r) => r._measurement =~ /^[am]$/)"#,
+            "=~ /^[am]$/",
+        ),
         sql("ann", "SELECT value FROM m", "FROM m"),
         ReadKind {
             body: remote_read.to_vec(),
@@ -188,7 +216,7 @@ fn every_kind_of_read_is_authorized_listed_killed_cancelled_and_fails_visibly() 
     let sandbox = sandbox_with_slots("1");
     let node = start_with_users(&sandbox);
     for kind in &read_kinds() {
-        for (user, status) in [(kind.user, 200), ("eve", 403)] {
+        for (user, status) in [(kind.user, 200), ("eve", kind.refusal)] {
             let reply = kind.send(&node, user).unwrap();
             assert_eq!(reply.status, status, "{user}: {}", kind.target);
         }
@@ -199,6 +227,7 @@ fn every_kind_of_read_is_authorized_listed_killed_cancelled_and_fails_visibly() 
         assert!(summary.contains(kind.listed), "{}: {summary}", kind.target);
     }
 
+    check_kill_and_disconnect(&node, &flux(&slow_script(), "f0 = "));
     // These two compute without output. Afterwards they hold the only slots, so that all kinds wait.
     let slow_kinds = [
         influxql("ann", SLOW, "sparse"),
@@ -229,6 +258,7 @@ fn every_kind_of_read_is_authorized_listed_killed_cancelled_and_fails_visibly() 
     for kind in &read_kinds() {
         let is_complete = kind.send(&node, kind.user).is_ok_and(|reply| {
             reply.status == 200
+                && !reply.text().contains("\r\n,error,reference\r\n")
                 && !(kind.target.starts_with("/query") && reply.text().contains("\"error\":"))
         });
         assert!(!is_complete, "{}", kind.target);

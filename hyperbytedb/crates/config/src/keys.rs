@@ -380,7 +380,8 @@ section! {
         /// a compact form.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub page_cache_mb: usize = 64,
-        /// Maximum number of `GROUP BY time` buckets in a statement. 0 = no limit.
+        /// Maximum number of `GROUP BY time` buckets in a statement, and of windows in Flux. 0 = no limit, except for
+        /// [that of Flux](flux.md#limits).
         pub max_select_buckets: usize = 0,
         /// Maximum number of rows in a response of `/query` that is not chunked. A response that is cut short says
         /// `"partial":true`. 0 = no limit.

@@ -1,6 +1,6 @@
-//! Requests that read, and InfluxQL's other statements. `stack` has the layers that they share, and `influxql_read`, `sql`
-//! and `export` connect each kind to them. `stream` delivers a result to a client that may read slowly. The crate `query`
-//! reads the points and encodes the results.
+//! Requests that read, and InfluxQL's other statements. `stack` has the layers that they share, and `influxql_read`,
+//! `flux`, `sql` and `export` connect each kind to them. `stream` delivers a result to a client that may read slowly. The
+//! crate `query` reads the points and encodes the results.
 
 mod admission;
 pub mod backfills;
@@ -8,6 +8,7 @@ mod continuous_queries;
 mod delete;
 mod error;
 mod export;
+mod flux;
 mod influxql_read;
 mod into;
 mod measurements;
@@ -27,6 +28,7 @@ mod stream;
 mod subscriptions;
 mod users;
 
+pub use self::flux::{FluxError, FluxRequest, FluxRun, FluxScript};
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;
 pub use error::StatementError;

@@ -17,7 +17,7 @@ use proto::ClusterError;
 use query::error::QueryError;
 use replication::ReplicationError;
 use services::prometheus::PrometheusError;
-use services::statements::StatementError;
+use services::statements::{FluxError, StatementError};
 use services::write::WriteError;
 use sql::SqlError;
 use storage::StorageError;
@@ -52,11 +52,8 @@ pub enum HttpError {
     /// The body of a `POST /api/v2/delete` is invalid.
     #[error("delete - {0}")]
     Delete(String),
-    /// The message starts like InfluxDB's, because clients match on that prefix.
-    #[error(
-        "Flux query service disabled. This server has no Flux: send InfluxQL to /query, where a bucket is the parameters db and rp."
-    )]
-    FluxUnsupported,
+    #[error("{0}")]
+    Flux(#[from] FluxError),
     /// Invalid Snappy or protobuf data.
     #[error("{0}")]
     Prometheus(#[from] PrometheusError),
@@ -87,6 +84,11 @@ pub enum HttpError {
         "read-only request: statement {number} ({kind}) would make a change, so nothing was executed"
     )]
     ReadOnly { number: usize, kind: String },
+    /// Begins like the message of [`HttpError::ReadOnly`].
+    #[error(
+        "read-only request: the script uses to(), which would make a change, so nothing was executed"
+    )]
+    ReadOnlyScript,
     /// A replication header from a sender that is not a peer.
     #[error("{0}")]
     ForgedReplicationHeader(#[from] ForgedReplicationHeader),
@@ -161,9 +163,9 @@ impl HttpError {
             | HttpError::Delete(_) => StatusCode::BAD_REQUEST,
             HttpError::Bucket(_) | HttpError::DeleteTarget(_) => StatusCode::NOT_FOUND,
             HttpError::Auth(AuthError::AdminRequired { .. })
-            | HttpError::FluxUnsupported
             | HttpError::Origin(_)
             | HttpError::ReadOnly { .. }
+            | HttpError::ReadOnlyScript
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
             | HttpError::Write(WriteError::Forbidden(_)) => StatusCode::FORBIDDEN,
@@ -217,6 +219,7 @@ impl HttpError {
             HttpError::PartialV2(_) => StatusCode::UNPROCESSABLE_ENTITY,
             HttpError::V2(error) => error.code.status(),
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
+            HttpError::Flux(error) => flux_status(error),
             HttpError::Sql(error) => sql_status(error),
             HttpError::IcebergCatalog(error) => catalog_status(error),
         }
@@ -242,6 +245,7 @@ impl HttpError {
             HttpError::Auth(AuthError::AdminRequired { .. })
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
+            | HttpError::Flux(FluxError::Forbidden(_))
             | HttpError::Sql(SqlError::Forbidden(_))
             | HttpError::V2(ApiError {
                 code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
@@ -369,6 +373,23 @@ fn write_status(error: &WriteError) -> StatusCode {
             StorageError::PointTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         },
+    }
+}
+
+fn flux_status(error: &FluxError) -> StatusCode {
+    match error {
+        FluxError::Script(_)
+        | FluxError::Query(QueryError::Invalid(_) | QueryError::MemoryLimit { .. }) => {
+            StatusCode::BAD_REQUEST
+        }
+        FluxError::Forbidden(_) => StatusCode::FORBIDDEN,
+        FluxError::BucketNotFound(_)
+        | FluxError::Query(QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_)) => {
+            StatusCode::NOT_FOUND
+        }
+        FluxError::Write(error) => write_status(error),
+        FluxError::Query(QueryError::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+        FluxError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 

@@ -228,6 +228,11 @@ pub fn is_form(headers: &HeaderMap) -> bool {
     is_url_encoded(content_type) || multipart_boundary(content_type).is_some()
 }
 
+/// Returns true if the body is declared to be of this type, with or without parameters.
+pub fn has_media_type(headers: &HeaderMap, media_type: &str) -> bool {
+    strip_prefix_ignoring_case(content_type(headers), media_type).is_some()
+}
+
 fn content_type(headers: &HeaderMap) -> &str {
     let value = headers.get(CONTENT_TYPE);
     value

@@ -101,7 +101,16 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
     },
     Route {
-        description: "Flux is not supported: this route returns an error that clients display. Send InfluxQL to `/query`.",
+        counter: Some(|statistics| &statistics.query_requests),
+        description: "Runs a [Flux](flux.md) script and returns annotated CSV. The body is the script, with \
+        `Content-Type: application/vnd.flux`, or else [JSON](flux.md#requests).\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `read_only=true` | Rejects a script that uses `to`, with 403. |\n\
+        | `pushdown=false` | Lets the interpreter filter and aggregate every point. The answer is the same, only slower. |\n\
+        | `org`, `orgID` | Ignored. |",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/query" --header 'Content-Type: application/vnd.flux' \
+    --data-binary 'from(bucket: "home") |> range(start: 2025-01-01) |> last()'"#,
         ..Route::new("/api/v2/query", "POST, OPTIONS", RouteAction::QueryV2)
     },
     Route {

@@ -44,11 +44,15 @@ impl V2ErrorForm {
         if status.as_u16() < 400 || response.headers().contains_key(ERROR_CODE_HEADER) {
             return;
         }
-        let is_only_v2 = route_table::find(path).is_some_and(|route| {
+        let action = route_table::find(path).map(|route| route.action);
+        let is_only_v2 = action.is_some_and(|action| {
             use RouteAction::{Management, Setup, SignIn, SignOut};
-            matches!(route.action, Management | Setup | SignIn | SignOut)
+            matches!(action, Management | Setup | SignIn | SignOut)
         });
-        let is_v2_client = self.has_token || response.extensions().get::<ForV2Client>().is_some();
+        // Flux comes from the libraries of 2.x, whatever their credentials are.
+        let is_v2_client = self.has_token
+            || action == Some(RouteAction::QueryV2)
+            || response.extensions().get::<ForV2Client>().is_some();
         if !is_only_v2 && !is_v2_client && status != StatusCode::UNAUTHORIZED {
             return;
         }

@@ -1,7 +1,7 @@
 """The Python library `influxdb-client` in its mode for 1.8 against the server whose URL is named."""
 import json
 import sys
-from datetime import datetime, timezone
+from datetime import datetime, timedelta, timezone
 from influxdb_client import InfluxDBClient, Point, WriteOptions, WritePrecision
 from influxdb_client.client.write_api import SYNCHRONOUS
 from influxdb_client.rest import ApiException
@@ -47,10 +47,20 @@ try:
 except ApiException as error:
     assert error.status == 400, error
 
+script = """import "date"
+from(bucket: bucket) |> range(start: date.add(d: before, to: end), stop: end)
+    |> filter(fn: (r) => contains(value: r.host, set: hosts) and r._value >= lowest and wanted)
+    |> aggregateWindow(every: every, fn: sum) |> map(fn: (r) => ({r with _value: float(v: r._value) * factor}))"""
+end = datetime(2023, 11, 14, 22, 32, tzinfo=timezone.utc)
+parameters = {"bucket": "v2", "before": timedelta(minutes=-2), "end": end, "hosts": ["batch", 'a "b"'], "lowest": 10,
+              "wanted": True, "every": timedelta(minutes=1), "factor": 0.5}
+[table] = client.query_api().query(script, params=parameters)
+rows = [(record.get_time(), record.get_value(), record["host"]) for record in table.records]
+assert rows == [(end - timedelta(minutes=1), sum(range(10, 60)) / 2, "batch"), (end, sum(range(60, 120)) / 2, "batch")], rows
 try:
-    client.query_api().query('from(bucket:"v2") |> range(start: -1h)')
-    raise SystemExit("Flux went through")
+    client.query_api().query(script, params={**parameters, "bucket": "nodb"})
+    raise SystemExit("a missing bucket was read")
 except ApiException as error:
-    assert error.status == 403 and "InfluxQL" in str(error.body), error
+    assert error.status == 404 and "could not find bucket" in error.message, error
 client.close()
 print("all good")

@@ -96,7 +96,7 @@ fn is_error_text_difference(difference: &Difference) -> bool {
 /// Returns the verdict if a server denied access to the user that `doctor` logged in as. The verdict's message is the
 /// same for every query, so that the report shows a single problem.
 pub fn access_denied_verdict(side: Side, status: u16, message: &str) -> Option<Verdict> {
-    // Both servers also return 403 for requests that nobody may send, such as Flux.
+    // Both servers also return 403 for requests that nobody may send, such as Flux where it is turned off.
     let is_denied = status == 401 || status == 403 && message.contains("authoriz");
     let option = match side {
         Side::Old => "--from-user",

@@ -324,7 +324,7 @@ const GENERAL_RULES: &[Rule] = &[
         "max-row-limit",
         MapsTo("query.max_row_limit", Unchanged),
     ),
-    ("http", "flux-enabled", UnsupportedUnless("false")),
+    ("http", "flux-enabled", Ignored("Flux is always on")),
     (
         "http",
         "pprof-auth-enabled",
@@ -429,8 +429,12 @@ const GENERAL_RULES: &[Rule] = &[
         "*",
         Ignored("InfluxDB has removed the admin interface"),
     ),
-    ("ifql", "*", Ignored("Flux is not supported")),
-    ("flux-controller", "*", Ignored("Flux is not supported")),
+    ("ifql", "*", Ignored("Flux is always on")),
+    (
+        "flux-controller",
+        "*",
+        Ignored("Flux has the limits of other queries"),
+    ),
 ];
 
 #[rustfmt::skip]

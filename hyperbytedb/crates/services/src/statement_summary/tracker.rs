@@ -35,10 +35,11 @@ pub struct RequestRecorder {
     id: Option<RequestId>,
 }
 
-/// A statement in either language, or the text that stands for an export.
+/// A statement in any language, or the text that stands for an export.
 #[derive(Debug, Clone, Copy)]
 enum TrackedStatement<'a> {
     InfluxQl(&'a Statement),
+    Flux(&'a str),
     Sql(&'a str),
     Export(&'a str),
 }
@@ -125,6 +126,11 @@ impl StatementRecorder {
         self.record_invalid(kind, &reason);
     }
 
+    /// Counts a Flux script that cannot be parsed or evaluated. Its text is not stored, since it may hold a token.
+    pub fn record_invalid_flux(&self) {
+        self.record_invalid("Flux", "not a valid script");
+    }
+
     fn record_invalid(&self, kind: &str, reason: &str) {
         metrics::record_failure("invalid");
         let Some(entries) = &self.entries else {
@@ -172,6 +178,19 @@ impl RequestRecorder {
         )
     }
 
+    /// Records the start of a Flux script. `normalized` is its text without literals.
+    #[must_use]
+    pub fn begin_flux<'a>(&'a self, text: &'a str, normalized: &str) -> StatementTracker<'a> {
+        let digest = (
+            StatementDigest::from_text(normalized),
+            normalized.to_string(),
+        );
+        self.with_id(
+            self.recorder
+                .track(TrackedStatement::Flux(text), digest, ""),
+        )
+    }
+
     /// Records the start of an export.
     #[must_use]
     pub fn begin_export<'a>(&'a self, text: &'a str, database: &'a str) -> StatementTracker<'a> {
@@ -190,27 +209,38 @@ impl RequestRecorder {
     }
 }
 
-impl StatementTracker<'_> {
+impl<'a> StatementTracker<'a> {
+    /// Sets the database, for a statement that names it itself.
+    #[must_use]
+    pub fn in_database(self, database: &'a str) -> Self {
+        Self { database, ..self }
+    }
+
     /// The tracing span of the execution. It never contains the statement's text, which may hold sensitive values.
     #[must_use]
     pub fn span(&self) -> Span {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `sql` or `export`.
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `flux`, `sql` or `export`.
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self.statement {
             TrackedStatement::InfluxQl(statement) => statement_kind(statement).name,
+            TrackedStatement::Flux(_) => "flux",
             TrackedStatement::Sql(_) => "sql",
             TrackedStatement::Export(_) => "export",
         }
     }
 
-    /// Records that the text was no SQL query. As for a parse error, the text itself is not stored.
+    /// Records that the text was no valid SQL query or Flux script. As for a parse error, the text itself is not stored.
     pub fn end_without_text(self) {
-        self.recorder
-            .record_invalid("SQL", "not a valid read-only statement");
+        match self.statement {
+            TrackedStatement::Flux(_) => self.recorder.record_invalid_flux(),
+            _ => self
+                .recorder
+                .record_invalid("SQL", "not a valid read-only statement"),
+        }
     }
 
     /// Records the end of the statement.
@@ -268,7 +298,9 @@ fn sample(statement: TrackedStatement<'_>, normalised: &str) -> String {
     match statement {
         TrackedStatement::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
         TrackedStatement::InfluxQl(other) => other.to_string(),
-        TrackedStatement::Sql(text) | TrackedStatement::Export(text) => text.to_string(),
+        TrackedStatement::Flux(text)
+        | TrackedStatement::Sql(text)
+        | TrackedStatement::Export(text) => text.to_string(),
     }
 }
 

@@ -171,6 +171,6 @@ impl Read for QueryRequest {
 }
 
 /// Returns true if the runtime supports `block_in_place`, which hands a thread's other tasks to another thread.
-fn threads_may_block() -> bool {
+pub(super) fn threads_may_block() -> bool {
     Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread
 }

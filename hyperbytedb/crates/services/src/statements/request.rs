@@ -38,12 +38,12 @@ use super::users;
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
     /// The maximum number of rows to read. Aggregates may read more.
-    max_rows: u64,
+    pub max_rows: u64,
     /// The maximum size of the response in bytes.
-    max_bytes: usize,
+    pub max_bytes: usize,
     /// Ends a statement that computes for long on few rows. While it runs inline, its connection cannot notice that the
     /// client has left. This is far above the usual time, so that a busy machine does not restart ordinary statements.
-    max_time: Duration,
+    pub max_time: Duration,
 }
 
 impl InlineBudget {

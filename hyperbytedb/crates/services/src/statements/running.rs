@@ -32,8 +32,23 @@ struct QueryRegistry {
 #[derive(Debug)]
 pub enum RunningText {
     InfluxQl(Arc<Query>),
+    Flux {
+        text: Arc<str>,
+        may_write: bool,
+    },
     /// SQL, or the text that stands for an export.
     Opaque(String),
+}
+
+impl RunningText {
+    /// Returns true if the node itself computes the result, and nothing is left half done if it stops.
+    fn is_stoppable_read(&self) -> bool {
+        match self {
+            Self::InfluxQl(query) => may_run_inline(query),
+            Self::Flux { may_write, .. } => !may_write,
+            Self::Opaque(_) => false,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -59,7 +74,7 @@ impl RunningEntry {
     }
 
     /// Returns the text, if `identity` may see it. Users see their own requests, and admins see all. InfluxQL is also shown
-    /// to those who may read every database that it refers to; only the engine knows what an SQL statement refers to.
+    /// to those who may read every database that it refers to; what SQL or Flux refers to is known only once it runs.
     fn visible_text(&self, identity: &Identity) -> Option<String> {
         let is_own = identity.is_same_user(&self.user);
         match &self.query {
@@ -69,6 +84,9 @@ impl RunningEntry {
                     || identity.can_read(database) && may_see_query(identity, query, database);
                 let statements = query.statements.iter().map(ToString::to_string);
                 is_visible.then(|| statements.collect::<Vec<_>>().join(";\n"))
+            }
+            RunningText::Flux { text, .. } => {
+                (is_own || identity.is_admin()).then(|| text.to_string())
             }
             RunningText::Opaque(text) => (is_own || identity.is_admin()).then(|| text.clone()),
         }
@@ -146,11 +164,11 @@ impl RunningQueries {
         self.0.lock().running.len()
     }
 
-    /// Cancels the oldest InfluxQL request that changes nothing, if it is at least `min_age` old. Returns its id.
+    /// Cancels the oldest InfluxQL or Flux request that changes nothing, if it is at least `min_age` old. Returns its id.
     pub fn stop_oldest_read(&self, min_age: Duration) -> Option<u64> {
         let mut registry = self.0.lock();
         let (id, entry) = registry.running.iter_mut().find(|(_, entry)| {
-            matches!(&entry.query, RunningText::InfluxQl(query) if may_run_inline(query))
+            entry.query.is_stoppable_read()
                 && !entry.cancelled.load(Ordering::Relaxed)
                 && entry.started.elapsed() >= min_age
         })?;

@@ -11,7 +11,7 @@ use query::error::QueryError;
 use query::execute::execute_select;
 use query::kind::{StatementExecutor, statement_kind};
 use query::output::SeriesChunk;
-use query::scan::ScanReader;
+use query::read::DirectReader;
 use query::scan_budget::ScanBudget;
 use query::schema::{EngineSchema, SchemaView};
 use replication::{Duty, SchemaChanger};
@@ -48,7 +48,7 @@ pub struct QueryServiceParts {
     /// Applies schema changes.
     pub changes: SchemaChanger,
     pub schema: Arc<dyn SchemaView>,
-    pub reader: Arc<dyn ScanReader>,
+    pub reader: Arc<DirectReader>,
     /// Writes the points of `INTO`.
     pub write: WriteService,
     pub statistics: Arc<Statistics>,
@@ -62,7 +62,7 @@ pub struct QueryService {
     pub(super) engine: Arc<Engine>,
     changes: SchemaChanger,
     pub(super) schema: Arc<dyn SchemaView>,
-    pub(super) reader: Arc<dyn ScanReader>,
+    pub(super) reader: Arc<DirectReader>,
     pub(super) write: WriteService,
     pub(super) limits: QueryLimits,
     pub(super) admission: AdmissionControl,

@@ -1,0 +1,47 @@
+//! Answers the reads of Flux scripts with the node's reader and series index.
+//!
+//! Flux sees a bucket as one list of series and fields, while the reader scans one measurement at a time. So each read
+//! is divided among the measurements (`selection`), and becomes a scan of points (`points`), of aggregates
+//! (`aggregates`), or a look at the index (`listing`). Rights are up to the caller.
+
+mod aggregates;
+mod condition;
+mod listing;
+mod points;
+mod selection;
+
+use flux::Series;
+use query::context::QueryContext;
+use query::error::QueryError;
+use query::read::DirectReader;
+use query::schema::SchemaView;
+
+/// Series in the order of their measurement, then their tags, then their field. A measurement is scanned only when the
+/// one before it has been consumed.
+pub type SeriesStream<'a> = Box<dyn Iterator<Item = Result<Series, QueryError>> + 'a>;
+
+/// Reads the retention policy of one bucket.
+pub struct BucketReader<'a> {
+    pub reader: &'a DirectReader,
+    pub schema: &'a dyn SchemaView,
+    pub context: &'a QueryContext,
+    pub database: String,
+    pub policy: String,
+}
+
+/// Chains the streams that `open` makes of `items`. A failure to open one becomes an item.
+fn chain<'a, T: 'a>(
+    items: impl IntoIterator<Item = T, IntoIter: 'a>,
+    mut open: impl FnMut(T) -> Result<SeriesStream<'a>, QueryError> + 'a,
+) -> SeriesStream<'a> {
+    let failed = |error| -> SeriesStream<'a> { Box::new(std::iter::once(Err(error))) };
+    Box::new(
+        items
+            .into_iter()
+            .flat_map(move |item| open(item).unwrap_or_else(failed)),
+    )
+}
+
+fn arrow_error(error: &arrow_schema::ArrowError) -> QueryError {
+    QueryError::Internal(format!("arrow: {error}"))
+}

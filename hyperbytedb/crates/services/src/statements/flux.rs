@@ -1,0 +1,312 @@
+//! Flux as a request to the read service, and as a script that the server runs for a task.
+//!
+//! The crate `flux` interprets a script. `script` is what the layers must know before that, `storage` is the node as
+//! the script's user may see it, and `batch` turns the rows of `to` into points.
+//!
+//! Like InfluxQL, a script that writes nothing is first tried on the thread that received it. If it exceeds the budget
+//! of that attempt, it starts again on a query thread.
+
+mod batch;
+mod error;
+mod script;
+mod storage;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+use auth::{Forbidden, Identity};
+use bytes::Bytes;
+use flux::{Access, Dialect, Options, Plan, Storage};
+use http_server::layers::RequestId;
+use query::context::QueryContext;
+use query::error::QueryError;
+use query::scan_budget::ScanBudget;
+use query::scan_stats::ScanStats;
+use replication::Duty;
+
+pub use self::error::FluxError;
+pub use self::script::FluxScript;
+use self::storage::{NodeBudget, NodeStorage};
+use super::admission::QueryPermit;
+use super::influxql_read::threads_may_block;
+use super::query_thread;
+use super::request::InlineBudget;
+use super::response::{ReadResponse, panic_error};
+use super::running::{RunningQueries, RunningText};
+use super::service::QueryService;
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stream::{CHUNK_BYTES, ResultStream};
+use crate::statement_summary::RequestRecorder;
+
+/// A request for the results of a script as annotated CSV.
+pub struct FluxRequest {
+    pub identity: Identity,
+    /// The request id in logs.
+    pub id: Option<RequestId>,
+    pub script: FluxScript,
+    pub dialect: Dialect,
+    /// The value of `now()`, if it is not the node's time.
+    pub now_ns: Option<i64>,
+    /// Lets the interpreter filter and aggregate all points itself. The answer must be the same.
+    pub skip_pushdown: bool,
+    /// Collects scan statistics, if the client requested them.
+    pub scan_stats: Option<Arc<ScanStats>>,
+}
+
+/// A script that the server runs with the rights of a user or token.
+pub struct FluxRun<'a> {
+    pub identity: &'a Identity,
+    pub script: &'a str,
+    /// The value of `now()`.
+    pub now_ns: i64,
+    pub timeout: Option<Duration>,
+    /// Set to stop the script.
+    pub cancelled: &'a Arc<AtomicBool>,
+}
+
+impl Read for FluxRequest {
+    type Error = FluxError;
+    type Slot = QueryPermit;
+
+    fn origin(&self) -> ReadOrigin<'_> {
+        ReadOrigin {
+            identity: &self.identity,
+            id: self.id.as_ref(),
+            database: "",
+        }
+    }
+
+    fn text(&self) -> RunningText {
+        self.script.running_text()
+    }
+
+    /// The buckets are known only once the script is evaluated, so their rights are checked when it runs.
+    fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
+        match self.identity {
+            Identity::Anonymous => Err(Forbidden::NoAdmin),
+            _ => Ok(()),
+        }
+    }
+
+    /// A write that is stopped would be left half done.
+    fn outlasts_client(&self) -> bool {
+        self.script.may_write()
+    }
+
+    async fn reserve(&self, pools: &SlotPools) -> Result<Option<QueryPermit>, FluxError> {
+        Ok(Some(pools.queries.admit_user(&self.identity).await))
+    }
+
+    async fn execute(
+        running: RunningRead<Self>,
+        slot: Option<QueryPermit>,
+        service: Arc<QueryService>,
+    ) -> Result<ReadResponse, FluxError> {
+        service.check_duty(Duty::ReadPoints)?;
+        let permit = slot.ok_or(QueryError::Killed)?;
+        service.statistics.queries_executed.add(1);
+        if !running.request.script.may_write()
+            && threads_may_block()
+            && let Some(result) = tokio::task::block_in_place(|| run_inline(&running, &service))
+        {
+            return result.map(ReadResponse::Complete);
+        }
+        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), Some(permit));
+        let thread = query_thread::spawn_in_span(move || run(&running, &service, stream));
+        ReadResponse::started(chunks, thread, panic_error).await
+    }
+}
+
+/// Returns the complete response, or `None` if the script exceeds the budget of an inline attempt.
+fn run_inline(
+    running: &RunningRead<FluxRequest>,
+    service: &QueryService,
+) -> Option<Result<Bytes, FluxError>> {
+    let _inline = tracing::debug_span!("short").entered();
+    let limits = InlineBudget::BLOCKING;
+    let budget = ScanBudget::new(Some(limits.max_rows));
+    let budget = budget.with_inline_deadline(Some(Instant::now() + limits.max_time));
+    let mut stream = ResultStream::buffered(limits.max_bytes, running.cancelled.clone());
+    let attempt = AssertUnwindSafe(|| write_results(running, service, budget, &mut stream));
+    match catch_unwind(attempt) {
+        Ok(Ok(())) => Some(Ok(stream.buffer.into())),
+        Ok(Err(FluxError::Query(QueryError::ScanLimit))) => None,
+        Ok(Err(error)) => Some(Err(error)),
+        Err(_panic) => Some(Err(panic_error())),
+    }
+}
+
+/// Sends nothing if the script fails before its first chunk. A later failure becomes the last table.
+fn run(
+    running: &RunningRead<FluxRequest>,
+    service: &QueryService,
+    mut stream: ResultStream,
+) -> Result<(), FluxError> {
+    match write_results(running, service, ScanBudget::new(None), &mut stream) {
+        Ok(()) => {}
+        Err(error) if !stream.has_started() => return Err(error),
+        Err(error) => {
+            let table = running.request.dialect.error_table(&error.to_string());
+            stream.buffer.extend(table);
+        }
+    }
+    stream.finish();
+    Ok(())
+}
+
+fn write_results(
+    running: &RunningRead<FluxRequest>,
+    service: &QueryService,
+    budget: ScanBudget,
+    stream: &mut ResultStream,
+) -> Result<(), FluxError> {
+    let request = &running.request;
+    let context = running.context(service);
+    let context = QueryContext {
+        now_ns: request.now_ns.unwrap_or(context.now_ns),
+        deadline: running.deadline,
+        scan_budget: Arc::new(budget.with_stats(request.scan_stats.clone())),
+        ..context
+    };
+    let mut send = |chunk: Vec<u8>| {
+        if stream.buffer.is_empty() {
+            stream.buffer = chunk;
+        } else {
+            stream.buffer.extend(chunk);
+        }
+        if stream.is_full() {
+            return Err(error::to_flux(QueryError::ScanLimit));
+        }
+        let is_due = stream.buffer.len() >= CHUNK_BYTES;
+        context.scan_budget.exclude_wait(|| stream.send_if(is_due));
+        // A cancelled stream drops chunks.
+        context.check().map_err(error::to_flux)
+    };
+    let execution = Execution {
+        service,
+        identity: &request.identity,
+        script: &request.script,
+        context: &context,
+        recorder: &running.recorder,
+    };
+    execution.run(!request.skip_pushdown, |plan, storage, budget| {
+        plan.write_csv(storage, budget, &request.dialect, &mut send)
+    })
+}
+
+/// What every execution of a script needs.
+struct Execution<'a> {
+    service: &'a QueryService,
+    identity: &'a Identity,
+    script: &'a FluxScript,
+    context: &'a QueryContext,
+    recorder: &'a RequestRecorder,
+}
+
+impl Execution<'_> {
+    /// Compiles the script, lets `execute` run it and count its rows, and records the outcome.
+    fn run(
+        &self,
+        speed_ups: bool,
+        execute: impl FnOnce(&Plan, &NodeStorage<'_>, &NodeBudget<'_>) -> flux::Result<u64>,
+    ) -> Result<(), FluxError> {
+        let (service, script, context) = (self.service, self.script, self.context);
+        let tracker = self.recorder.begin_flux(script.text(), script.normalized());
+        let plan = match compile(script, context, speed_ups) {
+            Ok(plan) => plan,
+            Err(error) => {
+                tracker.end_without_text();
+                return Err(error);
+            }
+        };
+        let storage = NodeStorage::new(service, self.identity, context, script.may_write());
+        let database = plan
+            .reads()
+            .first()
+            .and_then(|bucket| storage.database_of(bucket));
+        let tracker = tracker.in_database(database.as_deref().unwrap_or_default());
+        let result = tracker
+            .span()
+            .in_scope(|| execute(&plan, &storage, &NodeBudget::new(context)));
+        let bytes_read = context.scan_budget.bytes();
+        match result.map_err(FluxError::from) {
+            Ok(rows) => {
+                tracker.end(rows, bytes_read, None);
+                Ok(())
+            }
+            // An abandoned attempt is not recorded.
+            Err(error @ FluxError::Query(QueryError::ScanLimit)) => Err(error),
+            Err(error) => {
+                let error = error.with_reason_of_kill(&service.running, &context.cancelled);
+                tracker.end(0, bytes_read, Some(&error.to_string()));
+                Err(error)
+            }
+        }
+    }
+}
+
+fn compile(
+    script: &FluxScript,
+    context: &QueryContext,
+    speed_ups: bool,
+) -> Result<Plan, FluxError> {
+    let mut options = Options::new(context.now_ns);
+    options.externs = script.externs().cloned();
+    options.speed_ups = speed_ups;
+    if context.max_buckets > 0 {
+        options.limits.max_windows = context.max_buckets;
+    }
+    Ok(flux::compile(script.text(), &options)?)
+}
+
+impl QueryService {
+    /// Executes a script on the calling thread, which must be allowed to block, and discards its results. It is listed
+    /// as running, but takes no slot.
+    ///
+    /// # Errors
+    /// When the script fails. Points that it has written by then stay.
+    pub fn run_flux(&self, run: &FluxRun<'_>) -> Result<(), FluxError> {
+        self.check_duty(Duty::ReadPoints)?;
+        let script = FluxScript::parse(run.script, None)?;
+        let (identity, cancelled) = (run.identity.clone(), run.cancelled.clone());
+        let _listing = self
+            .running
+            .register(script.running_text(), "", identity, cancelled);
+        let execution = Execution {
+            service: self,
+            identity: run.identity,
+            script: &script,
+            context: &self.flux_context(run),
+            recorder: &RequestRecorder::new(self.statements.clone(), None),
+        };
+        execution.run(true, |plan, storage, budget| plan.run(storage, budget))
+    }
+
+    /// Compiles a script and checks the rights on its buckets, without reading or writing points. Buckets whose names
+    /// depend on points are checked only when it runs.
+    ///
+    /// # Errors
+    /// When the script is invalid, or a bucket or a right is missing.
+    pub fn check_flux(&self, run: &FluxRun<'_>) -> Result<(), FluxError> {
+        let context = self.flux_context(run);
+        let plan = compile(&FluxScript::parse(run.script, None)?, &context, true)?;
+        let storage = NodeStorage::new(self, run.identity, &context, true);
+        let reads = plan.reads().iter().map(|bucket| (bucket, Access::Read));
+        let writes = plan.writes().iter().map(|bucket| (bucket, Access::Write));
+        for (bucket, access) in reads.chain(writes) {
+            storage.authorize(bucket, access)?;
+        }
+        Ok(())
+    }
+
+    fn flux_context(&self, run: &FluxRun<'_>) -> QueryContext {
+        QueryContext {
+            now_ns: run.now_ns,
+            deadline: run.timeout.map(|timeout| Instant::now() + timeout),
+            scan_budget: Arc::new(ScanBudget::new(None)),
+            ..self.context(String::new(), None, run.cancelled.clone())
+        }
+    }
+}

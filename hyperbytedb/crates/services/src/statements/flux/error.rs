@@ -1,0 +1,68 @@
+//! Why a script failed.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use auth::Forbidden;
+use query::error::QueryError;
+
+use crate::statements::running::RunningQueries;
+use crate::write::WriteError;
+
+/// The error of a Flux script.
+#[derive(Debug, thiserror::Error)]
+pub enum FluxError {
+    /// The script is wrong, does not fit the data, or exceeds a limit of the interpreter.
+    #[error("{0}")]
+    Script(String),
+    /// The bucket is missing or may not be read. The client must not learn which.
+    #[error("could not find bucket {0:?}; check its name, and that you may read it")]
+    BucketNotFound(String),
+    #[error("{0}")]
+    Forbidden(#[from] Forbidden),
+    #[error("to: {0}")]
+    Write(#[from] WriteError),
+    #[error("{0}")]
+    Query(#[from] QueryError),
+}
+
+impl FluxError {
+    /// Returns true if the same script may succeed on the same points, once the node or the rights have changed.
+    #[must_use]
+    pub fn may_succeed_later(&self) -> bool {
+        !matches!(
+            self,
+            Self::Script(_)
+                | Self::Write(WriteError::Partial { .. })
+                | Self::Query(QueryError::Invalid(_) | QueryError::MemoryLimit { .. })
+        )
+    }
+
+    /// Says so if the script was stopped because the node is low on memory.
+    pub(super) fn with_reason_of_kill(
+        self,
+        running: &RunningQueries,
+        cancelled: &Arc<AtomicBool>,
+    ) -> Self {
+        match self {
+            Self::Query(error @ QueryError::Killed) => {
+                QueryError::Unavailable(running.error_message(&error, cancelled)).into()
+            }
+            other => other,
+        }
+    }
+}
+
+impl From<flux::Error> for FluxError {
+    fn from(error: flux::Error) -> Self {
+        error
+            .into_cause()
+            .unwrap_or_else(|error| Self::Script(error.to_string()))
+    }
+}
+
+/// Wraps an error of the node, so that it passes through the interpreter.
+pub fn to_flux(error: impl Into<FluxError>) -> flux::Error {
+    let error: FluxError = error.into();
+    flux::Error::node(error)
+}

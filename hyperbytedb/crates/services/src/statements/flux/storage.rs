@@ -1,0 +1,237 @@
+//! The node as one script sees it: the buckets of its user or token, and its share of time and memory.
+//!
+//! Each call finds its bucket and checks the current rights under one lock. The reader knows only the names of the
+//! database and the policy, so whatever it returns is passed on only if those names still mean the same bucket.
+
+use std::cell::{Cell, RefCell};
+
+use auth::{Identity, may_write};
+use flux::{Access, Aggregate, BucketRef, Budget, Points, Read, SeriesStream, Storage};
+use flux_reader::BucketReader;
+use query::context::QueryContext;
+use query::error::QueryError;
+use query::memory_budget::Reservation;
+use storage::{Action, Bucket, DatabasePin, ResourceId, Schema};
+use tokio::runtime::Handle;
+
+use super::batch::to_batch;
+use super::error::{FluxError, to_flux};
+use crate::statements::service::QueryService;
+use crate::write::WriteDestination;
+
+pub struct NodeStorage<'a> {
+    service: &'a QueryService,
+    identity: &'a Identity,
+    context: &'a QueryContext,
+    /// False if the request was admitted as one that only reads.
+    may_write: bool,
+}
+
+/// A bucket, and the names that it had when the rights were checked.
+struct GrantedBucket {
+    id: ResourceId,
+    database: DatabasePin,
+    policy: String,
+}
+
+impl<'a> NodeStorage<'a> {
+    pub fn new(
+        service: &'a QueryService,
+        identity: &'a Identity,
+        context: &'a QueryContext,
+        may_write: bool,
+    ) -> Self {
+        Self {
+            service,
+            identity,
+            context,
+            may_write,
+        }
+    }
+
+    /// The database of a bucket that may be read.
+    pub fn database_of(&self, bucket: &BucketRef) -> Option<String> {
+        let granted = self.grant(bucket, Access::Read).ok()?;
+        Some(granted.database.name)
+    }
+
+    fn grant(&self, name: &BucketRef, access: Access) -> flux::Result<GrantedBucket> {
+        if access == Access::Write && !self.may_write {
+            let message = "to: this request may only read".to_owned();
+            return Err(to_flux(FluxError::Script(message)));
+        }
+        let granted = self.service.engine.with_schema(|schema| {
+            let bucket = authorize(&self.identity.refreshed(schema), name, access, schema)?;
+            Ok::<_, FluxError>(GrantedBucket {
+                id: bucket.id(),
+                database: schema.pin(&bucket.database.name),
+                policy: bucket.policy.name.clone(),
+            })
+        });
+        granted.map_err(to_flux)
+    }
+
+    fn reader(&self, bucket: &GrantedBucket) -> BucketReader<'a> {
+        BucketReader {
+            reader: &self.service.reader,
+            schema: self.service.schema.as_ref(),
+            context: self.context,
+            database: bucket.database.name.clone(),
+            policy: bucket.policy.clone(),
+        }
+    }
+
+    /// Passes on what was read from a bucket, unless the bucket was renamed or dropped meanwhile.
+    fn verified<T>(&self, bucket: &GrantedBucket, read: Result<T, QueryError>) -> flux::Result<T> {
+        let check = self.service.engine.with_schema(|schema| {
+            schema.check_pin(&bucket.database)?;
+            match schema.bucket_by_id(bucket.id) {
+                Some(current) if current.policy.name == bucket.policy => Ok(()),
+                _ => Err(QueryError::PolicyNotFound(bucket.policy.clone())),
+            }
+        });
+        check.and(read).map_err(to_flux)
+    }
+
+    fn verified_stream<'s>(
+        &'s self,
+        bucket: GrantedBucket,
+        stream: flux_reader::SeriesStream<'s>,
+    ) -> SeriesStream<'s> {
+        let mut stream = stream.fuse();
+        // The end is checked too: a renamed bucket would seem to have no more series.
+        Box::new(std::iter::from_fn(move || {
+            self.verified(&bucket, stream.next().transpose())
+                .transpose()
+        }))
+    }
+}
+
+/// Finds a bucket that may be read or written. Whoever has no right on a bucket cannot tell whether it exists.
+fn authorize<'s>(
+    identity: &Identity,
+    name: &BucketRef,
+    access: Access,
+    schema: &'s Schema,
+) -> Result<Bucket<'s>, FluxError> {
+    let bucket = match name {
+        BucketRef::Name(name) => schema.bucket_by_name(name),
+        BucketRef::Id(id) => ResourceId::parse(id).and_then(|id| schema.bucket_by_id(id)),
+    };
+    let action = match access {
+        Access::Read => Action::Read,
+        Access::Write => Action::Write,
+    };
+    if let Some(bucket) = bucket.filter(|bucket| identity.can_use_bucket(action, bucket)) {
+        return Ok(bucket);
+    }
+    let name = name.to_string();
+    if access == Access::Write {
+        may_write(
+            identity,
+            name.split_once('/')
+                .map_or(name.as_str(), |(database, _)| database),
+        )?;
+    }
+    Err(FluxError::BucketNotFound(name))
+}
+
+impl Storage for NodeStorage<'_> {
+    fn authorize(&self, bucket: &BucketRef, access: Access) -> flux::Result<()> {
+        self.grant(bucket, access).map(drop)
+    }
+
+    fn buckets(&self) -> flux::Result<Vec<flux::Bucket>> {
+        let mut buckets: Vec<flux::Bucket> = self.service.engine.with_schema(|schema| {
+            let organization_id = schema.organization.id().to_string();
+            let visible = self.identity.readable_buckets(schema).into_iter();
+            let describe = |bucket: Bucket<'_>| flux::Bucket {
+                name: bucket.name(),
+                id: bucket.id().to_string(),
+                organization_id: organization_id.clone(),
+                retention_policy: if bucket.has_plain_name() {
+                    String::new()
+                } else {
+                    bucket.policy.name.clone()
+                },
+                retention_period_ns: bucket.policy.duration_ns,
+            };
+            visible.map(describe).collect()
+        });
+        buckets.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(buckets)
+    }
+
+    fn read(&self, read: &Read) -> flux::Result<SeriesStream<'_>> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let stream = self.verified(&bucket, self.reader(&bucket).read(read))?;
+        Ok(self.verified_stream(bucket, stream))
+    }
+
+    fn aggregate(
+        &self,
+        read: &Read,
+        aggregate: &Aggregate,
+    ) -> flux::Result<Option<SeriesStream<'_>>> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let stream = self.verified(&bucket, self.reader(&bucket).aggregate(read, aggregate))?;
+        Ok(stream.map(|stream| self.verified_stream(bucket, stream)))
+    }
+
+    fn tag_keys(&self, read: &Read) -> flux::Result<Vec<String>> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        self.verified(&bucket, self.reader(&bucket).tag_keys(read))
+    }
+
+    fn tag_values(&self, read: &Read, key: &str) -> flux::Result<Vec<String>> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        self.verified(&bucket, self.reader(&bucket).tag_values(read, key))
+    }
+
+    fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
+        let bucket = self.grant(bucket, Access::Write)?;
+        let batch = to_batch(points).map_err(to_flux)?;
+        let destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
+        let identity = self.identity.clone();
+        let write = self.service.write.store(identity, destination, batch);
+        Handle::current().block_on(write).map_err(to_flux)
+    }
+}
+
+/// Counts the interpreter's tables in the same budget as the reader's scans.
+pub struct NodeBudget<'a> {
+    context: &'a QueryContext,
+    /// Exceeds the reservation after a refusal, because the interpreter also releases what it was refused.
+    requested_bytes: Cell<usize>,
+    reservation: RefCell<Reservation>,
+}
+
+impl<'a> NodeBudget<'a> {
+    pub fn new(context: &'a QueryContext) -> Self {
+        Self {
+            context,
+            requested_bytes: Cell::new(0),
+            reservation: RefCell::new(Reservation::new(context)),
+        }
+    }
+}
+
+impl Budget for NodeBudget<'_> {
+    fn check(&self) -> flux::Result<()> {
+        self.context.check().map_err(to_flux)
+    }
+
+    fn reserve(&self, bytes: usize) -> flux::Result<()> {
+        let total = self.requested_bytes.get().saturating_add(bytes);
+        self.requested_bytes.set(total);
+        self.reservation.borrow_mut().resize(total).map_err(to_flux)
+    }
+
+    fn release(&self, bytes: usize) {
+        let total = self.requested_bytes.get().saturating_sub(bytes);
+        self.requested_bytes.set(total);
+        let mut reservation = self.reservation.borrow_mut();
+        let excess = reservation.bytes().saturating_sub(total);
+        reservation.shrink(excess);
+    }
+}

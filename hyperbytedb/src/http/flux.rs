@@ -1,0 +1,135 @@
+//! `POST /api/v2/query`.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use flux::Dialect;
+use http_server::layers::{OriginError, UnknownPage};
+use hyper::StatusCode;
+use serde::Deserialize;
+use serde_json::Value;
+use services::statement_summary::StatementRecorder;
+use services::statements::{FluxError, FluxRequest, FluxScript, ReadResponse, ReadService};
+
+use crate::http::common::error::HttpError;
+use crate::http::common::query_cost;
+use crate::http::common::request::{HttpRequest, has_media_type};
+use crate::http::common::response::{HttpResponse, respond};
+
+/// Leaves room for a script of the largest size with every character escaped, and bounds the tree of its `extern`.
+const MAX_BODY_BYTES: usize = 8 * flux_syntax::MAX_SCRIPT_BYTES;
+
+/// A request in JSON. Clients send further members, which InfluxDB ignores too.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct QueryBody {
+    query: Option<String>,
+    #[serde(rename = "type")]
+    language: Option<String>,
+    dialect: Value,
+    now: Option<String>,
+    #[serde(rename = "extern")]
+    externs: Option<Value>,
+    params: Option<serde_json::Map<String, Value>>,
+}
+
+/// Runs a script and starts the response.
+///
+/// # Errors
+/// When the request or the script is invalid, would make a change that it must not make, or fails before the first chunk
+/// of its result.
+pub async fn handle(
+    service: &ReadService,
+    request: &mut HttpRequest,
+    unknown_page: Option<UnknownPage>,
+    recorder: &StatementRecorder,
+) -> Result<HttpResponse, HttpError> {
+    let body = request.decompressed_body().await?;
+    let body = QueryBody::parse(
+        &body,
+        has_media_type(&request.headers, "application/vnd.flux"),
+    )?;
+    let started = Instant::now();
+    let script = FluxScript::parse(body.script()?, body.externs.as_ref())
+        .inspect_err(|_| recorder.record_invalid_flux())?;
+    let parameters = &request.parameters;
+    if parameters.flag("read_only")? && script.may_write() {
+        return Err(HttpError::ReadOnlyScript);
+    }
+    if unknown_page.is_some() && script.may_write() {
+        return Err(OriginError::UnknownPage.into());
+    }
+    let cost = query_cost::is_requested(&request.headers).then(Arc::default);
+    let request = FluxRequest {
+        identity: request.identity.clone(),
+        id: request.id.clone(),
+        script,
+        dialect: Dialect::from_json(&body.dialect).map_err(FluxError::from)?,
+        now_ns: body.now_ns()?,
+        skip_pushdown: parameters.get("pushdown").is_some() && !parameters.flag("pushdown")?,
+        scan_stats: cost.clone(),
+    };
+    let result = service.read(request).await?;
+    let elapsed = matches!(result, ReadResponse::Complete(_)).then(|| started.elapsed());
+    let mut response = respond(StatusCode::OK, "text/csv; charset=utf-8", result);
+    if let Some(cost) = cost {
+        query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);
+    }
+    Ok(response)
+}
+
+impl QueryBody {
+    /// As in InfluxDB, a body that is not declared a script is JSON, whatever its media type.
+    fn parse(body: &[u8], is_script: bool) -> Result<Self, HttpError> {
+        if body.len() > MAX_BODY_BYTES {
+            return Err(HttpError::BodyTooLarge);
+        }
+        if is_script {
+            let script = String::from_utf8(body.to_vec());
+            let script =
+                script.map_err(|_| HttpError::Body("the script is not valid UTF-8".to_owned()))?;
+            return Ok(Self {
+                query: Some(script),
+                ..Self::default()
+            });
+        }
+        serde_json::from_slice(body).map_err(|error| {
+            HttpError::Body(format!(
+                "failed to decode request body: {error}; send JSON with the member query, or a script with \
+                 Content-Type: application/vnd.flux"
+            ))
+        })
+    }
+
+    fn script(&self) -> Result<&str, HttpError> {
+        let refuse = |message: &str| Err(HttpError::Body(message.to_owned()));
+        if !matches!(self.language.as_deref(), None | Some("" | "flux")) {
+            return refuse("type must be flux; send InfluxQL to /query, and SQL to /api/v1/sql");
+        }
+        if self
+            .params
+            .as_ref()
+            .is_some_and(|params| !params.is_empty())
+        {
+            return refuse(
+                "params is not supported, as in InfluxDB OSS; send parameters as options in extern",
+            );
+        }
+        match self.query.as_deref() {
+            Some(script) if !script.trim().is_empty() => Ok(script),
+            _ => refuse("the request has no script; send it in the member query"),
+        }
+    }
+
+    fn now_ns(&self) -> Result<Option<i64>, HttpError> {
+        match self.now.as_deref() {
+            // Go's clients send their zero time for a missing one.
+            None | Some("" | "0001-01-01T00:00:00Z") => Ok(None),
+            Some(text) => flux_syntax::parse_time(text).map(Some).ok_or_else(|| {
+                HttpError::Body(
+                    "now must be an RFC 3339 time between the years 1678 and 2261".to_owned(),
+                )
+            }),
+        }
+    }
+}
