@@ -2,11 +2,11 @@
 
 mod json;
 
-use continuous_queries::tasks::pending::FluxError;
 use continuous_queries::tasks::{OptionPatch, TaskError, TaskPatch, TaskService};
 use hyper::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use services::statements::FluxError;
 use storage::{Action, ResourceId, ResourceType, Task};
 
 use self::json::{Run, owner_id, runs, task_json};

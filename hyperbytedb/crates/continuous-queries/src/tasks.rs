@@ -7,7 +7,6 @@
 //! - `service` checks and applies the changes that clients ask for.
 
 mod option;
-pub mod pending;
 mod plan;
 mod service;
 mod times;

@@ -3,7 +3,7 @@
 //! A task has one run at a time, and every scheduled time gets its own run, because a script's ranges are relative to
 //! `now()`. Runs that are late start in the order in which they were due.
 
-use super::pending::BucketRef;
+use flux::BucketRef;
 use storage::{RequestedRun, Task};
 
 use super::option::OptionError;
@@ -67,7 +67,9 @@ fn run_times(task: &Task) -> Result<Option<RunTimes>, OptionError> {
 impl TaskState {
     /// Compiles the script to find its buckets. If that fails, so will its runs.
     pub fn new(task: &Task, now_ns: i64) -> Self {
-        let (reads, writes, _) = (Vec::new(), Vec::new(), now_ns);
+        let plan = flux::compile(&task.definition.flux, &flux::Options::new(now_ns));
+        let buckets = plan.map(|plan| (plan.reads().to_vec(), plan.writes().to_vec()));
+        let (reads, writes) = buckets.unwrap_or_default();
         Self {
             is_active: task.definition.is_active,
             times: run_times(task).ok().flatten(),

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
-use super::pending::{FluxError, FluxRun, Pending};
 use auth::{Authenticator, Identity, generate_id};
 use replication::{ReplicationError, SchemaChanger};
-use services::statements::QueryService;
+use services::statements::{FluxError, FluxRun, QueryService};
 use storage::{
     Action, Engine, RequestedRun, ResourceType, SchemaChange, Task, TaskChange, TaskDefinition,
     TaskOwner, TaskSchedule,

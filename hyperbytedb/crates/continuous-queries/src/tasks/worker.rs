@@ -5,11 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use super::pending::{FluxRun, Pending};
 use daemon::worker::Worker;
 use replication::Cluster;
 use services::monitor::Statistics;
-use services::statements::spawn_query;
+use services::statements::{FluxRun, spawn_query};
 use storage::{FinishedRun, ResourceId, Task, TaskChange};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
