@@ -37,6 +37,7 @@ const READS: &[(&str, &str, &str)] = &[
     ("GET", "/query?db=DB&rp=RP&q=SHOW+FIELD+KEYS", ""),
     ("POST", "/api/v1/prom/read?db=DB&rp=RP", REMOTE_READ),
     ("GET", "/api/v1/sql?db=DB/RP&q=SELECT+*+FROM+m", ""),
+    ("POST", "/api/v2/query", r#"{"query": "from(bucket: \"DB/RP\") |> range(start: 0)"}"#),
     ("GET", "/iceberg/v1/namespaces/DB%2FRP/tables/m", ""),
     ("GET", "/api/v2/buckets/ID", ""),
     ("GET", "/api/v2/buckets/DB%2FRP", ""),
@@ -89,6 +90,7 @@ impl TestBucket {
         let target = target
             .replace("DB", self.database)
             .replace("RP", self.policy);
+        let body = body.replace("DB/RP", &format!("{}/{}", self.database, self.policy));
         // Only a whole word is the placeholder.
         let target = target.replace("=ID", &format!("={}", self.id));
         caller.send(
