@@ -43,7 +43,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::tables(
         "duplicate",
         &[TABLES, required("column"), required("as")],
-        "Copies a column, outside the key.",
+        "Copies a column.",
         |call| {
             call.then(Duplicate {
                 from: call.name("column")?,
@@ -341,10 +341,14 @@ pub(crate) struct Duplicate {
 impl Operation for Duplicate {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         input.rewrite(is_time_or_value(&self.to), |mut table| {
-            table.put(Column::new(
-                self.to.clone(),
-                table.column(&self.from)?.values.clone(),
-            ));
+            let source = table.column(&self.from)?;
+            // A key column stays in the key only if it is replaced by another one.
+            let in_key = source.in_key && table.find(&self.to).is_some_and(|old| old.in_key);
+            table.put(Column {
+                name: self.to.clone(),
+                in_key,
+                values: source.values.clone(),
+            });
             Ok(Some(table))
         })
     }

@@ -232,17 +232,13 @@ pub(super) fn unary(operator: UnaryOperator, operand: Value) -> Result<Value> {
     Ok(match (operator, operand) {
         (UnaryOperator::Exists, operand) => Value::Bool(!operand.is_null()),
         (UnaryOperator::Not, operand) => truth_value(truth(&operand)?.map(|value| !value)),
+        (UnaryOperator::Plus, _) => {
+            return Err(Error::script("Flux has no plus sign; leave it out"));
+        }
         (UnaryOperator::Minus, Value::Int(number)) => Value::Int(number.wrapping_neg()),
         (UnaryOperator::Minus, Value::Float(number)) => Value::Float(-number),
         (UnaryOperator::Minus, Value::Duration(duration)) => Value::Duration(duration.negated()),
-        (
-            _,
-            same @ (Value::Null
-            | Value::TypedNull(Type::Int | Type::Float)
-            | Value::Int(_)
-            | Value::Float(_)
-            | Value::Duration(_)),
-        ) => same,
+        (_, null @ (Value::Null | Value::TypedNull(Type::Int | Type::Float))) => null,
         (_, other) => {
             return Err(expected(
                 "an int, a float or a duration after the sign",

@@ -1,0 +1,47 @@
+//! The recorded answers of InfluxDB.
+
+pub mod answer;
+pub mod cases;
+
+use flux::Options;
+
+use crate::memory::Memory;
+
+fn replay(speed_ups: bool) {
+    let storage = Memory::with_corpus();
+    let problems = cases::cases().into_iter().filter_map(|case| {
+        let now_ns = flux_syntax::parse_time(&case.now).unwrap();
+        let externs = Some(flux_syntax::parse_extern(&case.externs).unwrap());
+        let options = Options {
+            externs,
+            speed_ups,
+            ..Options::new(now_ns)
+        };
+        let before = case
+            .before
+            .as_ref()
+            .map(|script| storage.answer(script, &options));
+        case.problem(
+            &before
+                .transpose()
+                .and_then(|_| storage.answer(&case.script, &options)),
+        )
+    });
+    let problems: Vec<_> = problems.collect();
+    assert!(
+        problems.is_empty(),
+        "{} cases fail:\n{}",
+        problems.len(),
+        problems.join("\n")
+    );
+}
+
+#[test]
+fn recorded_scripts_with_speed_ups_get_the_recorded_answers() {
+    replay(true);
+}
+
+#[test]
+fn recorded_scripts_without_speed_ups_get_the_recorded_answers() {
+    replay(false);
+}

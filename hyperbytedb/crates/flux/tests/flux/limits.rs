@@ -1,0 +1,257 @@
+//! Bad scripts, limits, the budget and cancellation.
+
+use std::fmt::Write;
+
+use flux::{Dialect, ErrorKind, Limits, Options};
+
+use crate::memory::{Memory, NOW_NS};
+
+const READ: &str = r#"from(bucket: "corpus") |> range(start: -1h)"#;
+
+/// `first`, and then `count` lines in which `NEW` and `OLD` stand for a new variable and the one before.
+fn chain(first: &str, line: &str, count: usize) -> String {
+    let mut script = format!("import \"array\"\nv0 = {first}\n");
+    for number in 1..=count {
+        writeln!(
+            script,
+            "{}",
+            line.replace("NEW", &format!("v{number}"))
+                .replace("OLD", &format!("v{}", number - 1))
+        )
+        .unwrap();
+    }
+    script
+}
+
+#[test]
+fn unknown_function_or_parameter_is_named_with_its_position_before_anything_is_read() {
+    let storage = Memory::with_corpus();
+    let find = format!("x = {READ} |> findRecord(fn: (key) => true, idx: 0)\n");
+    for (line, wanted) in [
+        (
+            format!("{READ} |> holtWinters()"),
+            "line 2, column 48: the function holtWinters",
+        ),
+        (
+            format!("{READ} |> limit(n: 1, skip: 2)"),
+            "line 2, column 60: there is no parameter skip",
+        ),
+        (
+            format!("{READ} |> limit()"),
+            "line 2, column 48: limit: the argument n is missing",
+        ),
+        (
+            format!("{READ} |> map(fn: (r) => ({{a: nosuch(v: 1)}}))"),
+            "line 2, column 68: the function nosuch",
+        ),
+        (
+            r#"from(bucket: "b", host: "example.com")"#.to_string(),
+            "line 2, column 19: the parameter host of from is not supported",
+        ),
+    ] {
+        let error = storage.error(&format!("{find}{line}"));
+        assert!(error.to_string().starts_with(wanted), "{error}");
+        assert!(storage.calls.borrow().is_empty());
+    }
+}
+
+#[test]
+fn error_in_the_data_names_the_position_of_its_cause() {
+    let storage = Memory::with_corpus();
+    let error = storage.error(&format!(
+        "{READ}\n  |> rename(columns: {{a: \"b\"}})\n  |> sort()"
+    ));
+    assert_eq!(
+        error.to_string(),
+        r#"line 2, column 6: rename: the table has no column "a""#
+    );
+    let error = storage.error(&format!(
+        "{READ}\n  |> map(fn: (r) => ({{r with _value: r._time + 1}}))"
+    ));
+    assert_eq!(
+        error.to_string(),
+        "line 2, column 38: time + int is not possible"
+    );
+}
+
+#[test]
+fn missing_lists_unknown_functions_and_parameters_but_no_variables() {
+    let script = r#"import "http"
+        from(bucket: v.bucket, host: "h") |> aggregateWindow(every: v.period, fn: skew) |> map(fn: (r) => http.post(url: r.url))"#;
+    let names: Vec<_> = flux::missing(&flux_syntax::parse(script).unwrap())
+        .into_iter()
+        .map(|missing| missing.name)
+        .collect();
+    assert_eq!(names, ["from(host:)", "skew", "http.post"]);
+}
+
+#[test]
+fn script_that_grows_without_end_hits_a_limit() {
+    let storage = Memory::with_corpus();
+    let many_patterns: String = (0..5000)
+        .map(|number| format!("p{number} = /{number}/\n"))
+        .collect();
+    for (script, wanted) in [
+        (
+            "f = (g) => g(g: g)\nf(g: f)".to_string(),
+            "calls are nested",
+        ),
+        (
+            chain("() => 1", "NEW = () => OLD() + OLD()", 40) + "v40()",
+            "steps",
+        ),
+        (
+            chain("\"ab\"", "NEW = OLD + OLD", 40),
+            "a string would be longer",
+        ),
+        (
+            chain("\"ab\"", "NEW = \"${OLD}${OLD}\"", 40),
+            "a string would be longer",
+        ),
+        (
+            chain("\"ab\"", "NEW = OLD + OLD", 20) + &"v20 + \"a\"\n".repeat(100),
+            "bytes of strings",
+        ),
+        (chain("1", "NEW = [OLD]", 5000), "nested in each other"),
+        (chain("1", "NEW = () => OLD", 5000), "nested in each other"),
+        (chain("1", "NEW = [OLD, OLD]", 60) + "v60 == v60", "steps"),
+        (
+            READ.to_string() + &" |> limit(n: 1)".repeat(5000),
+            "nested in each other",
+        ),
+        (
+            format!("{READ} |> aggregateWindow(every: 1ns, fn: count)"),
+            "windows",
+        ),
+        (
+            format!("{READ} |> window(every: 1ns, period: 1h)"),
+            "windows",
+        ),
+        (
+            format!(
+                "import \"interpolate\"\n{READ} |> filter(fn: (r) => r._field == \"load1\") |> interpolate.linear(every: 1ns)"
+            ),
+            "windows",
+        ),
+        (many_patterns, "too many regular expressions"),
+    ] {
+        let error = storage.error(&script);
+        assert_eq!(error.kind(), ErrorKind::Limit, "{error}");
+        assert!(
+            error.to_string().contains(wanted) && error.position().is_some(),
+            "{error}"
+        );
+    }
+}
+
+#[test]
+fn longest_pipeline_runs_on_a_small_stack() {
+    let script = format!("{READ} |> filter(fn: (r) => r._measurement == \"single\")")
+        + &" |> tail(n: 1)".repeat(490);
+    let run = move || {
+        Memory::with_corpus()
+            .answer(&script, &Options::new(NOW_NS))
+            .unwrap()
+            .len()
+    };
+    assert_eq!(
+        std::thread::Builder::new()
+            .stack_size(512 << 10)
+            .spawn(run)
+            .unwrap()
+            .join()
+            .unwrap(),
+        1
+    );
+}
+
+#[test]
+fn windows_count_against_the_limit_over_all_tables() {
+    let script = format!(
+        "{READ} |> filter(fn: (r) => r._field == \"load1\") |> aggregateWindow(every: 1m, fn: mean)"
+    );
+    let run = |max_windows| {
+        let options = Options {
+            limits: Limits {
+                max_windows,
+                ..Limits::default()
+            },
+            ..Options::new(NOW_NS)
+        };
+        Memory::with_corpus()
+            .answer(&script, &options)
+            .map(|tables| tables.len())
+    };
+    assert_eq!(run(180), Ok(3));
+    assert!(run(179).unwrap_err().contains("more than 179 windows"));
+}
+
+/// 50 series with two fields of 1,000 points.
+fn larger() -> Memory {
+    let line = |point: i64| {
+        format!(
+            "m,host=h{} a={point},b=1 {}\n",
+            point % 50,
+            NOW_NS - 1 - point * 1_000_000
+        )
+    };
+    Memory::with_points(&(0..50_000).map(line).collect::<String>())
+}
+
+#[test]
+fn only_operations_that_merge_tables_need_memory_for_all_of_them() {
+    let mut storage = larger();
+    storage.max_bytes = Some(200_000);
+    let run = |tail: &str| {
+        storage.chunks(
+            &format!("{READ} |> {tail} |> limit(n: 1)"),
+            &Options::new(NOW_NS),
+            &Dialect::default(),
+        )
+    };
+    for streaming in [
+        "map(fn: (r) => ({r with _value: r._value * 2.0}))",
+        r#"pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value")"#,
+        "group() |> aggregateWindow(every: 1m, fn: mean)",
+        "derivative() |> aggregateWindow(every: 1m, fn: median)",
+    ] {
+        assert!(run(streaming).is_ok(), "{streaming}");
+    }
+    for merging in [
+        r#"map(fn: (r) => ({r with host: "all"}))"#,
+        r#"pivot(rowKey: ["_time"], columnKey: ["host"], valueColumn: "_value")"#,
+        "group()",
+    ] {
+        assert_eq!(
+            run(merging).unwrap_err().to_string(),
+            "out of memory",
+            "{merging}"
+        );
+    }
+}
+
+#[test]
+fn result_much_larger_than_its_input_is_refused_before_it_is_built() {
+    let storage = larger();
+    let all = format!("{READ} |> group()");
+    for script in [
+        format!(r#"{all} |> pivot(rowKey: ["_time"], columnKey: ["_value"], valueColumn: "host")"#),
+        format!(r#"join(tables: {{a: {all}, b: {all}}}, on: ["host"])"#),
+    ] {
+        assert_eq!(storage.error(&script).to_string(), "out of memory");
+    }
+}
+
+#[test]
+fn cancellation_stops_the_evaluation_of_a_row() {
+    let mut storage = Memory::with_corpus();
+    storage.max_checks = Some(10);
+    let slow = chain("() => 1", "NEW = () => OLD() + OLD()", 40);
+    let error = storage.error(&format!(
+        "{slow}array.from(rows: [{{a: 1}}]) |> map(fn: (r) => ({{a: v40()}}))"
+    ));
+    assert_eq!(
+        (error.kind(), error.to_string().as_str()),
+        (ErrorKind::Node, "cancelled")
+    );
+}

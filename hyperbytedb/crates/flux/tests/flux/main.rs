@@ -1,0 +1,11 @@
+//! Runs scripts against storage in memory.
+
+// A failed `unwrap` simply fails the test.
+#![allow(clippy::unwrap_used)]
+
+mod corpus;
+mod limits;
+mod memory;
+mod output;
+mod random;
+mod storage_calls;

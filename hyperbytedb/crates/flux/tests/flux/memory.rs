@@ -1,0 +1,480 @@
+//! Storage and a budget in memory, written from the documentation of the two traits.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
+use arrow_array::{
+    Array, ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array,
+};
+use flux::{
+    Access, Aggregate, AggregateFunction, Annotation, Bucket, BucketRef, Budget, Dialect, Error,
+    FieldType, FieldValue, Options, Points, Predicate, Read, Result, Series, SeriesStream, Storage,
+    Tags,
+};
+
+use crate::corpus::answer::{self, Answer};
+
+/// The `now` of most recorded cases.
+pub const NOW_NS: i64 = 1_730_116_800_000_000_000;
+const WEEK_NS: i128 = 7 * 86_400 * 1_000_000_000;
+
+#[derive(Debug, Clone, PartialEq, PartialOrd)]
+enum Stored {
+    Float(f64),
+    Int(i64),
+    UInt(u64),
+    Bool(bool),
+    Text(String),
+}
+
+impl Stored {
+    fn parse(text: &str) -> Self {
+        match text.split_at(text.len() - 1) {
+            (quoted, "\"") => Self::Text(quoted[1..].replace("\\\"", "\"")),
+            (number, "i") => Self::Int(number.parse().unwrap()),
+            (number, "u") => Self::UInt(number.parse().unwrap()),
+            _ => text
+                .parse()
+                .map_or_else(|_| Self::Float(text.parse().unwrap()), Self::Bool),
+        }
+    }
+
+    fn of(array: &dyn Array, row: usize) -> Option<Self> {
+        let value = None
+            .or_else(|| {
+                Some(Self::Float(
+                    array.as_primitive_opt::<Float64Type>()?.value(row),
+                ))
+            })
+            .or_else(|| Some(Self::Int(array.as_primitive_opt::<Int64Type>()?.value(row))))
+            .or_else(|| {
+                Some(Self::UInt(
+                    array.as_primitive_opt::<UInt64Type>()?.value(row),
+                ))
+            })
+            .or_else(|| Some(Self::Bool(array.as_boolean_opt()?.value(row))))
+            .unwrap_or_else(|| Self::Text(array.as_string::<i32>().value(row).to_string()));
+        array.is_valid(row).then_some(value)
+    }
+
+    fn field_type(&self) -> FieldType {
+        match self {
+            Self::Float(_) => FieldType::Float,
+            Self::Int(_) => FieldType::Int,
+            Self::UInt(_) => FieldType::UInt,
+            Self::Bool(_) => FieldType::Bool,
+            Self::Text(_) => FieldType::String,
+        }
+    }
+
+    fn float(&self) -> Option<f64> {
+        match *self {
+            Self::Float(number) => Some(number),
+            Self::Int(number) => Some(number as f64),
+            Self::UInt(number) => Some(number as f64),
+            _ => None,
+        }
+    }
+
+    fn plus(self, other: Self) -> Self {
+        match (&self, &other) {
+            (Self::Int(one), Self::Int(other)) => Self::Int(one.wrapping_add(*other)),
+            (Self::UInt(one), Self::UInt(other)) => Self::UInt(one.wrapping_add(*other)),
+            _ => Self::Float(self.float().unwrap() + other.float().unwrap()),
+        }
+    }
+
+    fn passes(&self, predicate: &Predicate) -> bool {
+        match predicate {
+            Predicate::Constant(value) => *value,
+            Predicate::And(all) => all.iter().all(|one| self.passes(one)),
+            Predicate::Or(all) => all.iter().any(|one| self.passes(one)),
+            Predicate::Tag { .. } => panic!("all tags are known"),
+            Predicate::Text(test) => matches!(self, Self::Text(text) if test.accepts(text)),
+            Predicate::Value(comparison, literal) => comparison.accepts(match *literal {
+                FieldValue::Float(number) => self.float().unwrap().partial_cmp(&number),
+                FieldValue::Int(number) => self.partial_cmp(&Self::Int(number)),
+                FieldValue::UInt(number) => self.partial_cmp(&Self::UInt(number)),
+                FieldValue::Bool(value) => self.partial_cmp(&Self::Bool(value)),
+            }),
+        }
+    }
+}
+
+/// The measurement, the tags and the field.
+type Key = (Arc<str>, Tags, Arc<str>);
+type ByTime = BTreeMap<i64, Stored>;
+type Rows = Vec<(i64, Stored)>;
+
+fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -> Series {
+    macro_rules! array {
+        ($array:ty, $variant:ident) => {
+            Arc::new(
+                rows.iter()
+                    .map(|row| {
+                        if let Stored::$variant(value) = &row.1 {
+                            Some(value.clone())
+                        } else {
+                            None
+                        }
+                    })
+                    .collect::<$array>(),
+            )
+        };
+    }
+    let values: ArrayRef = match rows[0].1 {
+        Stored::Float(_) => array!(Float64Array, Float),
+        Stored::Int(_) => array!(Int64Array, Int),
+        Stored::UInt(_) => array!(UInt64Array, UInt),
+        Stored::Bool(_) => array!(BooleanArray, Bool),
+        Stored::Text(_) => array!(StringArray, Text),
+    };
+    let times = Int64Array::from_iter_values(rows.iter().map(|row| row.0));
+    Series {
+        measurement,
+        field,
+        field_type,
+        tags,
+        times,
+        values,
+        counts: None,
+    }
+}
+
+fn tag<'a>(key: &'a Key, name: &str) -> &'a str {
+    match name {
+        flux::MEASUREMENT => &key.0,
+        flux::FIELD => &key.2,
+        _ => key
+            .1
+            .iter()
+            .find(|(other, _)| &**other == name)
+            .map_or("", |(_, value)| value),
+    }
+}
+
+/// Splits line protocol at a separator that is neither escaped nor quoted.
+fn split(text: &str, separator: char) -> Vec<&str> {
+    let (mut is_escaped, mut is_quoted) = (false, false);
+    let parts = text.split(|letter| {
+        let was_escaped = std::mem::replace(&mut is_escaped, letter == '\\');
+        is_quoted ^= letter == '"' && !was_escaped;
+        letter == separator && !was_escaped && !is_quoted
+    });
+    parts.collect()
+}
+
+/// The name of a call that reads or writes, with its arguments.
+pub type Request = (&'static str, Option<Read>, Option<Aggregate>);
+
+#[derive(Default)]
+pub struct Memory {
+    points: RefCell<BTreeMap<(String, Key), ByTime>>,
+    pub calls: RefCell<Vec<Request>>,
+    pub max_bytes: Option<usize>,
+    held_bytes: Cell<usize>,
+    /// The script is cancelled after so many checks.
+    pub max_checks: Option<usize>,
+    checks: Cell<usize>,
+}
+
+impl Memory {
+    pub fn with_corpus() -> Self {
+        Self::with_points(crate::corpus::cases::POINTS)
+    }
+
+    /// Loads line protocol into the bucket `corpus`.
+    pub fn with_points(lines: &str) -> Self {
+        let memory = Self::default();
+        let name = |text: &str| Arc::<str>::from(text.replace('\\', ""));
+        for line in lines.lines() {
+            let [series, fields, time] = split(line, ' ')[..] else {
+                panic!("{line}")
+            };
+            let series = split(series, ',');
+            let mut tags: Vec<_> = series[1..]
+                .iter()
+                .map(|tag| split(tag, '='))
+                .map(|tag| (name(tag[0]), name(tag[1])))
+                .collect();
+            tags.sort();
+            for field in split(fields, ',')
+                .into_iter()
+                .map(|field| split(field, '='))
+            {
+                let key = (
+                    "corpus".to_string(),
+                    (name(series[0]), tags.clone().into(), name(field[0])),
+                );
+                memory
+                    .points
+                    .borrow_mut()
+                    .entry(key)
+                    .or_default()
+                    .insert(time.parse().unwrap(), Stored::parse(field[1]));
+            }
+        }
+        memory
+    }
+
+    /// The chunks of a script's output.
+    pub fn chunks(
+        &self,
+        script: &str,
+        options: &Options,
+        dialect: &Dialect,
+    ) -> Result<Vec<String>> {
+        let mut chunks = Vec::new();
+        self.calls.borrow_mut().clear();
+        self.checks.set(0);
+        let outcome =
+            flux::compile(script, options)?.write_csv(self, self, dialect, &mut |chunk| {
+                chunks.push(String::from_utf8(chunk).unwrap());
+                Ok(())
+            });
+        assert_eq!(
+            self.held_bytes.get(),
+            0,
+            "memory was not released by {script}"
+        );
+        outcome.map(|_| chunks)
+    }
+
+    pub fn answer(&self, script: &str, options: &Options) -> Answer {
+        let dialect = Dialect {
+            annotations: vec![Annotation::Datatype, Annotation::Group, Annotation::Default],
+            ..Dialect::default()
+        };
+        answer::parse(
+            &self
+                .chunks(script, options, &dialect)
+                .map_err(|error| error.to_string())?
+                .concat(),
+        )
+    }
+
+    pub fn error(&self, script: &str) -> Error {
+        self.chunks(script, &Options::new(NOW_NS), &Dialect::default())
+            .expect_err("the script must fail")
+    }
+
+    fn matching(&self, read: &Read, is_in_range: impl Fn(i64) -> bool) -> Result<Vec<(Key, Rows)>> {
+        self.authorize(&read.bucket, Access::Read)?;
+        let (points, name) = (self.points.borrow(), read.bucket.to_string());
+        let found = points
+            .iter()
+            .filter(|((bucket, _), _)| *bucket == name)
+            .filter_map(|((_, key), points)| {
+                let predicate = read
+                    .predicate
+                    .for_field(&key.2, points.values().next()?.field_type())
+                    .with_tags(|name| Some(tag(key, name)));
+                let rows = points
+                    .iter()
+                    .filter(|(time, value)| is_in_range(**time) && value.passes(&predicate));
+                Some((
+                    key.clone(),
+                    rows.map(|(time, value)| (*time, value.clone()))
+                        .collect::<Rows>(),
+                ))
+                .filter(|(_, rows)| !rows.is_empty())
+            });
+        Ok(found.collect())
+    }
+
+    fn in_range(&self, read: &Read) -> Result<Vec<(Key, Rows)>> {
+        self.matching(read, |time| (read.start_ns..read.stop_ns).contains(&time))
+    }
+
+    /// The series of the shard groups that a range touches. They last from Monday to Monday.
+    fn in_index(&self, read: &Read) -> Result<Vec<Key>> {
+        self.calls
+            .borrow_mut()
+            .push(("index", Some(read.clone()), None));
+        let week = |time: i64| (i128::from(time) + WEEK_NS / 7 * 3).div_euclid(WEEK_NS);
+        let found = self.matching(read, |time| {
+            (week(read.start_ns)..=week(read.stop_ns)).contains(&week(time))
+        })?;
+        Ok(found.into_iter().map(|(key, _)| key).collect())
+    }
+}
+
+fn reduce(function: AggregateFunction, rows: &[(i64, Stored)]) -> (i64, Stored) {
+    let values = || rows.iter().map(|row| row.1.clone());
+    let best = |beats: fn(&Stored, &Stored) -> bool| {
+        rows.iter()
+            .reduce(|best, row| if beats(&row.1, &best.1) { row } else { best })
+    };
+    match function {
+        AggregateFunction::Count => (0, Stored::Int(rows.len() as i64)),
+        AggregateFunction::Sum => (0, values().reduce(Stored::plus).unwrap()),
+        AggregateFunction::Mean => (
+            0,
+            Stored::Float(
+                values().map(|value| value.float().unwrap()).sum::<f64>() / rows.len() as f64,
+            ),
+        ),
+        AggregateFunction::Min => best(Stored::lt).unwrap().clone(),
+        AggregateFunction::Max => best(Stored::gt).unwrap().clone(),
+        AggregateFunction::First => rows[0].clone(),
+        AggregateFunction::Last => rows[rows.len() - 1].clone(),
+    }
+}
+
+impl Storage for Memory {
+    fn authorize(&self, bucket: &BucketRef, _: Access) -> Result<()> {
+        match bucket {
+            BucketRef::Name(name) if name == "corpus" || name == "scratch" => Ok(()),
+            _ => Err(Error::node(std::io::Error::other(format!(
+                "no bucket {bucket}"
+            )))),
+        }
+    }
+
+    fn buckets(&self) -> Result<Vec<Bucket>> {
+        let bucket = |name: &str| Bucket {
+            name: name.to_string(),
+            id: format!("{:016x}", name.len()),
+            organization_id: format!("{:016x}", 1),
+            retention_policy: String::new(),
+            retention_period_ns: 0,
+        };
+        Ok(vec![bucket("corpus"), bucket("scratch")])
+    }
+
+    fn read(&self, read: &Read) -> Result<SeriesStream<'_>> {
+        self.calls
+            .borrow_mut()
+            .push(("read", Some(read.clone()), None));
+        Ok(Box::new(self.in_range(read)?.into_iter().map(
+            |(key, rows)| Ok(series(key, rows[0].1.field_type(), &rows)),
+        )))
+    }
+
+    fn aggregate(&self, read: &Read, aggregate: &Aggregate) -> Result<Option<SeriesStream<'_>>> {
+        use AggregateFunction::{Count, First, Last};
+        self.calls
+            .borrow_mut()
+            .push(("aggregate", Some(read.clone()), Some(aggregate.clone())));
+        let mut groups: BTreeMap<Key, Rows> = BTreeMap::new();
+        for ((measurement, tags, field), rows) in self.in_range(read)? {
+            if rows[0].1.float().is_none() && !matches!(aggregate.function, Count | First | Last) {
+                return Ok(None);
+            }
+            let tags = tags.iter().filter(|(key, _)| {
+                aggregate
+                    .group_by
+                    .as_ref()
+                    .is_none_or(|by| by.contains(key))
+            });
+            groups
+                .entry((measurement, tags.cloned().collect(), field))
+                .or_default()
+                .extend(rows);
+        }
+        let start = |time: i64| {
+            let elapsed = |window: flux::FixedWindow| {
+                (i128::from(time) - i128::from(window.offset_ns)).rem_euclid(window.every_ns.into())
+            };
+            aggregate.window.map_or(read.start_ns, |window| {
+                time.saturating_sub(elapsed(window) as i64)
+            })
+        };
+        let reduced = groups.into_iter().map(|(key, mut rows)| {
+            rows.sort_by_key(|row| row.0);
+            let windows = || rows.chunk_by(|one, other| start(one.0) == start(other.0));
+            let results = windows().map(|rows| {
+                let (time, value) = reduce(aggregate.function, rows);
+                (
+                    if aggregate.with_times {
+                        time
+                    } else {
+                        start(rows[0].0)
+                    },
+                    value,
+                )
+            });
+            let counts = aggregate
+                .with_counts
+                .then(|| Int64Array::from_iter_values(windows().map(|rows| rows.len() as i64)));
+            Ok(Series {
+                counts,
+                ..series(key, rows[0].1.field_type(), &results.collect())
+            })
+        });
+        Ok(Some(Box::new(reduced.collect::<Vec<_>>().into_iter())))
+    }
+
+    fn tag_keys(&self, read: &Read) -> Result<Vec<String>> {
+        Ok(self
+            .in_index(read)?
+            .iter()
+            .flat_map(|key| key.1.iter().map(|(name, _)| name.to_string()))
+            .collect())
+    }
+
+    fn tag_values(&self, read: &Read, name: &str) -> Result<Vec<String>> {
+        Ok(self
+            .in_index(read)?
+            .iter()
+            .map(|key| tag(key, name).to_string())
+            .filter(|value| !value.is_empty())
+            .collect())
+    }
+
+    fn write(&self, bucket: &BucketRef, all: &[Points]) -> Result<()> {
+        self.authorize(bucket, Access::Write)?;
+        self.calls.borrow_mut().push(("write", None, None));
+        for points in all {
+            for (field, values) in &points.fields {
+                let key = (
+                    bucket.to_string(),
+                    (
+                        points.measurement.clone(),
+                        points.tags.clone(),
+                        field.clone(),
+                    ),
+                );
+                let rows = points
+                    .times
+                    .values()
+                    .iter()
+                    .enumerate()
+                    .filter_map(|(row, &time)| Some((time, Stored::of(values, row)?)));
+                self.points
+                    .borrow_mut()
+                    .entry(key)
+                    .or_default()
+                    .extend(rows);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Budget for Memory {
+    fn check(&self) -> Result<()> {
+        self.checks.set(self.checks.get() + 1);
+        if self.max_checks.is_some_and(|max| self.checks.get() > max) {
+            Err(Error::node("cancelled"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn reserve(&self, bytes: usize) -> Result<()> {
+        self.held_bytes.set(self.held_bytes.get() + bytes);
+        if self.held_bytes.get() > self.max_bytes.unwrap_or(256 << 20) {
+            Err(Error::node("out of memory"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn release(&self, bytes: usize) {
+        self.held_bytes.set(self.held_bytes.get() - bytes);
+    }
+}

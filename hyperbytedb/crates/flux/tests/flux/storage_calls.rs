@@ -1,0 +1,135 @@
+//! What the interpreter asks of storage.
+
+use flux::{AggregateFunction, BucketRef, FixedWindow, Options, Predicate};
+
+use crate::memory::{Memory, NOW_NS};
+
+const CPU: &str =
+    r#"from(bucket: "corpus") |> range(start: -3d) |> filter(fn: (r) => r._measurement == "cpu")"#;
+const HOUR_NS: i64 = 3_600_000_000_000;
+
+fn calls(script: &str) -> Vec<crate::memory::Request> {
+    let storage = Memory::with_corpus();
+    storage.answer(script, &Options::new(NOW_NS)).unwrap();
+    storage.calls.take()
+}
+
+#[test]
+fn dashboard_aggregates_go_to_storage() {
+    use AggregateFunction::{Count, First, Last, Max, Mean};
+    let hourly = Some(FixedWindow {
+        every_ns: HOUR_NS,
+        offset_ns: 0,
+    });
+    for (tail, function, window, group_by) in [
+        ("aggregateWindow(every: 1h, fn: mean)", Mean, hourly, None),
+        (
+            r#"group(columns: ["host", "_field"]) |> aggregateWindow(every: 1h, fn: mean)"#,
+            Mean,
+            hourly,
+            Some(vec!["host".into()]),
+        ),
+        (
+            "group() |> aggregateWindow(every: 2h, period: 3h, fn: max)",
+            Max,
+            hourly,
+            None,
+        ),
+        (
+            r#"aggregateWindow(every: 1d, fn: count, location: {zone: "Europe/Berlin", offset: 0h})"#,
+            Count,
+            hourly,
+            None,
+        ),
+        ("last()", Last, None, None),
+        (
+            r#"filter(fn: (r) => contains(value: r.host, set: ["alpha"])) |> last()"#,
+            Last,
+            None,
+            None,
+        ),
+        (
+            r#"keep(columns: ["host"]) |> distinct(column: "host")"#,
+            First,
+            None,
+            None,
+        ),
+    ] {
+        let [("aggregate", Some(read), Some(aggregate))] = &calls(&format!("{CPU} |> {tail}"))[..]
+        else {
+            panic!("{tail}")
+        };
+        assert_eq!(
+            read.predicate.for_measurement("mem"),
+            Predicate::Constant(false)
+        );
+        assert_eq!(
+            (aggregate.function, aggregate.window, &aggregate.group_by),
+            (function, window, &group_by),
+            "{tail}"
+        );
+    }
+}
+
+#[test]
+fn tag_values_come_from_the_index() {
+    let script = "import \"influxdata/influxdb/schema\"\nschema.tagValues(bucket: \"corpus\", tag: \"host\")";
+    assert!(matches!(calls(script)[..], [("index", ..)]));
+}
+
+#[test]
+fn plan_names_its_buckets() {
+    let plan = flux::compile(
+        &format!(r#"{CPU} |> to(bucketID: "1")"#),
+        &Options::new(NOW_NS),
+    )
+    .unwrap();
+    assert_eq!(plan.reads(), [BucketRef::Name("corpus".into())]);
+    assert_eq!(plan.writes(), [BucketRef::Id("1".into())]);
+    assert!(plan.may_write());
+    assert!(
+        !flux::compile(CPU, &Options::new(NOW_NS))
+            .unwrap()
+            .may_write()
+    );
+}
+
+#[test]
+fn missing_bucket_of_a_later_result_fails_before_anything_is_read() {
+    let storage = Memory::with_corpus();
+    let error = storage.error(&format!(
+        "{CPU} |> yield(name: \"a\")\n{CPU} |> to(bucket: \"other\")"
+    ));
+    assert_eq!(
+        error.into_cause::<std::io::Error>().unwrap().to_string(),
+        "no bucket other"
+    );
+    assert!(storage.calls.borrow().is_empty());
+}
+
+#[test]
+fn stream_with_several_users_is_written_once() {
+    let written = format!("written = {CPU} |> to(bucket: \"scratch\")\n");
+    for users in [
+        "written |> yield(name: \"a\")\nwritten |> count()".to_string(),
+        format!("first = written |> findRecord(fn: (key) => true, idx: 0)\n{CPU}"),
+    ] {
+        assert_eq!(
+            calls(&format!("{written}{users}"))
+                .iter()
+                .filter(|call| call.0 == "write")
+                .count(),
+            1,
+            "{users}"
+        );
+    }
+}
+
+#[test]
+fn option_holds_for_the_statements_before_it() {
+    let script = "from(bucket: \"corpus\") |> range(start: -task.every)\noption task = {every: 1h}\noption now = () => 1970-01-02";
+    let [("read", Some(read), _)] = &calls(script)[..] else {
+        panic!()
+    };
+    assert_eq!((read.start_ns, read.stop_ns), (23 * HOUR_NS, 24 * HOUR_NS));
+}
