@@ -17,6 +17,7 @@ use crate::functions::reducers::{Reduce, Reducer};
 use crate::functions::rows::{Filter, Range};
 use crate::functions::sources::{FromBucket, Yield};
 use crate::functions::window::{AggregateWindow, FillEmpty, Windowing};
+use crate::machine::Machine;
 use crate::scan::{Closeness, IndexScan, Scan};
 use crate::storage::{Aggregate, AggregateFunction, FIELD, MEASUREMENT, Predicate, Read};
 use crate::stream::{Bounds, Operation, Settings, Stream, count_uses, upstream_first};
@@ -28,9 +29,12 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
     let uses = count_uses(roots);
     let mut planner = Planner {
         settings,
+        machine: Machine::new(*settings, None),
         shared: HashSet::new(),
     };
     let mut planned: HashMap<usize, Stream> = HashMap::new();
+    // The size of the largest predicate behind each stream. A rewrite may copy it.
+    let mut weights: HashMap<usize, usize> = HashMap::new();
     for stream in upstream_first(roots) {
         let inputs = stream
             .inputs
@@ -54,6 +58,19 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
             }
             planner.shared.insert(result.id());
         }
+        let own = result
+            .operation::<Scan>()
+            .map_or(0, |scan| size(&scan.read.predicate));
+        let weight = stream
+            .inputs
+            .iter()
+            .map(|input| weights[&input.id()])
+            .fold(own, usize::max);
+        planner
+            .machine
+            .work(weight / 4)
+            .map_err(|error| error.at(stream.span))?;
+        weights.insert(stream.id(), weight);
         planned.insert(stream.id(), result);
     }
     let roots: Vec<_> = roots
@@ -66,6 +83,13 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
     {
         Some(from) => Err(FromBucket::unbounded().in_call(from.function, from.span)),
         None => Ok(roots),
+    }
+}
+
+fn size(predicate: &Predicate) -> usize {
+    match predicate {
+        Predicate::And(operands) | Predicate::Or(operands) => operands.iter().map(size).sum(),
+        _ => 1,
     }
 }
 
@@ -87,6 +111,8 @@ fn direct(stream: &Stream) -> Option<&Scan> {
 
 struct Planner<'a> {
     settings: &'a Settings,
+    /// Counts the steps of all planning, which cannot be cancelled.
+    machine: Machine<'a>,
     /// The planned streams that have several users.
     shared: HashSet<usize>,
 }
@@ -165,7 +191,7 @@ impl Planner<'_> {
             &filter.condition,
             is_behind_storage,
             may_speed_up,
-            self.settings,
+            &self.machine,
         )?;
         let mut scan = scan.clone();
         scan.read.predicate = Predicate::all([scan.read.predicate, split.predicate]);

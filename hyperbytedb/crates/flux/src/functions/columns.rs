@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::machine::{RowFunction, expected};
 use crate::program::Kind;
 use crate::stream::{Bounds, Input, KeyShape, Operation, Run, Tables};
-use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value};
+use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat_vectors, is_time_or_value};
 use crate::time::Duration;
 use crate::value::{Closure, Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
@@ -392,17 +392,17 @@ fn fill(call: &Call<'_>) -> Result<Value> {
                 "the column {name:?} is of type {column}, but the value is of type {given}"
             )));
         }
-        let cell = |row| {
-            if old.is_valid(row) {
-                old.cell(row)
-            } else {
-                filler.cell(0)
-            }
-        };
         Ok(Some(match old {
             _ if old.nulls(table.rows).is_none() => old.clone(),
             Vector::Constant(_) => filler.clone(),
-            Vector::Varying(_) => Vector::from_cells(old.kind(), (0..table.rows).map(cell)),
+            // The value becomes one more row, so that a long string is stored once.
+            Vector::Varying(_) => {
+                let pieces = [(0, table.rows, old), (table.rows, 1, &filler)];
+                let rows = (0..table.rows)
+                    .map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
+                concat_vectors(&name, &pieces, table.rows + 1, Cell::Null)?
+                    .take(&rows.collect::<Vec<_>>())
+            }
         }))
     })
 }

@@ -173,7 +173,10 @@ fn bessel(call: &Call<'_>, function: fn(i32, f64) -> f64) -> Result<Value> {
         )));
     }
     call.work(order.unsigned_abs() as usize)?;
-    Ok(function(order as i32, x).into())
+    let result = function(order as i32, x);
+    // At these two places Go's zero has no sign.
+    let is_plain_zero = result == 0.0 && (x == 0.0 || x.is_infinite());
+    Ok(if is_plain_zero { 0.0 } else { result }.into())
 }
 
 fn ldexp(call: &Call<'_>) -> Result<Value> {

@@ -7,7 +7,6 @@ use flux_syntax::{BinaryOperator, LogicalOperator, UnaryOperator};
 use crate::machine::{Frame, Machine, comparison};
 use crate::program::{Expr, Kind, Lambda};
 use crate::storage::{Comparison, FieldValue, Predicate, TextTest};
-use crate::stream::Settings;
 use crate::table::{VALUE, is_bound, is_time_or_value};
 use crate::value::{Callable, Closure, Name, Value};
 
@@ -27,25 +26,28 @@ enum Meaning {
     Interpreter,
 }
 
-/// `None` if storage can test nothing.
+/// `None` if storage can test nothing, or if `machine` has run out of steps.
 pub(super) fn split(
     condition: &Closure,
     is_behind_storage: bool,
     may_speed_up: bool,
-    settings: &Settings,
+    machine: &Machine<'_>,
 ) -> Option<Split> {
     let lambda = &condition.lambda;
     if !lambda.statements.is_empty() || lambda.parameters.len() != 1 {
         return None;
     }
+    let mut size = condition.captured.len();
+    lambda.result.contains(&mut |_| {
+        size += 1;
+        false
+    });
+    machine.work(size / 2).ok()?;
     let frame = Frame {
         locals: vec![Value::Null],
         captured: &condition.captured,
     };
-    let translator = Translator {
-        machine: Machine::new(*settings, None),
-        frame,
-    };
+    let translator = Translator { machine, frame };
     let (mut taken, mut left, mut is_beyond_influxdb) = (Vec::new(), Vec::new(), false);
     for conjunct in lambda.result.conjuncts() {
         if let Some(predicate) = is_behind_storage
@@ -92,7 +94,7 @@ pub(super) fn split(
 }
 
 struct Translator<'a> {
-    machine: Machine<'a>,
+    machine: &'a Machine<'a>,
     frame: Frame<'a>,
 }
 
@@ -181,6 +183,7 @@ impl Translator<'_> {
                 let Value::Array(set) = self.constant(argument("set")?)? else {
                     return None;
                 };
+                self.machine.work(set.len()).ok()?;
                 let tests = set.iter().map(|member| match member {
                     Value::String(text) if !text.is_empty() => Some(Predicate::Tag {
                         key: key.clone(),

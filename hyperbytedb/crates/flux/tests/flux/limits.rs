@@ -133,6 +133,12 @@ fn script_that_grows_without_end_hits_a_limit() {
             ),
             "windows",
         ),
+        (
+            chain("() => 1", "NEW = () => OLD() + OLD()", 15)
+                + READ
+                + &" |> filter(fn: (r) => r._value > v15())".repeat(400),
+            "steps",
+        ),
         (many_patterns, "too many regular expressions"),
     ] {
         let error = storage.error(&script);
