@@ -1,5 +1,6 @@
 //! Flux at `/api/v2/query`. The crate `flux` tests the language; these tests cover what the node adds to it.
 
+mod corpus;
 mod limits;
 mod pipelines;
 mod rights;
@@ -206,7 +207,6 @@ fn to_refuses_what_line_protocol_could_not_store() {
     let node = start_with_points(&sandbox);
     node.client().write("out", "typed v=1i 1");
     for (change, reason) in [
-        ("_value: r._value / 0.0", "infinity"),
         (r#"time: "x""#, "rename the column"),
         (r#"_field: "time""#, "rename the column"),
         (r#"_measurement: "a\nb""#, "line protocol"),

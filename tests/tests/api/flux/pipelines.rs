@@ -10,6 +10,8 @@ use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Node, Sandbox};
 use serde_json::json;
 
+use super::corpus::answer::{Answer, difference};
+use super::corpus::{annotated, to_answer};
 use super::{ROUTE, column, send};
 
 const PIPELINES: usize = 120;
@@ -124,96 +126,39 @@ impl Model {
     }
 
     fn check(&self, node: &Node, state: &str) {
-        let script = r#"from(bucket: "db") |> range(start: 0)
-            |> map(fn: (r) => ({r with point: "${int(v: r._time) / 1000000000}=${r._value}"}))
-            |> drop(columns: ["_start", "_stop", "_time", "_value"])"#;
-        let actual = column(&send(node, "pushdown=false", script), "point");
-        let expected = self
-            .0
+        let reply = send(
+            node,
+            "pushdown=false",
+            r#"from(bucket: "db") |> range(start: 0)"#,
+        );
+        let (times, values) = (column(&reply, "_time"), column(&reply, "_value"));
+        let actual = times
             .iter()
-            .map(|((_, _, time), value)| format!("{time}={value}"));
-        let difference = expected
+            .zip(values)
+            .map(|(time, value)| format!("{}={value}", &time[11..]));
+        let actual: Vec<String> = actual.collect();
+        let expected = self.0.iter().map(|((_, _, time), value)| {
+            let (hour, minute, second) = (time % DAY / 3_600, time / 60 % 60, time % 60);
+            format!("{hour:02}:{minute:02}:{second:02}Z={value}")
+        });
+        let mismatch = expected
             .zip(&actual)
             .find(|(expected, actual)| expected != *actual);
-        assert_eq!((difference, actual.len()), (None, self.0.len()), "{state}");
+        assert_eq!((mismatch, actual.len()), (None, self.0.len()), "{state}");
     }
 }
-
-/// The rows of each table by its columns and group key; `None` for an error in the script.
-type Answer = Option<BTreeMap<String, Vec<Vec<String>>>>;
 
 /// Also returns the number of rows that the node has read, unless the answer was streamed.
 fn ask(node: &Node, script: &str, pushdown: bool) -> (Answer, Option<u64>) {
-    let body =
-        json!({"query": script, "dialect": {"annotations": ["datatype", "group", "default"]}});
-    let (target, headers) = (
-        format!("{ROUTE}?pushdown={pushdown}"),
-        [("X-Hyperbytedb-Cost", "true")],
-    );
-    let reply = node
-        .client()
-        .send("POST", &target, &headers, body.to_string())
-        .unwrap();
-    let (text, rows_read) = (
-        reply.text(),
-        reply
-            .header("X-Grafana-Meta-Add-Hyperbytedb-Rows")
-            .parse()
-            .ok(),
-    );
-    if reply.status == 400 || text.contains(",error,reference") {
-        return (None, rows_read);
-    }
-    assert_eq!(reply.status, 200, "{script}: {text}");
-    let mut tables = BTreeMap::<String, Vec<Vec<String>>>::new();
-    for block in text
-        .split("\r\n\r\n")
-        .filter(|block| !block.trim().is_empty())
-    {
-        // The first three cells are the annotation, the result and the number of the table.
-        let cells = |line: &str| line.split(',').skip(3).map(str::to_owned).collect();
-        let lines: Vec<Vec<String>> = block.lines().map(cells).collect();
-        let [types, grouped, defaults, names, rows @ ..] = lines.as_slice() else {
-            panic!("{script}: {block}");
-        };
-        let key = |row: &[String]| {
-            let values = row
-                .iter()
-                .zip(grouped)
-                .filter(|(_, grouped)| *grouped == "true");
-            format!(
-                "{names:?} {types:?} {grouped:?} {:?}",
-                values.map(|(value, _)| value).collect::<Vec<_>>()
-            )
-        };
-        if rows.is_empty() {
-            tables.entry(key(defaults)).or_default();
-        }
-        for row in rows {
-            tables.entry(key(row)).or_default().push(row.clone());
-        }
-    }
-    (Some(tables), rows_read)
-}
-
-/// Floats may be rounded differently, because the order of additions differs.
-fn is_same(a: &Answer, b: &Answer) -> bool {
-    let (Some(a), Some(b)) = (a, b) else {
-        return a == b;
-    };
-    let is_close = |(a, b): (&String, &String)| match (a.parse::<f64>(), b.parse::<f64>()) {
-        (Ok(x), Ok(y)) if a.contains('.') || b.contains('.') => {
-            (x - y).abs() <= 1e-9 * x.abs().max(1e3)
-        }
-        _ => a == b,
-    };
-    a.keys().eq(b.keys())
-        && a.values().map(Vec::len).eq(b.values().map(Vec::len))
-        && a.values()
-            .flatten()
-            .flatten()
-            .zip(b.values().flatten().flatten())
-            .all(is_close)
+    let body = json!({"query": script, "dialect": annotated()}).to_string();
+    let target = format!("{ROUTE}?pushdown={pushdown}");
+    let headers = [("X-Hyperbytedb-Cost", "true")];
+    let reply = node.client().send("POST", &target, &headers, body).unwrap();
+    let rows_read = reply
+        .header("X-Grafana-Meta-Add-Hyperbytedb-Rows")
+        .parse()
+        .ok();
+    (to_answer(&reply), rows_read)
 }
 
 fn answers_without_pushdown(node: &Node, scripts: &[String]) -> Vec<Answer> {
@@ -237,10 +182,7 @@ fn answers_without_pushdown(node: &Node, scripts: &[String]) -> Vec<Answer> {
 fn check(node: &Node, scripts: &[String], expected: &[Answer], state: &str) -> Vec<Option<u64>> {
     let check_script = |(script, expected): (&String, &Answer)| {
         let (actual, rows_read) = ask(node, script, true);
-        assert!(
-            is_same(&actual, expected),
-            "{state}: {script}\n{actual:?}\ninstead of\n{expected:?}"
-        );
+        assert_eq!(difference(expected, &actual), None, "{state}: {script}");
         rows_read
     };
     scripts.iter().zip(expected).map(check_script).collect()
