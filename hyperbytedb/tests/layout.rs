@@ -95,7 +95,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("points", &[]),
     ("s3", &[]),
     ("file-store", &["s3"]),
-    ("compare", &["influxql"]),
+    ("compare", &["flux", "flux-syntax", "influxql"]),
     ("file-formats", &["points"]),
     ("listener-formats", &["points"]),
     ("storage", &["points"]),

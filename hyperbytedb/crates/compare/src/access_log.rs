@@ -47,7 +47,7 @@ pub struct LoggedQuery {
 enum SkipReason {
     #[error("the statement was in the body of the request, not in its URL")]
     QueryInBody,
-    #[error("it is Flux, which HyperbyteDB does not run")]
+    #[error("it is Flux, whose script is not in the log")]
     Flux,
     #[error("the line is truncated or longer than {} MiB", MAX_LINE_BYTES >> 20)]
     Truncated,

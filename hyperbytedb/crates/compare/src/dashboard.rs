@@ -1,4 +1,4 @@
-//! Grafana dashboards, and the InfluxQL that they send.
+//! Grafana dashboards, and the InfluxQL and Flux that they send.
 //!
 //! Every input format (an export, a response from Grafana's API, or a resource with a `spec`) is first converted to the
 //! classic JSON model, so panels and variables need only one reader. If a query may target InfluxDB but cannot be
@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `schema_v2.rs` | converts dashboard schema v2 to the classic model |
 //! | `panel.rs`, `builder.rs` | the queries of a panel, raw or from the query editor |
+//! | `flux_script.rs` | the functions that a Flux query needs |
 //! | `variables.rs` | the options of a variable, and which of them are selected |
 //! | `scope.rs`, `date.rs`, `interval.rs` | interpolation of variables, including Grafana's built-in ones |
 
 mod builder;
 mod date;
+mod flux_script;
 mod interval;
 mod panel;
 mod schema_v2;
@@ -24,6 +26,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::skipped::SkippedInput;
+pub use flux_script::review_flux;
 use panel::DataSources;
 pub use panel::Panel;
 pub use scope::{InterpolationError, VariableScope};

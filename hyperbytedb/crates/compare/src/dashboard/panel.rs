@@ -15,6 +15,8 @@ pub struct Panel {
     pub title: String,
     /// InfluxQL, before variables are interpolated.
     pub queries: Vec<String>,
+    /// Flux, before variables are interpolated.
+    pub flux_scripts: Vec<String>,
     /// Queries that may go to InfluxDB but cannot be replayed.
     pub skipped: Vec<SkippedInput>,
     /// The number of queries for other kinds of data source.
@@ -33,6 +35,7 @@ pub struct DataSources(BTreeMap<String, String>);
 /// The kind of a query, determined from its data source and its text.
 pub enum TargetKind {
     InfluxQl(String),
+    Flux(String),
     /// The query and the reason.
     Unsupported(String, &'static str),
     /// For another kind of data source.
@@ -91,7 +94,7 @@ impl DataSources {
             string_member(target, "rawSql"),
         );
         // A target retains JSON members from editor modes that it no longer uses.
-        let is_flux = query.contains("|>") || query.trim_start().starts_with("import \"");
+        let is_flux = looks_like_flux(&query);
         let uses_builder = match target["rawQuery"].as_bool() {
             Some(is_raw) => !is_raw,
             None => !is_flux,
@@ -101,7 +104,7 @@ impl DataSources {
         } else if starts_like_influxql(&query) {
             TargetKind::InfluxQl(query)
         } else if is_flux {
-            TargetKind::Unsupported(query, "it is Flux, which HyperbyteDB does not run")
+            TargetKind::Flux(query)
         } else if plugin.is_some() && !sql.is_empty() {
             TargetKind::Unsupported(sql, "it is SQL, which InfluxDB 1.x does not run")
         } else if query.trim().is_empty() && (plugin.is_some() || target["select"].is_array()) {
@@ -114,6 +117,16 @@ impl DataSources {
             TargetKind::Unsupported(query, "it is not a SELECT or SHOW statement")
         }
     }
+}
+
+/// Scripts without a pipe call a function of a package, or list the buckets.
+fn looks_like_flux(query: &str) -> bool {
+    let is_flux = |line: &str| {
+        ["import \"", "buckets()"]
+            .iter()
+            .any(|start| line.trim_start().starts_with(start))
+    };
+    query.contains("|>") || query.lines().any(is_flux)
 }
 
 /// Returns true if the first word after any comments is `SELECT` or `SHOW`.
@@ -183,6 +196,7 @@ impl Panel {
     fn add(&mut self, target: TargetKind) {
         match target {
             TargetKind::InfluxQl(query) => self.queries.push(query),
+            TargetKind::Flux(script) => self.flux_scripts.push(script),
             TargetKind::Unsupported(query, reason) => {
                 self.skipped
                     .push(SkippedInput::new(&self.title, query, reason));
@@ -198,8 +212,10 @@ impl Panel {
         panel.title.clone_from(&self.title);
         panel.repeats.extend(self.repeats.iter().cloned());
         // Some versions of Grafana save a copy of the queries with the reference.
-        let has_copy =
-            !self.queries.is_empty() || !self.skipped.is_empty() || self.unrelated_count > 0;
+        let has_copy = !self.queries.is_empty()
+            || !self.flux_scripts.is_empty()
+            || !self.skipped.is_empty()
+            || self.unrelated_count > 0;
         if model.is_none() && !has_copy {
             let reason = format!(
                 "the library panel {uid} was not found; use --grafana, or export the dashboard for another instance"

@@ -15,6 +15,9 @@ const PANEL_POINTS: i64 = 1000;
 /// without bound.
 const MAX_QUERY_BYTES: usize = 1 << 20;
 
+/// Stands in a Flux script for a value that is not known. It is valid as a name, in a string and in a regular expression.
+pub(super) const PLACEHOLDER: &str = "_grafana_variable";
+
 /// `$name`, `[[name:format]]` and `${name.path:format}`.
 static REFERENCE: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(r"\$(\w+)|\[\[(\w+)(?::(\w+))?\]\]|\$\{(\w[^:}]*)(?::([^}]+))?\}")
@@ -230,6 +233,28 @@ impl VariableScope {
             }
         }
         Ok(output + &query[copied_len..])
+    }
+
+    /// Replaces the references in a Flux script by their values where they are known and wanted, and otherwise by
+    /// [`PLACEHOLDER`].
+    pub(super) fn interpolate_flux(&self, script: &str, wants_values: bool) -> String {
+        let mut expanded_bytes = 0;
+        let replace = |reference: &Captures| {
+            let (matched, name) = (&reference[0], variable_name(reference));
+            let is_defined = self.variables.contains_key(name) || self.built_in.contains_key(name);
+            // Flux has `${…}` and `[[…]]` of its own.
+            if !is_defined && (wants_values || matched.starts_with('[')) {
+                return matched.to_string();
+            }
+            let value = (wants_values && expanded_bytes <= MAX_QUERY_BYTES)
+                .then(|| self.expand(reference, false));
+            let value = value
+                .and_then(Result::ok)
+                .unwrap_or_else(|| PLACEHOLDER.to_string());
+            expanded_bytes += value.len();
+            value
+        };
+        REFERENCE.replace_all(script, replace).into_owned()
     }
 
     fn expand(

@@ -87,15 +87,61 @@ fn only_visible_influxql_targets_are_collected() {
             .sum::<usize>(),
         1
     );
-    let skipped: Vec<_> = panels.iter().flat_map(|panel| &panel.skipped).collect();
-    assert!(
-        matches!(&skipped[..], [flux] if flux.reason.contains("Flux")),
-        "{skipped:?}"
-    );
+    let scripts: Vec<_> = panels
+        .iter()
+        .flat_map(|panel| &panel.flux_scripts)
+        .collect();
+    assert_eq!(scripts, ["from(bucket: \"a\") |> last()"]);
     let add = |json: &[u8]| Dashboards::default().add("", json);
     assert!(matches!(add(b"{}"), Err(DashboardError::UnknownFormat)));
     assert!(matches!(add(b"[1]"), Err(DashboardError::UnknownFormat)));
     assert!(matches!(add(b"<html>"), Err(DashboardError::Json(_))));
+}
+
+#[test]
+fn flux_with_variables_is_reported_with_its_missing_functions() {
+    let variables = json!([
+        { "name": "smooth", "type": "custom", "query": "mean,skew", "current": { "value": "skew" } },
+        { "name": "host", "type": "query", "query": "buckets()", "current": { "value": "$__all" } },
+        { "name": "ip", "type": "custom", "query": "10.0.0.1,::1", "current": { "value": "$__all" } },
+    ]);
+    let complete = "HyperbyteDB has all the functions that it uses";
+    for (step, expected) in [
+        ("aggregateWindow(every: $__interval, fn: mean)", complete),
+        (
+            "filter(fn: (r) => r.h =~ /^${host:regex}$/ and contains(value: r.h, set: ${host:json}))",
+            complete,
+        ),
+        (
+            "filter(fn: (r) => r.ip == \"$ip\" and \"${r.a}\" == \"${__user.login}\")",
+            complete,
+        ),
+        ("${host}()", complete),
+        (
+            "holtWinters(n: 1) |> holtWinters(n: 2) |> histogram()",
+            "lacks histogram, holtWinters",
+        ),
+        (
+            "aggregateWindow(every: v.windowPeriod, fn: ${smooth})",
+            "lacks skew",
+        ),
+        (
+            "filter(fn: (r) => r.ip == \"$ip\") |> holtWinters()",
+            "lacks holtWinters",
+        ),
+        ("mean(", "found the end of the script"),
+    ] {
+        let script =
+            format!("from(bucket: v.defaultBucket) |> range(start: v.timeRangeStart) |> {step}");
+        let model = json!({ "templating": { "list": variables }, "panels": [{ "targets": [{ "query": script }] }] });
+        let dashboard = &load_dashboards(&[&model.to_string()]).dashboards[0];
+        let mut scope = dashboard.scope(FROM, FROM + 3_600_000);
+        for variable in &dashboard.variables {
+            variable.bind(&mut scope, &[]);
+        }
+        let reason = review_flux("", &dashboard.panels[0].flux_scripts[0], &scope).reason;
+        assert!(reason.ends_with(expected), "{step}: {reason}");
+    }
 }
 
 #[test]

@@ -22,6 +22,8 @@ pub struct Variable {
     pub name: String,
     /// A part of the definition that is not understood.
     pub skipped: Option<SkippedInput>,
+    /// The Flux that lists the options.
+    pub flux_script: Option<String>,
     source: OptionSource,
     /// The values that were selected when the dashboard was saved.
     saved_values: Vec<String>,
@@ -80,7 +82,7 @@ impl Variable {
             string_member(definition, "query"),
             string_member(definition, "regex"),
         );
-        let mut skipped = None;
+        let (mut skipped, mut flux_script) = (None, None);
         let source = match definition["type"].as_str().unwrap_or("query") {
             "adhoc" => return None,
             "query" => match classify_query(definition, sources) {
@@ -90,6 +92,10 @@ impl Variable {
                         skipped = Some(SkippedInput::new(&name, &filter, reason));
                     }
                     OptionSource::Query(query)
+                }
+                TargetKind::Flux(script) => {
+                    flux_script = Some(script);
+                    OptionSource::Unknown
                 }
                 TargetKind::Unsupported(query, reason) => {
                     skipped = Some(SkippedInput::new(&name, query, reason));
@@ -115,6 +121,7 @@ impl Variable {
         Some(Self {
             name,
             skipped,
+            flux_script,
             source,
             saved_values,
             all_value: string_member(definition, "allValue"),

@@ -12,7 +12,7 @@ use influxql::parse_query;
 use super::check::QueryCheck;
 use super::schema::{Schema, source_measurements};
 use super::{Examination, ExamineError, ExamineOptions, Stage};
-use crate::dashboard::{Dashboard, Panel, VariableScope, extract_options};
+use crate::dashboard::{Dashboard, Panel, VariableScope, extract_options, review_flux};
 use crate::request::Request;
 use crate::skipped::SkippedInput;
 
@@ -144,6 +144,9 @@ impl Examination<'_> {
                 for query in &panel.queries {
                     plan.add(&self.schema, (&panel.title, range), query, &scope);
                 }
+                for script in &panel.flux_scripts {
+                    plan.skip(review_flux(&panel.title, script, &scope));
+                }
                 for skipped in &panel.skipped {
                     plan.skip(skipped.clone());
                 }
@@ -178,6 +181,9 @@ impl Examination<'_> {
             let name = format!("variable {}", variable.name);
             if let Some(skipped) = &variable.skipped {
                 plan.skip(SkippedInput::new(&name, &skipped.query, &skipped.reason));
+            }
+            if let Some(script) = &variable.flux_script {
+                plan.skip(review_flux(&name, script, &scope));
             }
             let add = |query| plan.add(&self.schema, (&name, range), query, &scope);
             let Some(request) = variable.query().and_then(add) else {

@@ -1,0 +1,29 @@
+//! Reads the Flux of a panel or a variable, to find what it needs that a node lacks. The script is not sent anywhere.
+
+use std::collections::BTreeSet;
+
+use super::scope::{PLACEHOLDER, VariableScope};
+use crate::skipped::SkippedInput;
+
+/// Reports a script as not compared. The reason names whatever is missing.
+#[must_use]
+pub fn review_flux(name: &str, script: &str, scope: &VariableScope) -> SkippedInput {
+    // A variable can name a function, so its value is tried first.
+    let parsed = flux_syntax::parse(&scope.interpolate_flux(script, true))
+        .or_else(|_| flux_syntax::parse(&scope.interpolate_flux(script, false)));
+    let reason = match parsed {
+        Ok(tree) => {
+            let names = flux::missing(&tree).into_iter().map(|missing| missing.name);
+            let names: BTreeSet<String> =
+                names.filter(|name| !name.contains(PLACEHOLDER)).collect();
+            if names.is_empty() {
+                "it is Flux, whose results are not compared; HyperbyteDB has all the functions that it uses".to_string()
+            } else {
+                let names = Vec::from_iter(names).join(", ");
+                format!("it will fail, because HyperbyteDB's Flux lacks {names}")
+            }
+        }
+        Err(error) => format!("it is Flux that cannot be parsed: {error}"),
+    };
+    SkippedInput::new(name, script, reason)
+}
