@@ -58,8 +58,8 @@ impl<'a> Accounts<'a> {
         Some((self.names.get(&id)?, self.admins.contains(&id)))
     }
 
-    /// The owners of the server. Early releases have none, so there it is whoever owns all organizations: if some of
-    /// those have an operator token, only they.
+    /// The owners of the server. Early releases have none, so there it is whoever owns all organizations and has an
+    /// operator token. Owning them is not enough, since it gives no right over other users.
     fn find_admins(&self) -> BTreeSet<Id> {
         let Installation {
             roles,
@@ -83,17 +83,16 @@ impl<'a> Accounts<'a> {
             })
         };
         let users = || self.names.keys().copied();
+        let server_owners = users().filter(|user| owns(*user, INSTANCE, None));
+        let server_owners: BTreeSet<Id> = server_owners.collect();
+        if !server_owners.is_empty() {
+            return server_owners;
+        }
         let owners = users().filter(|user| {
             let mut all = organizations.iter();
             all.all(|organization| owns(*user, "orgs", Some(organization.id)))
         });
-        let owners: BTreeSet<Id> = owners.collect();
-        let operators = owners.iter().copied().filter(is_operator).collect();
-        let server_owners = users().filter(|user| owns(*user, INSTANCE, None)).collect();
-        let mut candidates = [server_owners, operators, owners].into_iter();
-        candidates
-            .find(|users| !users.is_empty())
-            .unwrap_or_default()
+        owners.filter(is_operator).collect()
     }
 
     /// The users for 1.x clients who can log in, with their password hashes.
@@ -152,7 +151,7 @@ impl<'a> Accounts<'a> {
         }
         if self.admins.is_empty() {
             notes.push(
-                "nobody becomes an administrator, because no user owns all organizations. Unless the node has one, \
+                "nobody becomes an administrator, because no active user owns the server. Unless the node has one, \
                  create one before others can reach it"
                     .to_string(),
             );
