@@ -11,7 +11,8 @@ import {
   targetDatabase,
 } from '../src/server/continuous-status'
 import { expiryStatus, type PolicyRow, rowStatus, sizeStatus } from '../src/server/storage-status'
-import { stateStatus as taskStatus, type Task } from '../src/server/tasks'
+import { stateStatus as taskStatus } from '../src/server/task-status'
+import type { Task } from '../src/server/tasks'
 import type { Status } from '../src/status'
 
 const NOW = Date.parse('2026-01-01T12:00:00Z')

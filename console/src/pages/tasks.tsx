@@ -3,7 +3,8 @@ import { useCurrent } from '../current'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
 import { StatusCell } from '../parts/status'
-import { schedule, stateStatus, type Task, tasks, timeStatus } from '../server/tasks'
+import { schedule, stateStatus, timeStatus } from '../server/task-status'
+import { type Task, tasks } from '../server/tasks'
 
 const REFRESH_MS = 5000
 

@@ -177,6 +177,10 @@ fn script_that_cannot_be_a_task_is_refused_with_the_cause() {
             json!({"flux": script("cron: \"0 0 30 2 *\"")}),
             "no time in the future",
         ),
+        (
+            json!({"flux": script("cron: \"TZ=Europe/Oslo 0 1 * * *\"")}),
+            "in UTC",
+        ),
         (json!({"flux": script("every: 1ms")}), "whole seconds"),
         (
             json!({"flux": script(RARELY) + "\nfrom(bucket: "}),
@@ -313,7 +317,11 @@ fn task_has_the_current_rights_of_whoever_last_changed_it() {
     let authorization = format!("/api/v2/authorizations/{writer_id}");
     admin.expect(200, "PATCH", &authorization, &json!({"status": "inactive"}));
     assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
-    assert!(admin.wait_for_failure(&path).contains("owner"));
+    assert!(
+        admin
+            .wait_for_failure(&path)
+            .contains("token was deleted or is inactive")
+    );
     admin.expect(200, "PATCH", &path, &json!({}));
     assert_eq!(admin.run(&path, &json!({}))["status"], "success");
 
@@ -342,6 +350,22 @@ fn task_has_the_current_rights_of_whoever_last_changed_it() {
     assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
     admin.expect(200, "PATCH", &path, &json!({}));
     assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+
+    // A client that may not read the source cannot take a working task, but can turn it off.
+    admin.expect(200, "PATCH", &authorization, &json!({"status": "active"}));
+    writer.expect(404, "PATCH", &path, &json!({"name": "mine"}));
+    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
+    writer.expect(200, "PATCH", &path, &json!({"status": "inactive"}));
+}
+
+#[test]
+fn run_that_exceeds_the_timeout_names_the_setting_of_tasks() {
+    let sandbox = sandbox().with("continuous_queries", "timeout", "\"1ns\"");
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    node.client().run("CREATE DATABASE d");
+    let error = api.wait_for_failure(&api.create(&script("every: 1s")));
+    assert!(error.contains("continuous_queries.timeout"), "{error}");
 }
 
 #[test]

@@ -187,6 +187,7 @@ impl TaskService {
         identity: &Identity,
         patch: TaskPatch,
     ) -> Result<TaskDefinition, TaskError> {
+        let previous_owner = task.owner.clone();
         if !self.only_supervises(identity, &task, &patch) {
             task.owner = identity.task_owner().ok_or(TaskError::NoOwner)?;
         }
@@ -196,15 +197,25 @@ impl TaskService {
         if !task.is_active && patch.flux.is_none() && patch.option == OptionPatch::default() {
             return Ok(task);
         }
+        let keeps_script = patch.flux.as_ref().is_none_or(|flux| *flux == task.flux);
         task.flux = patch.option.apply(&patch.flux.unwrap_or(task.flux))?;
         if task.flux.len() > MAX_SCRIPT_BYTES {
             return Err(TaskError::TooLong);
         }
         let option = TaskOption::parse(&task.flux)?;
         let next_ns = RunTimes::parse(&option.schedule)?.after(self.engine.now_ns());
-        match self.check_script(identity, &task.flux, next_ns.ok_or(OptionError::Never)?) {
-            // As in InfluxDB, a task may be created before its buckets.
-            Ok(()) | Err(FluxError::BucketNotFound(_)) => {}
+        let next_ns = next_ns.ok_or(OptionError::Never)?;
+        // Only for the stored script, so that a client cannot probe for buckets with the rights of the previous owner.
+        let could_run = || {
+            let owner = self.authenticator.identity_of_owner(&previous_owner);
+            keeps_script
+                && owner.is_ok_and(|owner| self.check_script(&owner, &task.flux, next_ns).is_ok())
+        };
+        match self.check_script(identity, &task.flux, next_ns) {
+            Ok(()) => {}
+            // As in InfluxDB, a task may be created before its buckets. But a bucket that the client may not read looks
+            // missing too, and the change would then stop a task that works.
+            Err(FluxError::BucketNotFound(_)) if !could_run() => {}
             Err(error) => return Err(error.into()),
         }
         Ok(TaskDefinition {

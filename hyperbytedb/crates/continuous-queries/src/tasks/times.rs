@@ -28,6 +28,10 @@ impl RunTimes {
         if let Some(interval) = text.strip_prefix("@every ") {
             return Self::parse_interval(interval.trim());
         }
+        if text.contains("TZ=") {
+            let cause = "schedules are in UTC, so leave out the time zone";
+            return Err(OptionError::Cron(cause.to_string()));
+        }
         // As in InfluxDB, a day must match both its fields, and `5/10` is a step that begins at 5.
         let parser = CronParser::builder().dom_and_dow(true).sloppy_ranges(true);
         let cron = parser.build().parse(text);

@@ -6,10 +6,11 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use daemon::worker::Worker;
+use query::error::QueryError;
 use replication::Cluster;
 use services::monitor::Statistics;
-use services::statements::{FluxRun, spawn_query};
-use storage::{FinishedRun, ResourceId, Task, TaskChange};
+use services::statements::{FluxError, FluxRun, spawn_query};
+use storage::{FinishedRun, ResourceId, Task, TaskChange, TaskOwner};
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, sleep};
 
@@ -171,8 +172,7 @@ impl TaskWorker {
             let owner = service
                 .authenticator
                 .identity_of_owner(&task.definition.owner);
-            let owner =
-                owner.map_err(|error| (format!("cannot run as its owner: {error}"), true))?;
+            let owner = owner.map_err(|_| (missing_owner_message(&task.definition.owner), true))?;
             let result = service.queries.run_flux(&FluxRun {
                 identity: &owner,
                 script: &task.definition.flux,
@@ -180,7 +180,7 @@ impl TaskWorker {
                 timeout,
                 cancelled: &cancelled,
             });
-            result.map_err(|error| (error.to_string(), error.may_succeed_later()))
+            result.map_err(|error| (failure_message(&error), error.may_succeed_later()))
         };
         self.running.spawn(async move {
             let panicked = |error: JoinError| {
@@ -246,6 +246,24 @@ impl TaskWorker {
             tracked.record_outcome(saved.is_ok() && is_complete);
             tracked.state.is_unsaved = saved.is_err();
         }
+    }
+}
+
+fn missing_owner_message(owner: &TaskOwner) -> String {
+    let cause = match owner {
+        TaskOwner::Token(_) => "the token was deleted or is inactive",
+        _ => "the user no longer exists",
+    };
+    format!("cannot run as its owner: {cause}; change the task with other credentials")
+}
+
+fn failure_message(error: &FluxError) -> String {
+    match error {
+        // Its own text names the limit of clients' queries.
+        FluxError::Query(QueryError::Timeout) => {
+            "the run exceeded its timeout (continuous_queries.timeout)".to_string()
+        }
+        other => other.to_string(),
     }
 }
 
