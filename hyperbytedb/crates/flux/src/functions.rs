@@ -86,6 +86,11 @@ pub(crate) fn find(path: &str, member: &str) -> Option<&'static Function> {
         }
         packages
     });
+    let path = match (path, member) {
+        ("influxdata/influxdb", "from" | "to" | "buckets") => "universe",
+        ("experimental/array", "from") => "array",
+        _ => path,
+    };
     BY_PATH.get(path)?.get(member).copied()
 }
 

@@ -4,6 +4,7 @@
 
 use foldhash::HashMap;
 use regex::{Regex, RegexBuilder};
+use regex_syntax::hir::{Hir, HirKind};
 
 use crate::error::{Error, Result};
 
@@ -12,12 +13,20 @@ const ATTEMPTS: [(usize, usize); 3] = [(16 << 10, 500), (256 << 10, 10_000), (8 
 /// The lazy automaton grows with the texts that it sees, so it needs a limit of its own.
 const MAX_AUTOMATON_BYTES: usize = 256 << 10;
 
+/// A search keeps the positions of all groups for each state, so the product of groups and size is limited.
+const MAX_GROUPS_TIMES_BYTES: usize = 128 << 20;
+
+const UNICODE_CLASS_STEPS: usize = 1000;
+const FOLDED_CLASS_STEPS: usize = 20_000;
+
 /// A compiled regular expression.
 #[derive(Debug)]
 pub struct Pattern {
     source: Box<str>,
     regex: Regex,
     group_numbers: HashMap<String, usize>,
+    /// The places in the pattern that a search may have to try for each byte.
+    places: usize,
 }
 
 impl PartialEq for Pattern {
@@ -35,6 +44,8 @@ impl Pattern {
         charge(source.len())?;
         let translated = influxql::translate_regex_for_search(source)
             .map_err(|error| Error::script(error.to_string()))?;
+        charge(class_steps(&translated.pattern))?;
+        let groups = translated.group_names.len();
         // Of groups with the same name, the first counts.
         let group_numbers = translated
             .group_names
@@ -44,6 +55,9 @@ impl Pattern {
             .map(|(index, name)| (name, index + 1))
             .collect();
         for (size_bytes, steps) in ATTEMPTS {
+            if groups.saturating_mul(size_bytes) > MAX_GROUPS_TIMES_BYTES {
+                break;
+            }
             charge(steps)?;
             let mut builder = RegexBuilder::new(&translated.pattern);
             match builder
@@ -52,10 +66,13 @@ impl Pattern {
                 .build()
             {
                 Ok(regex) => {
+                    let tree = regex_syntax::parse(&translated.pattern)
+                        .map_err(|error| invalid(&error.to_string()))?;
                     return Ok(Self {
                         source: source.into(),
                         regex,
                         group_numbers,
+                        places: places(&tree).saturating_mul(1 + groups / 16),
                     });
                 }
                 Err(regex::Error::CompiledTooBig(_)) => {}
@@ -71,7 +88,9 @@ impl Pattern {
                 }
             }
         }
-        Err(Error::limit("the regular expression is too large"))
+        Err(Error::limit(
+            "the regular expression is too large, or has too many groups for its size",
+        ))
     }
 
     /// InfluxDB accepts a literal only if Rust's parser does too.
@@ -88,6 +107,11 @@ impl Pattern {
         &self.source
     }
 
+    /// What a search of so many bytes costs at worst. It cannot be interrupted, so it is charged beforehand.
+    pub(crate) fn search_steps(&self, bytes: usize) -> usize {
+        bytes.saturating_mul(self.places.saturating_add(4)) / 256
+    }
+
     pub(crate) fn group_number(&self, name: &str) -> Option<usize> {
         self.group_numbers.get(name).copied()
     }
@@ -96,6 +120,40 @@ impl Pattern {
     pub fn regex(&self) -> &Regex {
         &self.regex
     }
+}
+
+/// What the classes of a translated pattern cost before any size limit applies. Ignoring case visits every character
+/// of a class, which takes milliseconds for a wide one. The translation puts that flag around each class.
+fn class_steps(pattern: &str) -> usize {
+    let folded = pattern
+        .split("(?i:[")
+        .skip(1)
+        .filter_map(|rest| rest.split("])").next());
+    let is_wide = |class: &&str| {
+        [r"\p", r"\x{", "[^"]
+            .iter()
+            .any(|mark| class.contains(mark))
+            || class.contains(|letter| letter > '\u{fff}')
+    };
+    let wide: usize = folded
+        .filter(is_wide)
+        .map(|class| 1 + class.matches('[').count())
+        .sum();
+    pattern.matches(r"\p").count() * UNICODE_CLASS_STEPS + wide * FOLDED_CLASS_STEPS
+}
+
+/// The size of a pattern with its repetitions written out.
+fn places(tree: &Hir) -> usize {
+    crate::with_stack(|| match tree.kind() {
+        HirKind::Empty | HirKind::Class(_) | HirKind::Look(_) => 1,
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Capture(group) => places(&group.sub).saturating_add(1),
+        HirKind::Repetition(repeated) => places(&repeated.sub)
+            .saturating_mul(repeated.max.unwrap_or(repeated.min).max(1) as usize),
+        HirKind::Concat(parts) | HirKind::Alternation(parts) => {
+            parts.iter().map(places).fold(0, usize::saturating_add)
+        }
+    })
 }
 
 fn invalid(reason: &str) -> Error {

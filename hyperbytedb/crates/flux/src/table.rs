@@ -85,6 +85,15 @@ impl Table {
         self.columns.iter().position(|column| &*column.name == name)
     }
 
+    /// The position of every column, for an operation that looks up many. A pivot can make thousands.
+    pub fn places(&self) -> foldhash::HashMap<Name, usize> {
+        self.columns
+            .iter()
+            .map(|column| column.name.clone())
+            .zip(0..)
+            .collect()
+    }
+
     pub fn find(&self, name: &str) -> Option<&Column> {
         self.columns.iter().find(|column| &*column.name == name)
     }
@@ -151,6 +160,17 @@ impl Table {
         match self.position(&column.name) {
             Some(index) => self.columns[index] = column,
             None => self.columns.push(column),
+        }
+    }
+
+    /// [`Table::put`] for many columns with distinct names.
+    pub fn put_all(&mut self, columns: impl IntoIterator<Item = Column>) {
+        let places = self.places();
+        for column in columns {
+            match places.get(&column.name) {
+                Some(&place) => self.columns[place] = column,
+                None => self.columns.push(column),
+            }
         }
     }
 
@@ -241,7 +261,7 @@ impl Table {
         let columns = self
             .columns
             .iter()
-            .map(|column| size_of::<Column>() + column.values.bytes());
+            .map(|column| size_of::<Column>() + column.name.len() + column.values.bytes());
         size_of::<Self>() + columns.sum::<usize>().max(self.rows * size_of::<Row>())
     }
 

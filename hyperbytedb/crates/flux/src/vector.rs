@@ -405,17 +405,60 @@ impl Vector {
             .collect()
     }
 
+    /// A column with the order and the nulls of this one, in which no strings are compared.
+    fn without_strings(&self) -> Self {
+        let Self::Varying(Words {
+            words,
+            nulls,
+            strings: Some(all),
+            ..
+        }) = self
+        else {
+            return self.clone();
+        };
+        let mut order: Vec<_> = (0..all.len()).collect();
+        order.sort_by_key(|&index| all.value(index));
+        let mut ranks = vec![0_u64; all.len()];
+        for (same, rank) in order
+            .chunk_by(|&one, &next| all.value(one) == all.value(next))
+            .zip(0..)
+        {
+            same.iter().for_each(|&index| ranks[index] = rank);
+        }
+        let ranked = words
+            .iter()
+            .map(|&word| ranks.get(word as usize).copied().unwrap_or(0));
+        Self::new(Type::UInt, ranked.collect(), nulls.clone())
+    }
+
+    /// The length of the longest string that a varying column may have.
+    fn longest_string(&self) -> usize {
+        match self {
+            Self::Varying(Words {
+                strings: Some(all), ..
+            }) => all.offsets().lengths().max().unwrap_or(0),
+            _ => 0,
+        }
+    }
+
+    fn text_bytes(&self, rows: &[Row]) -> usize {
+        let texts = rows
+            .iter()
+            .filter(|&&row| row != NO_ROW)
+            .filter_map(|&row| self.string(row as usize));
+        texts.map(str::len).sum()
+    }
+
     /// Copies some rows, in the given order. [`NO_ROW`] gives a null.
     pub fn take(&self, rows: &[Row]) -> Self {
         let has_gaps = rows.contains(&NO_ROW);
         match self {
             Self::Constant(_) if !has_gaps => self.clone(),
-            // Sharing the strings would keep many alive for the sake of a few.
+            // Sharing the strings would keep many alive for the sake of a few; copying could repeat long ones.
             Self::Varying(source)
-                if source
-                    .strings
-                    .as_ref()
-                    .is_none_or(|all| all.len() <= 2 * rows.len()) =>
+                if source.strings.as_ref().is_none_or(|all| {
+                    all.len() <= 2 * rows.len() || self.text_bytes(rows) > all.value_data().len()
+                }) =>
             {
                 let words = rows
                     .iter()
@@ -457,5 +500,23 @@ impl Vector {
                     + strings.map_or(0, |all| 8 * all.len() + all.value_data().len())
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn take_copies_no_more_text_than_its_source_has() {
+        let texts = ["a".repeat(1000), "b".repeat(1000)];
+        let texts: Vec<_> = texts
+            .into_iter()
+            .chain((0..1000).map(|number| number.to_string()))
+            .collect();
+        let source = Vector::from_strings(texts.iter().map(String::as_str));
+        let taken = source.take(&[0, 1].repeat(100));
+        assert_eq!(taken.string(199), Some(&*texts[1]));
+        assert!(taken.bytes() <= source.bytes());
     }
 }

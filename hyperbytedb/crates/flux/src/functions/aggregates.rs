@@ -211,10 +211,8 @@ fn fold(call: &Call<'_>) -> Result<Value> {
         let result =
             RowFunction::new(&closure, run).fold(&table, Value::Record(identity.clone()))?;
         let mut columns = RowFunction::columns(&result)?;
-        if let Some(added) = columns
-            .iter()
-            .find(|column| identity.get(&column.name).is_none())
-        {
+        let known: foldhash::HashSet<_> = identity.names().iter().collect();
+        if let Some(added) = columns.iter().find(|column| !known.contains(&column.name)) {
             return Err(Error::script(format!(
                 "fn returns the member {:?}, which identity lacks",
                 added.name
@@ -222,9 +220,11 @@ fn fold(call: &Call<'_>) -> Result<Value> {
         }
         columns.sort_by(|one, other| one.name.cmp(&other.name));
         let mut table = table.into_aggregate(Vec::new(), 1);
-        columns
-            .into_iter()
-            .for_each(|column| table.set(&column.name, column.values));
+        let key = table.places();
+        table.put_all(columns.into_iter().map(|column| Column {
+            in_key: key.contains_key(&column.name),
+            ..column
+        }));
         Ok(Some(table))
     })
 }

@@ -204,8 +204,9 @@ impl Operation for Map {
             }
             let mut mapped = function.records(&[("r", &table)])?;
             let keeps_key = self.touches_only_values();
+            let places = mapped.places();
             for old in table.key_columns() {
-                if let Some(place) = mapped.position(&old.name) {
+                if let Some(&place) = places.get(&old.name) {
                     mapped.columns[place].in_key = true;
                     // Evaluated row by row, even an unchanged column is not constant.
                     if keeps_key && !is_time_or_value(&old.name) {
@@ -277,14 +278,16 @@ fn choose(call: &Call<'_>, keeps_chosen: bool) -> Result<Value> {
 
 fn renamed(
     mut table: Table,
+    run: Run<'_>,
     mut new_name: impl FnMut(&Name) -> Result<Value>,
 ) -> Result<Option<Table>> {
-    let mut seen = foldhash::HashSet::default();
+    let (mut seen, mut held) = (foldhash::HashSet::default(), run.hold());
     for column in &mut table.columns {
         column.name = match new_name(&column.name)? {
             Value::String(name) => name,
             other => return Err(expected("a string as the new name", &other)),
         };
+        held.add(column.name.len())?;
         if !seen.insert(column.name.clone()) {
             return Err(Error::script(format!(
                 "two columns would be named {:?}",
@@ -299,7 +302,7 @@ fn rename(call: &Call<'_>) -> Result<Value> {
     if let Some(closure) = column_function(call)? {
         return rewrite(call, (false, true), move |table, run| {
             let function = RowFunction::new(&closure, run);
-            renamed(table, |name| {
+            renamed(table, run, |name| {
                 function.call(&mut [("column", Value::String(name.clone()))])
             })
         });
@@ -318,12 +321,12 @@ fn rename(call: &Call<'_>) -> Result<Value> {
             names.names().iter().all(|name| is_time_or_value(name)),
             true,
         ),
-        move |table, _| {
+        move |table, run| {
             names
                 .names()
                 .iter()
                 .try_for_each(|name| table.column(name).map(drop))?;
-            renamed(table, |name| {
+            renamed(table, run, |name| {
                 Ok(names
                     .get(name)
                     .cloned()
@@ -369,42 +372,56 @@ fn fill(call: &Call<'_>) -> Result<Value> {
     if let Some(other) = value.as_ref().filter(|value| value.column_type().is_none()) {
         return Err(expected("a value that a column can hold", other));
     }
-    replace(call, name.clone(), move |table| {
-        let Some(value) = &value else {
-            let old = &table.column(&name)?.values;
-            let previous = (0..table.rows).scan(NO_ROW, |last, row| {
-                *last = if old.is_valid(row) { row as Row } else { *last };
-                Some(*last)
-            });
-            return Ok(Some(if old.constant().is_some() {
-                old.clone()
-            } else {
-                old.take(&previous.collect::<Vec<_>>())
-            }));
-        };
-        let filler = Vector::Constant(value.clone());
-        let Some(Column { values: old, .. }) = table.find(&name) else {
-            return Ok(Some(filler));
-        };
-        if old.kind() != filler.kind() {
-            let (column, given) = (old.kind().name(), filler.kind().name());
-            return Err(Error::script(format!(
-                "the column {name:?} is of type {column}, but the value is of type {given}"
-            )));
-        }
-        Ok(Some(match old {
-            _ if old.nulls(table.rows).is_none() => old.clone(),
-            Vector::Constant(_) => filler.clone(),
-            // The value becomes one more row, so that a long string is stored once.
-            Vector::Varying(_) => {
-                let pieces = [(0, table.rows, old), (table.rows, 1, &filler)];
-                let rows = (0..table.rows)
-                    .map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
-                concat_vectors(&name, &pieces, table.rows + 1, Cell::Null)?
-                    .take(&rows.collect::<Vec<_>>())
+    rewrite(
+        call,
+        (is_time_or_value(&name), false),
+        move |mut table, _| {
+            if let Some(values) = filled(&table, &name, value.as_ref())? {
+                table.set(&name, values);
             }
-        }))
-    })
+            Ok(Some(table))
+        },
+    )
+}
+
+/// A column without nulls, by `value` or else by the previous one. `None` if there is nothing to fill.
+fn filled(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vector>> {
+    let Some(value) = value else {
+        let Some(Column { values: old, .. }) = table.find(name) else {
+            return Ok(None);
+        };
+        let previous = (0..table.rows).scan(NO_ROW, |last, row| {
+            *last = if old.is_valid(row) { row as Row } else { *last };
+            Some(*last)
+        });
+        return Ok(Some(if old.constant().is_some() {
+            old.clone()
+        } else {
+            old.take(&previous.collect::<Vec<_>>())
+        }));
+    };
+    let filler = Vector::Constant(value.clone());
+    let Some(Column { values: old, .. }) = table.find(name) else {
+        return Ok(Some(filler));
+    };
+    if old.kind() != filler.kind() {
+        let (column, given) = (old.kind().name(), filler.kind().name());
+        return Err(Error::script(format!(
+            "the column {name:?} is of type {column}, but the value is of type {given}"
+        )));
+    }
+    Ok(Some(match old {
+        _ if old.nulls(table.rows).is_none() => old.clone(),
+        Vector::Constant(_) => filler.clone(),
+        // The value becomes one more row, so that a long string is stored once.
+        Vector::Varying(_) => {
+            let pieces = [(0, table.rows, old), (table.rows, 1, &filler)];
+            let rows =
+                (0..table.rows).map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
+            concat_vectors(name, &pieces, table.rows + 1, Cell::Null)?
+                .take(&rows.collect::<Vec<_>>())
+        }
+    }))
 }
 
 /// Changes each time of a column that is not null.

@@ -23,7 +23,7 @@ const WITH_CONDITION: &[super::Parameter] = &[
 pub(super) const FUNCTIONS: &[Function] = &[
     Function::tables(
         "join",
-        &[required("tables"), required("on"), METHOD],
+        &[piped("tables"), required("on"), METHOD],
         "Joins two streams on some columns. Other columns that both have get the name of their stream as a suffix.",
         join,
     ),
@@ -123,7 +123,9 @@ struct Join {
 
 fn join(call: &Call<'_>) -> Result<Value> {
     call.choice("method", &["inner"])?;
-    let on = call.names("on")?;
+    let mut on = call.names("on")?;
+    // The order of the rows follows the names, however the script lists them.
+    on.sort_unstable();
     if on.is_empty() {
         return Err(Error::script(
             "the argument on must name at least one column",
@@ -157,9 +159,10 @@ impl Join {
     fn combine(&self, sides: &[Table; 2]) -> Result<Table> {
         let mut columns: BTreeMap<Name, Column> = BTreeMap::new();
         for (side, table) in sides.iter().enumerate() {
+            let others = sides[1 - side].places();
             for column in &table.columns {
                 let is_joined = self.on.contains(&column.name);
-                let is_ambiguous = !is_joined && sides[1 - side].find(&column.name).is_some();
+                let is_ambiguous = !is_joined && others.contains_key(&column.name);
                 let name: Name = if is_ambiguous {
                     format!("{}_{}", column.name, self.suffixes[side]).into()
                 } else {

@@ -1,4 +1,4 @@
-//! The package `math`. Special cases are those of Go's package, and a function of null is null.
+//! The package `math`. Special cases are those of Go's package, and a function of a column's null is null.
 
 use std::f64::consts::{E, FRAC_2_SQRT_PI, LN_2, LN_10, LOG2_E, LOG10_E, PI, SQRT_2};
 

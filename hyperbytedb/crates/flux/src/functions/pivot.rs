@@ -133,7 +133,7 @@ impl Pivot {
         let mut result = Table::new(kept.collect(), rows);
 
         let mut sources: Vec<(String, Vec<Placed>)> = Vec::new();
-        let mut places = HashMap::new();
+        let (mut places, mut held) = (HashMap::new(), run.hold());
         let mut start = 0;
         for table in tables {
             let key = self
@@ -146,12 +146,15 @@ impl Pivot {
                 let name = Self::column_name(&key, members[0] as usize);
                 let place = *places.entry(name.clone()).or_insert(sources.len());
                 if place == sources.len() {
+                    held.add(2 * name.len())?;
                     sources.push((name, Vec::new()));
                 }
                 let values = if members.len() == table.rows {
                     values.clone()
                 } else {
-                    values.take(&members)
+                    let taken = values.take(&members);
+                    held.add(taken.bytes())?;
+                    taken
                 };
                 let target = |row: Row| {
                     result_rows

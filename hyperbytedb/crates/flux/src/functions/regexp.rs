@@ -5,13 +5,14 @@ use regex::Captures;
 use super::strings::{limit, parts_between};
 use super::{Call, Function, Parameter, required};
 use crate::error::Result;
+use crate::pattern::Pattern;
 use crate::value::{Array, Value};
 
 const R: Parameter = required("r");
 const V: Parameter = required("v");
 
-/// Finding one match can read all the remaining text, so it costs a step for each of this many bytes.
-const BYTES_PER_STEP: usize = 1024;
+/// Finding one match can read all the remaining text. It seldom does, so this many matches count as one such search.
+const MATCHES_PER_SEARCH: usize = 16;
 
 #[rustfmt::skip]
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -22,7 +23,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::scalar("regexp.quoteMeta", &[V], "The text of a regular expression that matches exactly `v`.",
         quote_meta),
     Function::scalar("regexp.matchRegexpString", &[R, V], "Whether `v` has a match.",
-        |call| Ok(call.regex("r")?.regex().is_match(call.string("v")?).into())),
+        |call| search(call).map(|(pattern, text)| pattern.regex().is_match(text).into())),
     Function::scalar("regexp.findString", &[R, V], "The first match, or the empty string.", find),
     Function::scalar("regexp.findStringIndex", &[R, V], "The start and the end of the first match, or an empty array.",
         find_index),
@@ -31,6 +32,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::scalar("regexp.splitRegexp", &[R, V, required("i")],
         "The parts between the matches; at most `i` unless that is negative.", split),
 ];
+
+/// The arguments `r` and `v`, once a search is paid for.
+fn search<'a>(call: &Call<'a>) -> Result<(&'a Pattern, &'a str)> {
+    let (pattern, text) = (call.regex("r")?, call.string("v")?);
+    call.work(pattern.search_steps(text.len()))?;
+    Ok((pattern, text))
+}
 
 fn quote_meta(call: &Call<'_>) -> Result<Value> {
     let escaped = |c: char| {
@@ -44,12 +52,14 @@ fn quote_meta(call: &Call<'_>) -> Result<Value> {
 }
 
 fn find(call: &Call<'_>) -> Result<Value> {
-    let found = call.regex("r")?.regex().find(call.string("v")?);
+    let (pattern, text) = search(call)?;
+    let found = pattern.regex().find(text);
     call.new_string(found.map_or("", |found| found.as_str()).into())
 }
 
 fn find_index(call: &Call<'_>) -> Result<Value> {
-    let found = call.regex("r")?.regex().find(call.string("v")?);
+    let (pattern, text) = search(call)?;
+    let found = pattern.regex().find(text);
     let ends = found
         .into_iter()
         .flat_map(|found| [found.start(), found.end()]);
@@ -59,14 +69,14 @@ fn find_index(call: &Call<'_>) -> Result<Value> {
 }
 
 fn split(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = (call.regex("r")?, call.string("v")?);
+    let (pattern, text) = search(call)?;
     // An empty match at either end separates nothing.
     let matches = pattern
         .regex()
         .find_iter(text)
         .filter(|found| found.end() > 0 && found.start() < text.len());
     let gaps = matches.map(|found| {
-        call.work((text.len() - found.start()) / BYTES_PER_STEP)?;
+        call.work(pattern.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
         Ok((found.start(), found.end()))
     });
     let has_parts = !text.is_empty() || !pattern.source().is_empty();
@@ -125,11 +135,11 @@ fn parse_template<'a>(
 }
 
 fn replace_all(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = (call.regex("r")?, call.string("v")?);
+    let (pattern, text) = search(call)?;
     let template = parse_template(call.string("t")?, |name| pattern.group_number(name));
     let (mut replaced, mut copied, mut allowed_bytes) = (String::new(), 0, text.len());
     for captures in pattern.regex().captures_iter(text) {
-        call.work(template.len() + (text.len() - copied) / BYTES_PER_STEP)?;
+        call.work(template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH)?;
         let found = captures.get_match();
         replaced.push_str(&text[copied..found.start()]);
         copied = found.end();

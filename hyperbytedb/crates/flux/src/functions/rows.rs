@@ -142,8 +142,15 @@ impl Range {
         let rows = (0..table.rows)
             .filter(|&row| column.is_valid(row) && (start..stop).contains(&times[row]));
         let rows: Vec<Row> = rows.map(|row| row as Row).collect();
-        let start = table.key_time(START).map_or(start, |old| old.max(start));
-        let stop = table.key_time(STOP).map_or(stop, |old| old.min(stop));
+        let common = (
+            table.key_time(START).map_or(start, |old| old.max(start)),
+            table.key_time(STOP).map_or(stop, |old| old.min(stop)),
+        );
+        let (start, stop) = if common.0 < common.1 {
+            common
+        } else {
+            (start, stop)
+        };
         let mut table = table.select(&rows);
         for (name, time) in [(STOP, stop), (START, start)] {
             let column = Column::key(name, Value::Time(time));

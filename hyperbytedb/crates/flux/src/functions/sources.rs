@@ -33,7 +33,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::tables(
         "array.from",
         &[piped("rows")],
-        "Makes a table of an array of records.",
+        "Makes a table of an array of records. `experimental/array` has it too.",
         array_from,
     ),
     Function::tables(
@@ -158,7 +158,7 @@ fn array_from(call: &Call<'_>) -> Result<Value> {
                 .sum(),
         )?;
     }
-    call.work(first.values().len().pow(2) / 32)?;
+    call.work(first.values().len())?;
     call.combine(Vec::new(), Given(table_of_records(rows)?))
         .map(Value::Stream)
 }

@@ -5,6 +5,7 @@ use crate::time::{Duration, Location};
 
 #[rustfmt::skip]
 pub(super) const FUNCTIONS: &[Function] = &[
+    Function::constant("location", "UTC, unless the script sets this option.", || Location::default().to_value()),
     Function::constant("timezone.utc", "The default location.", || Location::default().to_value()),
     Function::scalar("timezone.fixed", &[required("offset")],
         "A location whose clocks are always `offset` ahead of UTC.",

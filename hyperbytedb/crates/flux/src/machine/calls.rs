@@ -5,7 +5,7 @@ use flux_syntax::Span;
 use super::{Frame, Machine, expected, vectors};
 use crate::error::{Error, Result};
 use crate::functions::{Body, Call, Function};
-use crate::program::{Expr, Invocation, Lambda, Passing};
+use crate::program::{Expr, Invocation, Kind, Lambda, Passing};
 use crate::value::{Callable, Closure, Value};
 
 /// The arguments of a call. Their values are taken.
@@ -67,12 +67,37 @@ impl Machine<'_> {
         for call in calls {
             let callee = self.evaluate(&call.callee, frame)?;
             let mut arguments = Vec::with_capacity(call.arguments.len());
-            for (name, value) in &call.arguments {
-                arguments.push((&**name, self.evaluate(value, frame)?));
+            for (name, expr) in &call.arguments {
+                let value = self.evaluate(expr, frame)?;
+                self.check_math_argument(&callee, expr, &value)?;
+                arguments.push((&**name, value));
             }
             piped = Some(self.call(&callee, &mut arguments, piped, call.span)?);
         }
         Ok(piped.unwrap_or(Value::Null))
+    }
+
+    /// In InfluxDB, a missing column and a null from an operator have no type, and `math` refuses those. It passes on
+    /// the null of a column.
+    fn check_math_argument(&self, callee: &Value, expr: &Expr, value: &Value) -> Result<()> {
+        let is_computed = matches!(expr.kind, Kind::Binary { .. });
+        let lacks_type = match value {
+            Value::Null => true,
+            Value::TypedNull(_) => is_computed,
+            Value::Vector(vector) => is_computed && vector.nulls(self.row_count()).is_some(),
+            _ => false,
+        };
+        match callee {
+            Value::Function(Callable::Builtin(function))
+                if lacks_type && function.import_path() == Some("math") =>
+            {
+                Err(Error::script(
+                    "the argument is null; test the row with exists, or fill() it first",
+                )
+                .in_call(function.name, expr.span))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub fn call(

@@ -160,14 +160,10 @@ pub(super) fn binary(
         return Ok(Value::TypedNull(kind));
     }
     if let Value::String(text) = left {
-        machine.work(
-            text.len()
-                / if matches!(right, Value::Regex(_)) {
-                    16
-                } else {
-                    256
-                },
-        )?;
+        machine.work(match right {
+            Value::Regex(pattern) => pattern.search_steps(text.len()),
+            _ => text.len() / 256,
+        })?;
     }
     let cells = (
         left.cell().unwrap_or(Cell::Null),

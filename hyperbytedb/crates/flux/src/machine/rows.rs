@@ -266,6 +266,7 @@ fn is_simple(lambda: &Lambda) -> bool {
 struct RecordsBuilder {
     /// A column has no builder until one of its values has a type.
     columns: Vec<(Name, Option<Builder>)>,
+    places: foldhash::HashMap<Name, usize>,
 }
 
 impl RecordsBuilder {
@@ -273,11 +274,10 @@ impl RecordsBuilder {
         for (index, (name, value)) in as_record(record)?.iter().enumerate() {
             let place = match self.columns.get(index) {
                 Some((usual, _)) if usual == name => index,
-                _ => self
-                    .columns
-                    .iter()
-                    .position(|(other, _)| other == name)
-                    .unwrap_or(self.columns.len()),
+                _ => *self
+                    .places
+                    .entry(name.clone())
+                    .or_insert(self.columns.len()),
             };
             if place == self.columns.len() {
                 self.columns.push((name.clone(), None));

@@ -34,7 +34,7 @@ fn truths(vector: &Vector, rows: usize) -> Result<impl Iterator<Item = Option<bo
 }
 
 impl Machine<'_> {
-    fn row_count(&self) -> usize {
+    pub(super) fn row_count(&self) -> usize {
         self.rows.get().unwrap_or(0)
     }
 

@@ -189,14 +189,7 @@ impl<'a> Resolver<'a> {
                 name.to_string(),
                 format!("the function {name} is unknown or not supported"),
             ),
-            None => {
-                let import =
-                    functions::import_path(name).map(|path| format!("; add import {path:?}"));
-                self.refuse(
-                    span,
-                    format!("undefined identifier {name}{}", import.unwrap_or_default()),
-                )
-            }
+            None => self.refuse(span, format!("undefined identifier {name}{}", advice(name))),
         }
     }
 
@@ -321,6 +314,11 @@ impl<'a> Resolver<'a> {
                     .map(|call| self.invocation(call, true))
                     .collect::<Result<_>>()?,
             },
+            // InfluxDB's evaluator for rows knows the plus sign; that for the script does not.
+            ExprKind::Unary {
+                operator: ast::UnaryOperator::Plus,
+                operand,
+            } if !self.outer_scopes.is_empty() => self.expr(operand)?.kind,
             ExprKind::Unary { operator, operand } => Kind::Unary {
                 operator: *operator,
                 operand: self.boxed(operand)?,
@@ -446,6 +444,18 @@ impl<'a> Resolver<'a> {
             callee,
             arguments: arguments.collect::<Result<_>>()?,
         })
+    }
+}
+
+/// What may have been meant by an undefined name.
+fn advice(name: &str) -> String {
+    match (name, functions::import_path(name)) {
+        (_, Some(path)) => format!("; add import {path:?}"),
+        ("v", _) => {
+            "; outside a dashboard, replace its variables or add option v = {…}".to_string()
+        }
+        ("null", _) => "; test for a value with exists".to_string(),
+        _ => String::new(),
     }
 }
 

@@ -5,11 +5,11 @@ use std::hash::{BuildHasher, Hash, Hasher};
 
 use hashbrown::HashTable;
 
-use super::{Cell, Row, Type, Vector};
+use super::{Cell, Row, Vector};
 use crate::error::Result;
 use crate::storage::Budget;
 
-/// The rows between two checks of the budget.
+/// The rows between two checks of the budget, unless their strings are long.
 const CHECK_ROWS: usize = 1 << 14;
 
 /// The rows of a table, divided into classes that agree in some columns. Nulls are equal to each other.
@@ -42,8 +42,15 @@ impl Classes {
         let mut known: HashTable<Row> = HashTable::new();
         let mut of_row: Vec<Row> = Vec::with_capacity(rows);
         let mut firsts: Vec<Row> = Vec::new();
+        let row_cost: usize = 1 + columns
+            .iter()
+            .map(|column| column.longest_string() >> 10)
+            .sum::<usize>();
+        let mut unchecked = 0;
         for row in 0..rows {
-            if row % CHECK_ROWS == CHECK_ROWS - 1 {
+            unchecked += row_cost;
+            if unchecked >= CHECK_ROWS {
+                unchecked = 0;
                 budget.check()?;
             }
             let class = match of_row.last() {
@@ -100,13 +107,14 @@ pub(crate) fn compare_rows(
 pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) -> Vec<Row> {
     let columns: Vec<_> = columns
         .iter()
-        .copied()
         .filter(|column| column.constant().is_none())
+        .map(|column| column.without_strings())
         .collect();
+    let columns: Vec<_> = columns.iter().collect();
     let mut order: Vec<Row> = (0..rows as Row).collect();
     match columns[..] {
         [] => {}
-        [column] if column.kind() != Type::String => {
+        [column] => {
             let flip = if descending { u64::MAX } else { 0 };
             let ranked = column
                 .ranks(rows)

@@ -261,3 +261,92 @@ fn cancellation_stops_the_evaluation_of_a_row() {
         (ErrorKind::Node, "cancelled")
     );
 }
+
+const PACKAGES: &str = "import \"regexp\"\nimport \"strings\"\n";
+
+#[test]
+fn search_with_a_large_pattern_in_a_long_text_is_refused() {
+    let operands = r#"text = strings.repeat(v: "ab", i: 500000)
+        pattern = regexp.compile(v: strings.repeat(v: "[ab]*a[ab]{999}", i: 20) + "c")"#;
+    for search in [
+        "text =~ pattern",
+        "regexp.matchRegexpString(r: pattern, v: text)",
+        "regexp.findString(r: pattern, v: text)",
+        "regexp.findStringIndex(r: pattern, v: text)",
+        "regexp.splitRegexp(r: pattern, v: text, i: -1)",
+        r#"regexp.replaceAllString(r: pattern, v: text, t: "")"#,
+    ] {
+        let error = Memory::default().error(&format!("{PACKAGES}{operands}\n{search}"));
+        assert!(error.to_string().contains("steps"), "{error}");
+    }
+}
+
+#[test]
+fn pattern_with_thousands_of_groups_is_refused() {
+    let error = Memory::default().error(&format!(
+        r#"{PACKAGES}pattern = regexp.compile(v: strings.repeat(v: "(a?)", i: 15000))
+        regexp.replaceAllString(r: pattern, v: strings.repeat(v: "a", i: 100), t: "$1")"#
+    ));
+    assert!(error.to_string().contains("too large"), "{error}");
+}
+
+#[test]
+fn pattern_of_a_dashboard_with_many_values_is_accepted() {
+    let hosts: Vec<_> = (0..2000).map(|host| format!("h{host}")).collect();
+    let script = format!(
+        "{READ} |> limit(n: 1) |> filter(fn: (r) => r.host =~ /^({})$/)",
+        hosts.join("|")
+    );
+    let tables = larger().answer(&script, &Options::new(NOW_NS));
+    assert_eq!(tables.unwrap().len(), 100);
+}
+
+/// One table of 20,000 rows. In the column `text`, two strings of a megabyte take turns.
+fn with_long_strings(tail: &str) -> String {
+    format!(
+        r#"import "array"
+        {PACKAGES}long = strings.repeat(v: "a", i: 1000000)
+        texts = array.from(rows: [{{odd: 0, text: long + "b"}}, {{odd: 1, text: long + "a"}}])
+        numbers = {READ} |> filter(fn: (r) => r._field == "a" and r._value < 20000.0) |> group()
+            |> map(fn: (r) => ({{n: int(v: r._value), odd: int(v: r._value) % 2}}))
+        join(tables: {{numbers, texts}}, on: ["odd"]) |> sort(columns: ["n"]) |> {tail}"#
+    )
+}
+
+#[test]
+fn long_string_in_many_rows_is_sorted_as_one() {
+    let script = with_long_strings(
+        r#"sort(columns: ["text", "odd"]) |> keep(columns: ["n"]) |> limit(n: 2)"#,
+    );
+    let tables = larger().answer(&script, &Options::new(NOW_NS)).unwrap();
+    assert_eq!(tables[0].rows, [["1"], ["3"]]);
+}
+
+#[test]
+fn copies_of_a_long_string_count_against_the_budget() {
+    let mut storage = larger();
+    storage.max_bytes = Some(20_000_000);
+    let wide = r#"limit(n: 9000) |> pivot(rowKey: [], columnKey: ["n"], valueColumn: "#;
+    for tail in [
+        format!(r#"{wide}"text")"#),
+        format!(r#"{wide}"odd") |> rename(fn: (column) => long + column)"#),
+    ] {
+        let error = storage.error(&with_long_strings(&tail));
+        assert_eq!(error.to_string(), "out of memory", "{tail}");
+    }
+}
+
+#[test]
+fn pattern_with_many_wide_classes_is_refused_before_it_is_compiled() {
+    for class in [
+        r"\\pL",
+        r"(?i)\\p{Any}",
+        r"(?i)[\\Wa]",
+        r"(?i)[a-\\x{10ffff}]",
+    ] {
+        let error = Memory::default().error(&format!(
+            r#"{PACKAGES}regexp.compile(v: strings.repeat(v: "{class}", i: 3000))"#
+        ));
+        assert!(error.to_string().contains("steps"), "{class}: {error}");
+    }
+}

@@ -8,4 +8,5 @@ mod limits;
 mod memory;
 mod output;
 mod random;
+mod rules;
 mod storage_calls;

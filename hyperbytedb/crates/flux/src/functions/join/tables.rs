@@ -92,9 +92,7 @@ fn stand_in(other: &Table, like: &Table) -> Table {
         .columns
         .iter_mut()
         .for_each(|column| column.in_key = false);
-    other
-        .key_columns()
-        .for_each(|column| table.put(column.clone()));
+    table.put_all(other.key_columns().cloned());
     table
 }
 
@@ -143,18 +141,22 @@ impl JoinTables {
             (self.parameters[0], &left.take(&pairs.0)),
             (self.parameters[1], &right.take(&pairs.1)),
         ])?;
+        let places = joined.places();
         for key in left.key_columns() {
             let is_kept = |column: &Column| {
                 (0..joined.rows).all(|row| column.values.cell(row) == key.values.cell(0))
             };
-            if !joined.find(&key.name).is_some_and(is_kept) {
+            if !places
+                .get(&key.name)
+                .is_some_and(|&place| is_kept(&joined.columns[place]))
+            {
                 return Err(Error::script(format!(
                     "the joined row must keep the column {:?} of the group key unchanged",
                     key.name
                 )));
             }
-            joined.put(key.clone());
         }
+        joined.put_all(left.key_columns().cloned());
         Ok(Some(joined))
     }
 }

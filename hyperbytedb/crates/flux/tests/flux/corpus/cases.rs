@@ -23,7 +23,7 @@ const DIFFERENCES: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "InfluxDB reverses overlapping windows that get the same time in a time zone",
+        "InfluxDB mixes up windows that get the same time when it merges the blocks of a series",
         &["zone-074"],
     ),
     (
@@ -37,10 +37,6 @@ const DIFFERENCES: &[(&str, &[&str])] = &[
     (
         "InfluxDB cannot compare a tag with an element of an array from `findColumn`",
         &["extract-021"],
-    ),
-    (
-        "InfluxDB's `math.round` fails for a computed null",
-        &["null-078"],
     ),
 ];
 
