@@ -191,24 +191,28 @@ fn all_compared(comparison: &Value) -> bool {
     peers(comparison).all(|peer| peer["error"].as_str().unwrap_or_default().is_empty())
 }
 
+/// The state and address of every node. `local_state` names the member of `metrics` that has this node's state.
+fn node_states<'a>(
+    metrics: &'a Value,
+    local_state: &str,
+) -> impl Iterator<Item = (&'a Value, &'a Value)> + use<'a> {
+    let local = (&metrics[local_state], &metrics["node_addr"]);
+    let peers = metrics["peers"].as_array().into_iter().flatten();
+    peers
+        .map(|peer| (&peer["state"], &peer["addr"]))
+        .chain([local])
+}
+
 /// The nodes that are still copying data from others and do not serve queries yet.
 fn syncing_nodes(metrics: &Value) -> Vec<String> {
-    let local = (&metrics["state"], &metrics["node_addr"]);
-    let peers = metrics["peers"].as_array().into_iter().flatten();
-    let nodes = peers
-        .map(|peer| (&peer["state"], &peer["addr"]))
-        .chain([local]);
+    let nodes = node_states(metrics, "state");
     let syncing = nodes.filter(|(state, _)| *state == "syncing");
     syncing.map(|(_, addr)| format_value(addr)).collect()
 }
 
 /// Describes the nodes that are outside the cluster, or on their way out.
 fn nodes_outside(metrics: &Value) -> Vec<String> {
-    let local = (&metrics["member_state"], &metrics["node_addr"]);
-    let peers = metrics["peers"].as_array().into_iter().flatten();
-    let nodes = peers
-        .map(|peer| (&peer["state"], &peer["addr"]))
-        .chain([local]);
+    let nodes = node_states(metrics, "member_state");
     let states = [
         "unjoined", "joining", "moved", "leaving", "excluded", "removed",
     ];
