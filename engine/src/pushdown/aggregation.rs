@@ -109,7 +109,7 @@ pub(super) struct Aggregation {
 
 impl Aggregation {
     /// Describes a step that consumes `rows` of a table, if it is such an aggregation.
-    pub fn of(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
+    pub fn from_step(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
         let ("Aggregating", [child]) = (kind(step), list(step, "Plans")) else {
             return None;
         };

@@ -66,7 +66,7 @@ impl Rounding {
         }
     }
 
-    fn of_interval(unit: &str, length: i128) -> Option<Self> {
+    fn from_interval(unit: &str, length: i128) -> Option<Self> {
         let length = i64::try_from(length).ok().filter(|length| *length > 0)?;
         Some(match unit {
             "Second" | "Minute" => Self::floor(length),
@@ -82,7 +82,7 @@ impl Rounding {
     }
 
     /// `others` are the function's arguments besides the time, which is a multiple of `inner_ns`.
-    fn of_call(function: &str, inner_ns: i64, mut others: &[&Variation]) -> Option<Self> {
+    fn from_call(function: &str, inner_ns: i64, mut others: &[&Variation]) -> Option<Self> {
         if let [rest @ .., Variation::Constant(Constant::String(zone))] = others
             && zone == "UTC"
         {
@@ -174,7 +174,7 @@ impl Cells {
                         .map(Variation::Milliseconds)
                 }
                 Some(Constant::Interval(length)) => unit
-                    .and_then(|unit| Rounding::of_interval(unit, length))
+                    .and_then(|unit| Rounding::from_interval(unit, length))
                     .map(Variation::Interval),
                 constant => constant.map(Variation::Constant),
             };
@@ -248,7 +248,7 @@ impl Cells {
             return None;
         };
         others.remove(position);
-        let Rounding { grid_ns, is_floor } = Rounding::of_call(function, inner_ns, &others)?;
+        let Rounding { grid_ns, is_floor } = Rounding::from_call(function, inner_ns, &others)?;
         if grid_ns % inner_ns != 0 {
             return None;
         }

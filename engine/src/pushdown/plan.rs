@@ -196,7 +196,8 @@ impl Walker<'_> {
             return;
         };
         let table = self.tables.get(&flow.table_id);
-        let aggregation = table.and_then(|table| Aggregation::of(step, table, &flow.scan.rows));
+        let aggregation =
+            table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
         if let Some(count) = newest_count(step, &flow.columns) {
             let rows = std::mem::take(&mut flow.scan.rows);

@@ -105,7 +105,7 @@ fn cast_bounds(
         let Some(bound) = bound else {
             continue;
         };
-        let bound_type = type_of(rewriter, bound.clone())?;
+        let bound_type = expression_type(rewriter, bound.clone())?;
         if rounds_up && bound_type.contains("DateTime") {
             // `TO` is exclusive, so cutting it to a date would lose the day that has begun.
             let seconds = format!(", if({key_type} LIKE '%DateTime%', 0, 86399))");
@@ -120,7 +120,7 @@ fn cast_bounds(
 }
 
 /// The empty string if the expression is not valid by itself.
-fn type_of(rewriter: &mut Rewriter<'_>, span: Span) -> Result<String, EngineError> {
+fn expression_type(rewriter: &mut Rewriter<'_>, span: Span) -> Result<String, EngineError> {
     let query = rewriter.query_at(span.start, &format!("({}) AS _bound", rewriter.text(span)));
     let column = rewriter.ask(format!("DESCRIBE ({query})"))?;
     let data_type = column.as_deref().and_then(|row| row.split('\t').nth(1));

@@ -50,7 +50,12 @@ pub fn implied_settings(statement: &Statement<'_>) -> Vec<Assignment> {
     } else {
         &[]
     };
-    let is_set = |name: &str| statement.settings.iter().any(|own| own.name == name);
+    let is_set = |name: &str| {
+        statement
+            .settings
+            .iter()
+            .any(|setting| setting.name == name)
+    };
     (implied.iter().filter(|(name, _)| !is_set(name)))
         .map(|(name, value)| Assignment::new(name, value))
         .collect()

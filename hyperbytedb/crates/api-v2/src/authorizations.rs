@@ -8,7 +8,7 @@ use storage::{
     Token, User,
 };
 
-use crate::organization::{check_parameters, own_user};
+use crate::organization::{check_parameters, requesting_user};
 use crate::permissions::{PermissionBody, check_grantor, permission_json};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
@@ -190,7 +190,7 @@ fn choose_user<'a>(
     creator: &Identity,
     schema: &'a Schema,
 ) -> Result<(&'a User, bool), ApiError> {
-    let own = own_user(creator, schema);
+    let requester = requesting_user(creator, schema);
     let user = match (
         non_empty(body.user_id.as_ref()),
         non_empty(body.user.as_ref()),
@@ -200,10 +200,10 @@ fn choose_user<'a>(
             schema.users.iter().find(|user| user.id() == id)
         }
         (None, Some(name)) => schema.user(name).ok(),
-        (None, None) => Some(own.clone()?),
+        (None, None) => Some(requester.clone()?),
     };
-    match (user, own) {
-        (Some(user), Ok(own)) if user.name == own.name => {
+    match (user, requester) {
+        (Some(user), Ok(requester)) if user.name == requester.name => {
             let parent = creator
                 .token_id()
                 .and_then(|id| schema.organization.token(id));

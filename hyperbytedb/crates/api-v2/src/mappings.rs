@@ -41,7 +41,7 @@ fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
     let stored = schema
         .mappings()
         .map(|(mapping, bucket)| (mapping.clone(), bucket, false));
-    let own = schema.buckets().filter_map(|bucket| {
+    let implicit = schema.buckets().filter_map(|bucket| {
         let mapping = Mapping {
             id: bucket.id(),
             database: bucket.database.name.clone(),
@@ -54,15 +54,17 @@ fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
             .any(|(other, _)| other.policy == mapping.policy);
         (!is_hidden).then_some((mapping, bucket, true))
     });
-    stored.chain(own).map(|(mut mapping, bucket, is_virtual)| {
-        mapping.is_default =
-            auth::default_policy_name(&mapping.database, schema) == Some(mapping.policy.as_str());
-        Entry {
-            mapping,
-            bucket,
-            is_virtual,
-        }
-    })
+    stored
+        .chain(implicit)
+        .map(|(mut mapping, bucket, is_virtual)| {
+            mapping.is_default = auth::default_policy_name(&mapping.database, schema)
+                == Some(mapping.policy.as_str());
+            Entry {
+                mapping,
+                bucket,
+                is_virtual,
+            }
+        })
 }
 
 fn find(id: ResourceId, schema: &Schema) -> Result<Entry<'_>, ApiError> {
@@ -210,11 +212,14 @@ fn check_rights(
         Action::Write,
         &buckets::find(mapping.bucket, schema)?,
     )?;
-    let own = schema.write_target(&mapping.database, now_ns).ok();
+    let database = schema.write_target(&mapping.database, now_ns).ok();
     let mapped = schema
         .mappings_of(&mapping.database)
         .map(|(_, bucket)| bucket);
-    let mut others = own.into_iter().flat_map(|own| own.buckets()).chain(mapped);
+    let mut others = database
+        .into_iter()
+        .flat_map(|database| database.buckets())
+        .chain(mapped);
     let has_all = others.all(|other| {
         other.id() == mapping.bucket
             || identity.can_use_bucket(Action::Read, &other)

@@ -166,7 +166,7 @@ pub(crate) fn get(
 
 pub(crate) fn me(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     node.read(request, |schema, identity| {
-        let user = own_user(identity, schema)?;
+        let user = requesting_user(identity, schema)?;
         if !may_read(identity, ResourceType::Users, user.id()) {
             return Err(unauthorized(
                 Action::Read,
@@ -179,7 +179,10 @@ pub(crate) fn me(node: &Management, request: &ApiRequest) -> Result<ApiResponse,
 }
 
 /// The user behind a request. While authentication is off, that is the first admin.
-pub(crate) fn own_user<'a>(identity: &Identity, schema: &'a Schema) -> Result<&'a User, ApiError> {
+pub(crate) fn requesting_user<'a>(
+    identity: &Identity,
+    schema: &'a Schema,
+) -> Result<&'a User, ApiError> {
     if let Some(name) = identity.name() {
         return schema.user(name).map_err(StorageError::into);
     }
