@@ -3,6 +3,9 @@
 //! Based on Kulkarni et al., "Logical Physical Clocks" (2014). A version has wall-clock milliseconds in its high bits,
 //! followed by a counter. Versions follow real time as long as the nodes' clocks agree. They never go backwards, and
 //! are always higher than every version observed from other nodes.
+//!
+//! A client can get an answer from one node and reach another within one millisecond. If both counters started at zero,
+//! the node ids would order the two requests. The counter therefore starts at the elapsed part of the millisecond.
 
 use std::fmt;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -17,6 +20,9 @@ pub mod trust;
 
 const NODE_BITS: u32 = 10;
 const COUNTER_BITS: u32 = 12;
+/// The counter's high bits follow the wall clock, in steps of 16 microseconds. That is less than a round trip takes,
+/// and more bits would only make the versions in files harder to compress.
+const FRACTION_BITS: u32 = 6;
 
 /// The position of a write or delete in the total order that all nodes share: 42 bits of milliseconds since 1970, 12
 /// bits of a counter, 10 bits of the node's id.
@@ -102,6 +108,8 @@ impl WallClock for SystemClock {
 pub struct HybridClock {
     /// Milliseconds and counter of the last version, without the node.
     last: AtomicU64,
+    /// The same for [`HybridClock::next_counted`].
+    last_counted: AtomicU64,
     node: u64,
     wall: Arc<dyn WallClock>,
     monotonic: Arc<dyn MonotonicClock>,
@@ -121,12 +129,19 @@ fn millis(ns: i64) -> u64 {
     u64::try_from(ns / NS_PER_MS).unwrap_or(0)
 }
 
+/// The milliseconds and the lowest counter of the versions that are issued at a time.
+fn first_count_at(ns: i64) -> u64 {
+    let fraction = ((ns.max(0) % NS_PER_MS) << FRACTION_BITS) / NS_PER_MS;
+    (millis(ns) << COUNTER_BITS) | (fraction.unsigned_abs() << (COUNTER_BITS - FRACTION_BITS))
+}
+
 impl HybridClock {
     /// Creates a node's clock. Only the low 10 bits of `node` are used.
     #[must_use]
     pub fn new(node: u64, wall: Arc<dyn WallClock>, monotonic: Arc<dyn MonotonicClock>) -> Self {
         Self {
             last: AtomicU64::new(0),
+            last_counted: AtomicU64::new(0),
             node: node & ((1 << NODE_BITS) - 1),
             wall,
             started_at: monotonic.now(),
@@ -170,15 +185,21 @@ impl HybridClock {
 
     /// The next version.
     pub fn next(&self) -> Version {
-        let wall = millis(self.now_ns()) << COUNTER_BITS;
-        let step = |last: u64| Some(wall.max(last + 1));
-        let last = match self
-            .last
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, step)
-        {
-            Ok(last) | Err(last) => last,
-        };
-        Version((wall.max(last + 1) << NODE_BITS) | self.node)
+        self.advance(&self.last, first_count_at(self.now_ns()))
+    }
+
+    /// A version in the millisecond of the next one, whose counter starts at zero and counts only these calls. Migrated
+    /// versions have no room for a larger counter.
+    pub(crate) fn next_counted(&self) -> Version {
+        self.advance(&self.last_counted, self.next().millis() << COUNTER_BITS)
+    }
+
+    fn advance(&self, last: &AtomicU64, lowest: u64) -> Version {
+        let step = |last: u64| lowest.max(last + 1);
+        let update =
+            last.fetch_update(Ordering::AcqRel, Ordering::Acquire, |last| Some(step(last)));
+        let (Ok(previous) | Err(previous)) = update;
+        Version((step(previous) << NODE_BITS) | self.node)
     }
 
     /// The last version that was issued or observed. Does not advance the clock.
@@ -298,6 +319,30 @@ mod tests {
         let third = clock.next();
         assert!(first < second && second < third);
         assert_eq!(first.millis(), 5_000);
+    }
+
+    /// A client that got an answer from one node can reach another before the millisecond ends.
+    #[test]
+    fn versions_of_two_nodes_follow_real_time_within_a_millisecond() {
+        let time_source = ManualClock::at_ms(5_000);
+        let clocks = [3, 2, 1].map(|node| time_source.clock(node));
+        let mut versions = Vec::new();
+        for clock in clocks.iter().cycle().take(60) {
+            versions.extend((0..5).map(|_| clock.next()));
+            time_source.wall_ns.fetch_add(16_000, Ordering::Relaxed);
+        }
+        assert!(versions.is_sorted_by(|a, b| a < b), "{versions:?}");
+        assert!(versions.iter().all(|version| version.millis() == 5_000));
+    }
+
+    #[test]
+    fn copied_writes_late_in_one_millisecond_keep_their_order() {
+        let time_source = ManualClock::at_ms(5_000);
+        time_source.wall_ns.fetch_add(990_000, Ordering::Relaxed);
+        let clock = time_source.clock(1);
+        let migration = migrated::MigrationVersions::new(1, clock.next());
+        let versions = [(); 15].map(|()| migration.for_copy(clock.next_counted()));
+        assert!(versions.is_sorted_by(|a, b| a < b), "{versions:?}");
     }
 
     #[test]

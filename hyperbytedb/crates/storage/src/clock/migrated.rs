@@ -59,7 +59,8 @@ impl MigrationVersions {
         (self.first..self.end).contains(&version)
     }
 
-    /// Returns the version for a write copied from the source server. `now` is the clock's version when it arrives.
+    /// Returns the version for a write copied from the source server. `now` is the clock's version when it arrives,
+    /// with a counter that starts at zero in each millisecond.
     #[must_use]
     pub fn for_copy(&self, now: Version) -> Version {
         let counter = (now.0 >> NODE_BITS) & ((1 << COUNTER_BITS) - 1);

@@ -94,7 +94,7 @@ impl WriteTarget {
         )?;
         migration.source_link(database, &target.policy.name)?;
         target.migrated = Some(match write {
-            MigratedWrite::Forwarded => migration.versions().for_copy(state.clock.next()),
+            MigratedWrite::Forwarded => migration.versions().for_copy(state.clock.next_counted()),
             MigratedWrite::Run(run) => migration.check_run(database, run).map(|()| run)?,
         });
         Ok(target)
