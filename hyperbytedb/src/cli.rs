@@ -20,7 +20,7 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
     inspect, manual, password, query, restore,
 };
-use config::LoadedConfig;
+use config::{ConfigError, LoadedConfig};
 use daemon::private_files::{make_private, set_private_umask};
 use http_server::layers::VERSION;
 use observability::secrets::redact_url;
@@ -118,17 +118,22 @@ enum ConfigCommand {
 }
 
 /// Parses the arguments, and completes them with [`defaults`].
-fn parse() -> Arguments {
+fn parse() -> Result<Arguments, ConfigError> {
     let matches = Arguments::command().try_get_matches();
     let matches = matches.unwrap_or_else(|error| redact_secrets(error).exit());
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
-    let defaults = defaults::find(&matches, arguments.config.as_deref());
+    let defaults = defaults::find(&matches, arguments.config.as_deref())?;
     if defaults.is_empty() {
-        return arguments;
+        return Ok(arguments);
     }
     let matches = defaults::apply(Arguments::command(), &defaults).get_matches();
-    Arguments::from_arg_matches(&matches).unwrap_or(arguments)
+    Ok(Arguments::from_arg_matches(&matches).unwrap_or(arguments))
+}
+
+fn report_misconfiguration(error: &ConfigError) -> ExitCode {
+    let _failed = fail(error);
+    ExitCode::from(EXIT_MISCONFIGURED)
 }
 
 /// Rejects connection options if `restore` writes to local directories. Clap's `requires` does not fit, because it
@@ -178,7 +183,10 @@ pub fn run() -> ExitCode {
 }
 
 fn run_subcommand() -> ExitCode {
-    let arguments = parse();
+    let arguments = match parse() {
+        Ok(arguments) => arguments,
+        Err(error) => return report_misconfiguration(&error),
+    };
     // These two commands keep the default umask, because other users must be able to read what they write: manual
     // pages, and a configuration file for the account that runs the service.
     if !matches!(
@@ -226,10 +234,7 @@ fn run_subcommand() -> ExitCode {
     }
     let loaded = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
-        Err(error) => {
-            let _failed = fail(&error);
-            return ExitCode::from(EXIT_MISCONFIGURED);
-        }
+        Err(error) => return report_misconfiguration(&error),
     };
     let config = &loaded.config;
     match arguments.command {
@@ -434,7 +439,7 @@ mod tests {
         for (line, expected) in cases {
             let words = || std::iter::once("hyperbytedb").chain(line.split(' '));
             let matches = Arguments::command().get_matches_from(words());
-            let found = defaults::find(&matches, Some(file.path()));
+            let found = defaults::find(&matches, Some(file.path())).unwrap();
             assert_eq!(found.len(), expected.len(), "{line}");
             let matches = defaults::apply(Arguments::command(), &found).get_matches_from(words());
             let (_, command) = matches.subcommand().unwrap();

@@ -7,6 +7,7 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 use commands::health::local_endpoint;
 use commands::password::ask_for_password;
+use config::ConfigError;
 
 /// The id of an option, and its default.
 type OptionDefault = (&'static str, String);
@@ -23,20 +24,24 @@ const LOGINS: [(&str, &str, &str, &str); 2] = [
 ];
 
 /// The values that a command line leaves open.
-pub(super) fn find(matches: &ArgMatches, config: Option<&Path>) -> Vec<OptionDefault> {
+///
+/// # Errors
+/// When the configuration should supply the node's address, but cannot be loaded.
+pub(super) fn find(
+    matches: &ArgMatches,
+    config: Option<&Path>,
+) -> Result<Vec<OptionDefault>, ConfigError> {
     let mut defaults = Vec::new();
-    // The command that needs the configuration reports its errors.
-    if let (Some(url_source), Some(path)) = (source(matches, "url"), config)
-        && let Ok(config) = config::load(Some(path))
-    {
-        let (url, certificate) = local_endpoint(&config);
-        let certificate_option = if url_source == ValueSource::DefaultValue {
+    if let (Some(url_source), Some(path)) = (source(matches, "url"), config) {
+        let endpoint = config::load(Some(path)).map(|config| local_endpoint(&config));
+        if url_source == ValueSource::DefaultValue {
+            // The default address may belong to another node, so it is no substitute.
+            let (url, certificate) = endpoint?;
             defaults.push(("url", url));
-            "ca"
-        } else {
-            "configured_certificate"
-        };
-        defaults.extend(certificate.map(|path| (certificate_option, path)));
+            defaults.extend(certificate.map(|path| ("ca", path)));
+        } else if let Ok((_, Some(certificate))) = endpoint {
+            defaults.push(("configured_certificate", certificate));
+        }
     }
     for (user, password, file, prompt) in LOGINS {
         // Without a terminal, the server's refusal names the other ways to pass a password.
@@ -49,7 +54,7 @@ pub(super) fn find(matches: &ArgMatches, config: Option<&Path>) -> Vec<OptionDef
             defaults.push((password, text));
         }
     }
-    defaults
+    Ok(defaults)
 }
 
 /// Where the value of an option of the innermost subcommand comes from; `None` if it has no value.
@@ -76,4 +81,24 @@ pub(super) fn apply(command: Command, defaults: &[OptionDefault]) -> Command {
         }
     });
     command.mut_subcommands(|subcommand| apply(subcommand, defaults))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Arg;
+
+    use super::*;
+
+    #[test]
+    fn unreadable_configuration_is_an_error_unless_the_address_is_given() {
+        let url = Arg::new("url").long("url").default_value("default");
+        let command = Command::new("query").arg(url);
+        let find_for = |arguments: &[&str]| {
+            let matches = command.clone().get_matches_from(arguments);
+            find(&matches, Some(Path::new("misspelt.toml")))
+        };
+        let error = find_for(&["query"]).unwrap_err().to_string();
+        assert!(error.contains("misspelt.toml"), "{error}");
+        assert_eq!(find_for(&["query", "--url", "given"]).unwrap(), []);
+    }
 }
