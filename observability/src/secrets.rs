@@ -1,8 +1,11 @@
-//! Removes the credentials of URLs from messages. Messages often quote invalid URLs, so no URL parser is used.
+//! Removes tokens and the credentials of URLs from messages. Messages often quote invalid URLs, so no URL parser is used.
 
 const REDACTED: &str = "[REDACTED]";
 /// Query parameters that carry a secret.
 const SECRET_PARAMETERS: [&str; 3] = ["p", "password", "token"];
+/// A generated token has this many characters of URL-safe base64 before its padding.
+const TOKEN_LENGTH: usize = 86;
+const TOKEN_PADDINGS: [&str; 3] = ["==", "%3D%3D", "%3d%3d"];
 
 /// Redacts the credentials in a URL, which need not be valid. Removes everything between the scheme (if any) and the
 /// last `@`, as well as the values of secret query parameters.
@@ -31,6 +34,23 @@ pub fn redact_urls_in(text: &str) -> String {
     };
     let words = text.split_inclusive(char::is_whitespace);
     words.map(redact_word).collect()
+}
+
+/// Removes whatever has the form of a generated token. Users mistake one for a user name or for an id.
+#[must_use]
+pub fn redact_generated_tokens(text: &str) -> String {
+    let (mut redacted, mut run) = (String::with_capacity(text.len()), 0);
+    for (index, character) in text.char_indices() {
+        let begins_here = |padding: &&str| text[index..].starts_with(*padding);
+        if run >= TOKEN_LENGTH && TOKEN_PADDINGS.iter().any(begins_here) {
+            redacted.truncate(redacted.len() - TOKEN_LENGTH);
+            redacted.push_str(REDACTED);
+        }
+        let is_base64 = character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
+        run = if is_base64 { run + 1 } else { 0 };
+        redacted.push(character);
+    }
+    redacted
 }
 
 fn redact_parameters(url: &str) -> String {

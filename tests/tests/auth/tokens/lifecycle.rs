@@ -232,8 +232,9 @@ fn made_up_token_on_an_open_node_gets_plain_buckets_but_keeps_partial_writes() {
 }
 
 #[test]
-fn access_log_omits_a_token_with_a_colon_or_in_the_wrong_place() {
+fn logs_omit_a_token_with_a_colon_or_in_the_wrong_place() {
     let sandbox = secured().with("logging", "access_log", "true");
+    let sandbox = sandbox.with("logging", "level", "\"debug\"");
     let (node, operator) = set_up(&sandbox);
     let (caller, _) = operator.create_token(&[on_all("read", "buckets")]);
     let token = &caller.token;
@@ -243,12 +244,13 @@ fn access_log_omits_a_token_with_a_colon_or_in_the_wrong_place() {
     operator.with(PASSWORD).get("me");
     let log = wait::until("all are logged", Duration::from_secs(60), || {
         Some(sandbox.log())
-            .filter(|log| log.matches("[httpd]").count() >= 5 && log.contains("/me "))
+            .filter(|log| log.matches("[httpd]").count() >= 5 && log.contains("/me HTTP"))
     });
     let (before_colon, _) = OPERATOR.split_once(':').unwrap();
     assert!(!log.contains(token.trim_end_matches('=')), "{log}");
+    assert!(log.contains("request completed"), "{log}");
     // The set-up came before the token existed, when its header could only mean a user and a password.
-    let (_, after_setup) = log.split_once("/setup ").unwrap();
+    let (_, after_setup) = log.split_once("/setup HTTP").unwrap();
     assert!(
         !after_setup.contains(&format!(" - {before_colon} [")),
         "{log}"

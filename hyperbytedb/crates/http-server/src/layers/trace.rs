@@ -7,12 +7,13 @@
 //!
 //! - Work that moves to a blocking thread takes its span along.
 //! - The literals of a statement never appear in spans, and appear in log lines only at debug level or finer.
-//! - Passwords are never recorded.
+//! - Passwords and tokens are never recorded.
 
 use std::task::{Context, Poll};
 use std::time::Instant;
 
 use hyper::{Method, Request, Response, Uri};
+use observability::secrets::redact_generated_tokens;
 use tower::{Layer, Service};
 use tracing::instrument::Instrumented;
 use tracing::{Instrument, Span};
@@ -61,7 +62,7 @@ where
             "request",
             id = log.id(),
             method = log.method.as_str(),
-            path = log.uri.path(),
+            path = log.path(),
             status = tracing::field::Empty,
         );
         log.span = span.clone();
@@ -85,6 +86,10 @@ impl RequestLog {
     fn id(&self) -> Option<&str> {
         self.id.as_ref().map(|id| &*id.0)
     }
+
+    fn path(&self) -> String {
+        redact_generated_tokens(self.uri.path())
+    }
 }
 
 impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
@@ -95,7 +100,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
         let status = response.status().as_u16();
         let elapsed_ms = || self.started.elapsed().as_secs_f64() * 1e3;
         if response.status().is_server_error() {
-            let (id, method, path) = (self.id(), self.method.as_str(), self.uri.path());
+            let (id, method, path) = (self.id(), self.method.as_str(), self.path());
             tracing::warn!(
                 id,
                 method,

@@ -10,8 +10,9 @@ use http_server::layers::{ClientAddress, HeadError, query_string};
 use hyper::Response;
 use hyper::header::{HeaderValue, REFERER, USER_AGENT};
 use hyper::http::request::Parts;
+use observability::secrets::redact_generated_tokens;
 
-use super::redact::{redact_generated_tokens, redact_query_string, split_at_semicolon_secret};
+use super::redact::{redact_query_string, split_at_semicolon_secret};
 use crate::http::v2::errors::ForV2Client;
 
 /// The fields that the head of a request determines, already escaped.

@@ -17,26 +17,6 @@ const ACCOUNT_WORDS: [&str; 3] = ["user", "set", "identified"];
 /// How `PASSWORD` and its usual misspellings begin.
 const PASSWORD_PREFIXES: [&str; 2] = ["pas", "pw"];
 
-/// A generated token has this many characters of URL-safe base64 before its padding.
-const TOKEN_LENGTH: usize = 86;
-const TOKEN_PADDINGS: [&str; 3] = ["==", "%3D%3D", "%3d%3d"];
-
-/// Removes whatever has the form of a generated token. Users mistake one for a user name or for an id.
-pub fn redact_generated_tokens(text: &str) -> String {
-    let (mut redacted, mut run) = (String::with_capacity(text.len()), 0);
-    for (index, character) in text.char_indices() {
-        let begins_here = |padding: &&str| text[index..].starts_with(*padding);
-        if run >= TOKEN_LENGTH && TOKEN_PADDINGS.iter().any(begins_here) {
-            redacted.truncate(redacted.len() - TOKEN_LENGTH);
-            redacted.push_str(REDACTED);
-        }
-        let is_base64 = character.is_ascii_alphanumeric() || matches!(character, '-' | '_');
-        run = if is_base64 { run + 1 } else { 0 };
-        redacted.push(character);
-    }
-    redacted
-}
-
 pub fn redact_query_string(query: &str) -> String {
     let redacted = query.split('&').map(|pair| {
         let (pair, rest) = split_at_semicolon_secret(pair);
