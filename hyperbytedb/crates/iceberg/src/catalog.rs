@@ -26,6 +26,10 @@ pub struct CatalogEntry {
     /// See [`crate::DatabaseInfo::created`].
     pub database_created: u64,
     pub policy: String,
+    /// The creation version of the policy from which all points came. `None` if there were several, or if an earlier
+    /// release wrote the index.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub policy_created: Option<u64>,
     pub measurement: String,
     /// An emptied table is hidden. Its entry stays, so that exports of a renamed database still clean it up, and its
     /// name is not taken for that of another table.
@@ -49,11 +53,13 @@ pub(crate) type DatabaseIndex = BTreeMap<TableDirectory, CatalogEntry>;
 
 impl CatalogEntry {
     pub(crate) fn new(state: TableState) -> Self {
+        let provenance = &state.provenance;
         Self {
             is_empty: state.is_empty(),
             database: state.name.database,
-            database_created: state.provenance.database_created,
+            database_created: provenance.database_created,
             policy: state.name.policy,
+            policy_created: (!provenance.has_earlier_policy).then_some(provenance.policy_created),
             measurement: state.name.measurement,
         }
     }

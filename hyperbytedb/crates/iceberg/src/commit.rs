@@ -248,10 +248,11 @@ impl<'a> StoredTable<'a> {
     }
 
     fn next_metadata(&self, state: &TableState, location: String) -> TableMetadata {
-        // Old snapshots are invalid in a moved table, and must not be visible to readers of another database.
+        // Old snapshots are invalid in a moved table, and must not be visible to readers of another database
+        // or policy.
         let latest = self.latest.as_ref().filter(|latest| {
             latest.metadata.location == location
-                && latest.state.provenance.database_created == state.provenance.database_created
+                && latest.state.provenance.is_same_policy(&state.provenance)
         });
         let mut metadata = match latest {
             None => TableMetadata::new(location),

@@ -23,6 +23,9 @@ pub struct Provenance {
     pub origin: String,
     pub database_created: u64,
     pub policy_created: u64,
+    /// True if the table has kept expired points of an earlier policy with the same name.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_earlier_policy: bool,
     /// 0 if points do not expire, or the policy is gone.
     pub duration_ns: i64,
     /// See [`PolicyInfo::expired_before_ns`].
@@ -40,6 +43,12 @@ pub fn is_same_database(database: &DatabaseInfo, name: &str, created: u64) -> bo
 }
 
 impl Provenance {
+    /// Returns true if both name the same policy of the same database.
+    pub fn is_same_policy(&self, other: &Self) -> bool {
+        (self.database_created, self.policy_created)
+            == (other.database_created, other.policy_created)
+    }
+
     /// The time in nanoseconds before which the policy lets points expire.
     pub fn cutoff_ns(&self, now_ns: i64) -> i64 {
         match self.duration_ns {
@@ -88,6 +97,7 @@ impl Provenance {
             origin: listing.origin.clone(),
             database_created: database.created,
             policy_created: policy.created,
+            has_earlier_policy: false,
             duration_ns: policy.duration_ns,
             extended_at_cutoff_ns: policy.expired_before_ns,
         })
@@ -144,13 +154,16 @@ pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Succ
     if has_expired_points && !is_same_database {
         return Succession::Blocked;
     }
-    let is_same_policy = current.policy_created == state.provenance.policy_created;
-    state.provenance = current;
-    if is_same_database && is_same_policy {
-        Succession::SamePolicy
+    let (succession, has_earlier_policy) = if current.is_same_policy(&state.provenance) {
+        (Succession::SamePolicy, state.provenance.has_earlier_policy)
     } else {
-        Succession::NewPolicy
-    }
+        (Succession::NewPolicy, has_expired_points)
+    };
+    state.provenance = Provenance {
+        has_earlier_policy,
+        ..current
+    };
+    succession
 }
 
 fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a PolicyInfo> {

@@ -188,11 +188,16 @@ impl TestToken {
     }
 }
 
-#[test]
-fn token_reaches_exactly_its_buckets_also_after_a_rename_and_a_drop() {
+/// A node that exports Iceberg tables on request.
+fn exporting() -> Sandbox {
     let sandbox = secured().with("iceberg", "interval", "\"0s\"");
     let location = quote_path(&sandbox.path().join("tables"));
-    let sandbox = sandbox.with("iceberg", "location", &location);
+    sandbox.with("iceberg", "location", &location)
+}
+
+#[test]
+fn token_reaches_exactly_its_buckets_also_after_a_rename_and_a_drop() {
+    let sandbox = exporting();
     let (_node, operator) = set_up(&sandbox);
     let mut buckets = [("farm", "apple"), ("farm/year", "birch"), ("shed", "cedar")]
         .map(|(name, mark)| TestBucket::create(&operator, name, mark));
@@ -222,6 +227,56 @@ fn token_reaches_exactly_its_buckets_also_after_a_rename_and_a_drop() {
     let mut buckets = Vec::from(buckets);
     buckets.push(TestBucket::create(&operator, "shed", "elder"));
     check(&buckets, "after the changes");
+}
+
+#[test]
+fn token_of_a_recreated_policy_sees_nothing_of_the_earlier_one_in_the_iceberg_catalog() {
+    const TABLE: (&str, &str, &str) = ("GET", "/iceberg/v1/namespaces/DB%2FRP/tables/m", "");
+    const LISTING: (&str, &str, &str) = ("GET", "/iceberg/v1/namespaces/DB%2FRP/tables", "");
+    let sandbox = exporting();
+    let (_node, operator) = set_up(&sandbox);
+    let export = || assert_eq!(operator.send("POST", "/api/v1/iceberg", &[]).status, 200);
+    operator.create_bucket("farm");
+    for (name, has_expired_points) in [("farm/year", false), ("farm/hour", true)] {
+        let earlier = TestBucket::create(&operator, name, "birch");
+        export();
+        if has_expired_points {
+            operator.run(
+                "",
+                "ALTER RETENTION POLICY hour ON farm DURATION 1h SHARD DURATION 1h",
+            );
+            export();
+        }
+        operator.delete(&format!("buckets/{}", earlier.id));
+        let bucket = TestBucket::create(&operator, name, "damson");
+        let reader = TestToken::create(&operator, &[&bucket.id], &[]).caller;
+        let visible = || {
+            [TABLE, LISTING]
+                .map(|request| bucket.send(&reader, request).text())
+                .concat()
+        };
+        assert!(!visible().contains("birch"), "{name}: {}", visible());
+        // The second export must remember what the first found.
+        for _ in 0..2 {
+            export();
+            let visible = visible();
+            assert!(
+                visible.contains("damson") && !visible.contains("birch"),
+                "{name}: {visible}"
+            );
+            assert_eq!(
+                succeeded(&bucket.send(&reader, TABLE)),
+                !has_expired_points,
+                "{name}"
+            );
+            let table = bucket.send(&operator, TABLE).text();
+            assert_eq!(
+                table.contains("fbirch"),
+                has_expired_points,
+                "{name}: {table}"
+            );
+        }
+    }
 }
 
 /// Each route of the manual that needs credentials, with one of its methods, and whether it is for admins.

@@ -157,6 +157,7 @@ mod tests {
             database: (*database).to_string(),
             database_created: 1,
             policy: (*policy).to_string(),
+            policy_created: None,
             measurement: name.trim_start_matches('!').to_string(),
             is_empty: name.starts_with('!'),
         });

@@ -2,7 +2,8 @@
 //!
 //! A table keeps the name that its database had when it was exported, whereas privileges follow renames. The table's
 //! database is therefore identified by its creation version. After a rename, its readers still see the tables under the
-//! old name; the readers of a later database with that name do not.
+//! old name; the readers of a later database with that name do not. Rights on a single policy likewise belong to
+//! its creation version.
 
 use auth::Identity;
 use iceberg::CatalogEntry;
@@ -14,7 +15,8 @@ struct DatabaseAccess {
     default_policy: String,
     /// True if all policies may be read, also those that were dropped since the export.
     is_readable: bool,
-    readable_policies: Vec<String>,
+    /// Names and creation versions.
+    readable_policies: Vec<(String, u64)>,
 }
 
 /// A snapshot of what one user may read.
@@ -33,7 +35,7 @@ impl ReadPrivileges {
             readable_policies: database
                 .buckets()
                 .filter(|bucket| user.can_use_bucket(Action::Read, bucket))
-                .map(|bucket| bucket.policy.name.clone())
+                .map(|bucket| (bucket.policy.name.clone(), bucket.policy.created.0))
                 .collect(),
         });
         Self {
@@ -44,9 +46,12 @@ impl ReadPrivileges {
 
     /// Only admins may read the tables of a database that no longer exists.
     pub fn can_read(&self, entry: &CatalogEntry) -> bool {
+        let is_source = |(name, created): &(String, u64)| {
+            *name == entry.policy && Some(*created) == entry.policy_created
+        };
         self.is_admin
             || self.owner(entry).is_some_and(|owner| {
-                owner.is_readable || owner.readable_policies.contains(&entry.policy)
+                owner.is_readable || owner.readable_policies.iter().any(is_source)
             })
     }
 
@@ -101,6 +106,7 @@ mod tests {
             database: name.to_string(),
             database_created: created,
             policy: "autogen".to_string(),
+            policy_created: None,
             measurement: "m".to_string(),
             is_empty: false,
         };
