@@ -54,20 +54,23 @@ fn more_users_than_processes_take_turns() {
         root.with("db", &format!("d{n}"))
             .write(&format!("m v={n} 1"));
     }
-    let most_engines = thread::scope(|scope| {
-        let start_user = |n: usize| {
-            let sql = anonymous
-                .as_user(&format!("u{n}"))
-                .with("db", &format!("d{n}"));
-            scope.spawn(move || (0..3).for_each(|_| assert_eq!(sql.value("SELECT v FROM m"), n)))
-        };
-        let users: Vec<_> = (0..USERS).map(start_user).collect();
-        let mut most_engines = 0;
-        wait::until("all statements have run", TIMEOUT, || {
-            most_engines = most_engines.max(engines(&node).len());
-            users.iter().all(|user| user.is_finished()).then_some(())
+    let mut most_engines = 0;
+    // Each pair of users arrives together, and finds both places taken by the idle engines of the other pair.
+    for users in [0..2, 2..4, 0..2, 2..4, 0..USERS] {
+        thread::scope(|scope| {
+            let start_user = |n: usize| {
+                let sql = anonymous
+                    .as_user(&format!("u{n}"))
+                    .with("db", &format!("d{n}"));
+                scope
+                    .spawn(move || (0..2).for_each(|_| assert_eq!(sql.value("SELECT v FROM m"), n)))
+            };
+            let users: Vec<_> = users.map(start_user).collect();
+            wait::until("all statements have run", TIMEOUT, || {
+                most_engines = most_engines.max(engines(&node).len());
+                users.iter().all(|user| user.is_finished()).then_some(())
+            });
         });
-        most_engines
-    });
+    }
     assert_eq!(most_engines, 2);
 }

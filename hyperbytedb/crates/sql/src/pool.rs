@@ -53,6 +53,8 @@ pub struct EnginePool {
     queue: Semaphore,
     /// The least recently used session comes first.
     idle: Mutex<Vec<EngineSession>>,
+    /// Held while sessions that were taken from `idle` end. They have no slot, so nothing else counts their processes.
+    ending: Mutex<()>,
     next_directory: AtomicU64,
 }
 
@@ -82,6 +84,7 @@ impl EnginePool {
             slots: FairSlots::new(settings.processes_max),
             queue: Semaphore::new(WAITING_MAX),
             idle: Mutex::default(),
+            ending: Mutex::default(),
             next_directory: AtomicU64::new(1),
             settings,
         }
@@ -122,20 +125,26 @@ impl EnginePool {
                 || !session.is_usable()
                 || storage.with_schema(|schema| session.user.refreshed(schema)) != session.user
         };
+        let _ending = self.ending.lock();
         let stale: Vec<EngineSession> = self.idle.lock().extract_if(.., is_stale).collect();
         drop(stale);
     }
 
-    /// Takes an idle session of `user`, and the sessions of other users that no longer fit.
-    fn take_idle(&self, user: &Identity) -> (Option<EngineSession>, Vec<EngineSession>) {
+    fn take_idle(&self, user: &Identity) -> Option<EngineSession> {
         let mut idle = self.idle.lock();
-        match idle.iter().rposition(|session| session.user == *user) {
-            Some(index) => (Some(idle.remove(index)), Vec::new()),
-            None => {
-                let excess = idle.len().saturating_sub(self.slots.available());
-                (None, idle.drain(..excess).collect())
-            }
-        }
+        let index = idle.iter().rposition(|session| session.user == *user)?;
+        Some(idle.remove(index))
+    }
+
+    /// Ends idle processes until every taken slot can have one. May block.
+    fn make_room(&self) {
+        let _ending = self.ending.lock();
+        let evicted: Vec<EngineSession> = {
+            let mut idle = self.idle.lock();
+            let excess = idle.len().saturating_sub(self.slots.available());
+            idle.drain(..excess).collect()
+        };
+        drop(evicted);
     }
 }
 
@@ -148,11 +157,10 @@ impl EngineSlot {
     /// Returns an idle session of `user`, or starts a new one. May block.
     pub(crate) fn check_out(&self, user: &Identity) -> Result<EngineSession, SqlError> {
         let pool = &self.pool;
-        let (session, evicted) = pool.take_idle(user);
-        drop(evicted);
-        if let Some(session) = session.filter(EngineSession::is_usable) {
+        if let Some(session) = pool.take_idle(user).filter(EngineSession::is_usable) {
             return Ok(session);
         }
+        pool.make_room();
         let number = pool.next_directory.fetch_add(1, Ordering::Relaxed);
         let directory = pool.settings.directory.join(number.to_string());
         let process = EngineProcess::start(directory, pool.settings.limits);
