@@ -131,11 +131,6 @@ fn parse() -> Result<Arguments, ConfigError> {
     Ok(Arguments::from_arg_matches(&matches).unwrap_or(arguments))
 }
 
-fn report_misconfiguration(error: &ConfigError) -> ExitCode {
-    let _failed = fail(error);
-    ExitCode::from(EXIT_MISCONFIGURED)
-}
-
 /// Rejects connection options if `restore` writes to local directories. Clap's `requires` does not fit, because it
 /// would also reject the environment variable `HYPERBYTEDB_URL`, which is often set for other commands.
 fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
@@ -185,7 +180,7 @@ pub fn run() -> ExitCode {
 fn run_subcommand() -> ExitCode {
     let arguments = match parse() {
         Ok(arguments) => arguments,
-        Err(error) => return report_misconfiguration(&error),
+        Err(error) => return report_outcome(Err(error)),
     };
     // These two commands keep the default umask, because other users must be able to read what they write: manual
     // pages, and a configuration file for the account that runs the service.
@@ -234,7 +229,7 @@ fn run_subcommand() -> ExitCode {
     }
     let loaded = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
-        Err(error) => return report_misconfiguration(&error),
+        Err(error) => return report_outcome(Err(error)),
     };
     let config = &loaded.config;
     match arguments.command {
