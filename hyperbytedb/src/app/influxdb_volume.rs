@@ -107,9 +107,9 @@ fn find_bolt(layout: &InfluxDbLayout) -> Option<PathBuf> {
     let is_private = |bolt: &PathBuf| {
         fs::metadata(bolt).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
     };
-    let own = layout.variable(DirectoryKind::Meta).into_iter();
-    let own = own.chain([layout.node_dir(DirectoryKind::Meta)]);
-    let mut beside = own.map(|path| path.with_file_name("influxd.bolt"));
+    let meta_dirs = layout.variable(DirectoryKind::Meta).into_iter();
+    let meta_dirs = meta_dirs.chain([layout.node_dir(DirectoryKind::Meta)]);
+    let mut beside = meta_dirs.map(|path| path.with_file_name("influxd.bolt"));
     let usual = usual.filter(|bolt| bolt.exists() || is_private(bolt));
     usual.or_else(|| beside.find(|bolt| bolt.exists()))
 }

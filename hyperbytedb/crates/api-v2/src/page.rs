@@ -60,11 +60,11 @@ impl Page {
         items.drain(..self.offset.min(items.len()));
         let has_next = items.len() > self.limit;
         items.truncate(self.limit);
-        let own = match self.after {
+        let self_link = match self.after {
             Some(after) => format!("{}offset={}&after={after}", self.link, self.offset),
             None => format!("{}offset={}", self.link, self.offset),
         };
-        let mut links = json!({ "self": own });
+        let mut links = json!({ "self": self_link });
         if let Some(last) = items.last().filter(|_| has_next) {
             links["next"] = format!("{}after={}", self.link, id(last)).into();
         }

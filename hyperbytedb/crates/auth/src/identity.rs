@@ -50,21 +50,21 @@ impl AuthenticatedUser {
         }
     }
 
-    pub(crate) fn of_user(user: &User, login: Login, schema: &Schema) -> Self {
+    pub(crate) fn for_user(user: &User, login: Login, schema: &Schema) -> Self {
         Self {
             name: user.name.clone(),
             admin: user.admin,
             privileges: user.privileges.clone(),
             created: user.created,
             login,
-            rights: Rights::of_user(user, schema),
+            rights: Rights::for_user(user, schema),
         }
     }
 
     /// Returns `None` if the token is inactive. Only an admin's operator token counts as an admin.
-    pub(crate) fn of_token(token: &Token, schema: &Schema) -> Option<Self> {
+    pub(crate) fn for_token(token: &Token, schema: &Schema) -> Option<Self> {
         let user = schema.user(&token.user).ok().filter(|_| token.is_active)?;
-        let rights = Rights::of_token(token, user, schema);
+        let rights = Rights::for_token(token, user, schema);
         Some(Self {
             name: user.name.clone(),
             admin: user.admin && Permission::operator().all(|wanted| rights.covers(&wanted)),
@@ -82,9 +82,9 @@ impl AuthenticatedUser {
     fn current(&self, schema: &Schema) -> Option<Self> {
         let current = match &self.login {
             Login::Token { hash, .. } => {
-                Self::of_token(schema.organization.tokens.get(hash)?, schema)?
+                Self::for_token(schema.organization.tokens.get(hash)?, schema)?
             }
-            login => Self::of_user(schema.user(&self.name).ok()?, login.clone(), schema),
+            login => Self::for_user(schema.user(&self.name).ok()?, login.clone(), schema),
         };
         (current.created == self.created).then_some(current)
     }

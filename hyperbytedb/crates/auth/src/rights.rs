@@ -28,7 +28,7 @@ pub(crate) fn privilege_allows(privilege: Option<&Privilege>, action: Action) ->
 impl Rights {
     /// The rights of a user who logs in. A permission for one bucket lets a user write its points but not rename or drop
     /// it, just as a privilege on a database does not.
-    pub(crate) fn of_user(user: &User, schema: &Schema) -> Self {
+    pub(crate) fn for_user(user: &User, schema: &Schema) -> Self {
         let mut rights = Self::default();
         for permission in &user.permissions {
             rights.add_points(permission, schema);
@@ -42,8 +42,8 @@ impl Rights {
     }
 
     /// The rights of an active token of `user`.
-    pub(crate) fn of_token(token: &Token, user: &User, schema: &Schema) -> Self {
-        let limit = (token.is_limited_by_user && !user.admin).then(|| Self::of_user(user, schema));
+    pub(crate) fn for_token(token: &Token, user: &User, schema: &Schema) -> Self {
+        let limit = (token.is_limited_by_user && !user.admin).then(|| Self::for_user(user, schema));
         let mut rights = Self::default();
         for permission in &token.permissions {
             match &limit {
@@ -101,7 +101,9 @@ impl Rights {
     }
 
     pub(crate) fn covers(&self, wanted: &Permission) -> bool {
-        self.permissions.iter().any(|own| own.covers(wanted))
+        self.permissions
+            .iter()
+            .any(|granted| granted.covers(wanted))
     }
 
     pub(crate) fn has_all_buckets(&self, action: Action) -> bool {

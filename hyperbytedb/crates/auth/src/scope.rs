@@ -133,9 +133,9 @@ impl<'a> ScopeBuilder<'a> {
         let mappings = self.schema.mappings_of(database);
         let mappings = mappings.filter(|_| self.names.uses_mappings);
         let mapped: Vec<_> = mappings.map(|(it, bucket)| (&*it.policy, bucket)).collect();
-        let own = self.schema.databases.get(database).into_iter();
-        let mut policies: Vec<_> = own
-            .flat_map(|own| own.buckets())
+        let record = self.schema.databases.get(database).into_iter();
+        let mut policies: Vec<_> = record
+            .flat_map(|record| record.buckets())
             .map(|bucket| (&*bucket.policy.name, bucket))
             .filter(|(name, _)| !mapped.iter().any(|(other, _)| other == name))
             .collect();
@@ -202,9 +202,9 @@ impl<'a> ScopeBuilder<'a> {
             measurement.retention_policy = Some(bucket.policy.name.clone());
         }
         // A wildcard selects the tags that a measurement has in any policy, so the unreadable ones must be hidden.
-        if let Some(own) = self.schema.databases.get(&database) {
+        if let Some(record) = self.schema.databases.get(&database) {
             let identity = self.identity;
-            let readable = own
+            let readable = record
                 .buckets()
                 .filter(|bucket| identity.can_use_bucket(Action::Read, bucket));
             let policies =
@@ -336,11 +336,11 @@ pub fn default_policy_name<'a>(database: &str, schema: &'a Schema) -> Option<&'a
     let mapped = schema
         .mappings_of(database)
         .find(|(mapping, _)| mapping.is_default);
-    let own = || Some(&schema.databases.get(database)?.bucket(None)?.policy.name);
+    let stored_default = || Some(&schema.databases.get(database)?.bucket(None)?.policy.name);
     let first = || Some(&schema.mappings_of(database).next()?.0.policy);
     let name = mapped
         .map(|(mapping, _)| &mapping.policy)
-        .or_else(own)
+        .or_else(stored_default)
         .or_else(first);
     name.map(String::as_str)
 }

@@ -41,9 +41,9 @@ impl Sessions {
     ) -> String {
         let mut open = self.open.lock();
         open.retain(|_, session| now - session.last_used < IDLE_TIMEOUT);
-        let own = open.iter().filter(|(_, session)| session.user == user);
-        if own.clone().count() >= MAX_SESSIONS_PER_USER {
-            let oldest = own.min_by_key(|(_, session)| session.last_used);
+        let user_sessions = open.iter().filter(|(_, session)| session.user == user);
+        if user_sessions.clone().count() >= MAX_SESSIONS_PER_USER {
+            let oldest = user_sessions.min_by_key(|(_, session)| session.last_used);
             if let Some(hash) = oldest.map(|(hash, _)| hash.clone()) {
                 open.remove(&hash);
             }

@@ -170,7 +170,7 @@ impl Authenticator {
             }
             TaskOwner::Token(id) if self.settings.enabled => self.engine.with_schema(|schema| {
                 let token = schema.organization.token(ResourceId(*id));
-                AuthenticatedUser::of_token(token.ok_or(AuthError::UnknownToken)?, schema)
+                AuthenticatedUser::for_token(token.ok_or(AuthError::UnknownToken)?, schema)
                     .ok_or(AuthError::InactiveToken)
             }),
             _ => return Ok(Identity::Server),
@@ -229,7 +229,7 @@ impl Authenticator {
         self.engine.with_schema(|schema| {
             let mut texts = texts.into_iter().flatten();
             let token = texts.find_map(|text| find_token(&schema.organization, text))?;
-            let user = AuthenticatedUser::of_token(token, schema).ok_or(AuthError::InactiveToken);
+            let user = AuthenticatedUser::for_token(token, schema).ok_or(AuthError::InactiveToken);
             Some(user.map(|user| Identity::User(Arc::new(user))))
         })
     }
@@ -250,7 +250,7 @@ impl Authenticator {
                 self.engine.with_schema(|schema| {
                     let user = schema.user(&session.user).ok();
                     let user = user.filter(|user| self.sessions.belongs_to(&session, user))?;
-                    Some(AuthenticatedUser::of_user(user, Login::Session, schema))
+                    Some(AuthenticatedUser::for_user(user, Login::Session, schema))
                 })
             });
         let identity = user.map(|user| Identity::User(Arc::new(user)));
@@ -269,7 +269,7 @@ impl Authenticator {
     fn find_user(&self, name: &str) -> Option<(String, AuthenticatedUser)> {
         self.engine.with_schema(|schema| {
             let user = schema.user(name).ok()?;
-            let authenticated = AuthenticatedUser::of_user(user, Login::Password, schema);
+            let authenticated = AuthenticatedUser::for_user(user, Login::Password, schema);
             Some((user.hash.clone(), authenticated))
         })
     }

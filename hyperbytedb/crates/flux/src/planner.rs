@@ -58,14 +58,14 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
             }
             planner.shared.insert(result.id());
         }
-        let own = result
+        let predicate_size = result
             .operation::<Scan>()
             .map_or(0, |scan| size(&scan.read.predicate));
         let weight = stream
             .inputs
             .iter()
             .map(|input| weights[&input.id()])
-            .fold(own, usize::max);
+            .fold(predicate_size, usize::max);
         planner
             .machine
             .work(weight / 4)

@@ -92,9 +92,10 @@ impl V2Source<'_> {
             ..
         } = self.installation;
         let main = organizations.iter().min_by_key(|organization| {
-            let own = buckets.iter();
+            let buckets = buckets.iter();
             Reverse(
-                own.filter(|bucket| bucket.organization == organization.id)
+                buckets
+                    .filter(|bucket| bucket.organization == organization.id)
                     .count(),
             )
         });

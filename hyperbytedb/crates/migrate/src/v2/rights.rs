@@ -75,9 +75,10 @@ impl<'a> Accounts<'a> {
             })
         };
         let is_operator = |user: &Id| {
-            let own = tokens.iter();
-            let mut own = own.filter(|token| token.is_active && token.user == Some(*user));
-            own.any(|token| {
+            let user_tokens = tokens.iter();
+            let mut user_tokens =
+                user_tokens.filter(|token| token.is_active && token.user == Some(*user));
+            user_tokens.any(|token| {
                 let permissions = self.translate_all(token);
                 Permission::operator().all(|wanted| permissions.contains(&wanted))
             })
@@ -260,8 +261,8 @@ impl<'a> Accounts<'a> {
             ResourceType::Tasks => tasks.iter().map(|it| (it.organization, it.id)).collect(),
             _ => Vec::new(),
         };
-        let own = ids.into_iter().filter(|(owner, _)| *owner == organization);
-        own.map(|(_, id)| one(pair, id)).collect()
+        let in_organization = ids.into_iter().filter(|(owner, _)| *owner == organization);
+        in_organization.map(|(_, id)| one(pair, id)).collect()
     }
 
     /// A user for 1.x clients could not reach the management routes. Permissions for single buckets do not open them.
@@ -270,7 +271,7 @@ impl<'a> Accounts<'a> {
         let candidates = buckets
             .flat_map(|bucket| BOTH.map(|action| one((action, ResourceType::Buckets), bucket.id)));
         candidates
-            .filter(|wanted| permissions.iter().any(|own| own.covers(wanted)))
+            .filter(|wanted| permissions.iter().any(|granted| granted.covers(wanted)))
             .collect()
     }
 }

@@ -100,8 +100,8 @@ impl Schema {
         if let Some((_, bucket)) = mapped {
             return Some(bucket);
         }
-        let own = self.databases.get(database);
-        match (own.and_then(|own| own.bucket(policy)), policy) {
+        let record = self.databases.get(database);
+        match (record.and_then(|record| record.bucket(policy)), policy) {
             // A mapping may hide the default policy.
             (Some(default), None) => self.resolve_names(database, Some(&default.policy.name)),
             (None, None) => self.mappings_of(database).next().map(|(_, bucket)| bucket),
