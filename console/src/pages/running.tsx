@@ -18,13 +18,14 @@ interface Query {
 }
 
 async function running(database: string, signal: AbortSignal): Promise<Query[]> {
-  const found = (await rows(OWN, { database }, signal)).map(([id, text, database, duration, status, user]) => ({
+  const listed = await rows(OWN, { database }, signal)
+  const found = listed.map(([id, text, database, duration, status, user, token]) => ({
     id: String(id),
     text: String(text),
     database: String(database ?? ''),
     duration: String(duration),
     status: String(status),
-    user: String(user ?? ''),
+    user: token ? `${user} (token ${token})` : String(user ?? ''),
   }))
   return found.filter(({ text }) => text !== OWN)
 }

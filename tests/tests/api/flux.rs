@@ -202,6 +202,25 @@ fn to_stores_points_unless_the_request_is_read_only() {
 }
 
 #[test]
+fn users_of_a_stream_get_the_same_points_although_the_script_overwrites_them() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    for (database, parameters) in [("pushed", ""), ("plain", "pushdown=false")] {
+        node.client().run(&format!("CREATE DATABASE {database}"));
+        let lines: String = (0..800).map(|time| format!("a v=1 {time}\n")).collect();
+        node.client().write(database, &format!("{lines}b v=2 0"));
+        let script = format!(
+            r#"data = from(bucket: "{database}") |> range(start: 0)
+            data |> map(fn: (r) => ({{r with _value: r._value * 10.0}})) |> to(bucket: "{database}") |> count() |> yield(name: "n")
+            data |> set(key: "_measurement", value: "new") |> to(bucket: "{database}") |> max() |> yield(name: "max")
+            data |> sum() |> yield(name: "sum")"#
+        );
+        let values = column(&send(&node, parameters, &script), "_value");
+        assert_eq!(values, ["800", "1", "2", "800", "2"]);
+    }
+}
+
+#[test]
 fn to_refuses_what_line_protocol_could_not_store() {
     let sandbox = Sandbox::new();
     let node = start_with_points(&sandbox);

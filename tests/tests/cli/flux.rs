@@ -82,7 +82,7 @@ fn flux_csv_of_several_pages_imports_as_the_same_points() {
     let sandbox = Sandbox::new();
     let lines = (1..4500).map(|n| {
         format!(
-            "m,h={} v={n}.5,s=\"a,\\\"{n}\\\"\n\",n={n}i {n}000000001\n",
+            "m,h=\\ {} v={n}.5,t=\"  b\",s=\"a,\\\"{n}\\\"\n\",n={n}i {n}000000001\n",
             n % 2
         )
     });
@@ -106,9 +106,7 @@ fn flux_csv_of_several_pages_imports_as_the_same_points() {
     let [original, copy] =
         ["d", "copy"].map(|database| node.client().rows(database, "SELECT * FROM m"));
     assert_eq!(original.len(), 4499);
-    // As in InfluxDB, the CSV has CRLF for a line break within a string too.
-    let [original, copy] = [original, copy].map(|rows| serde_json::json!(rows).to_string());
-    assert_eq!(original, copy.replace("\\r\\n", "\\n"));
+    assert_eq!(original, copy);
 }
 
 #[test]

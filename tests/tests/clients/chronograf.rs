@@ -109,7 +109,9 @@ fn admin_page_statements_work() {
     let queries = send_query(client, "", "SHOW QUERIES");
     assert_eq!(
         queries[0]["series"][0]["columns"],
-        json!(["qid", "query", "database", "duration", "status", "user"])
+        json!([
+            "qid", "query", "database", "duration", "status", "user", "token"
+        ])
     );
 }
 

@@ -102,6 +102,10 @@ pub fn authorize_statement(
         // The query would run with the rights of the token's user, and outlive the token.
         requirements.insert(0, RequiredPrivilege::Admin);
     }
+    if identity.token_id().is_some() && matches!(statement, Statement::ShowQueries) {
+        // A token may have no right on a whole database, and the list shows only what it may see.
+        requirements.clear();
+    }
     for requirement in requirements {
         let (is_granted, privilege) = match &requirement {
             RequiredPrivilege::Admin => (identity.is_admin(), "admin privilege".to_string()),

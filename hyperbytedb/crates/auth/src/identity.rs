@@ -118,7 +118,11 @@ impl Identity {
     #[must_use]
     pub fn refreshed(&self, schema: &Schema) -> Self {
         let previous = match self {
-            Identity::User(previous) if !previous.is_unchanged_user(schema) => previous,
+            Identity::User(previous)
+                if !previous.rights.is_current(schema) && !previous.is_unchanged_user(schema) =>
+            {
+                previous
+            }
             _ => return self.clone(),
         };
         let current = previous.current(schema);

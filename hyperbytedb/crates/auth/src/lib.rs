@@ -21,6 +21,7 @@ mod permit;
 pub mod privileges;
 mod public_routes;
 mod rights;
+mod rights_cache;
 mod scope;
 mod sessions;
 mod slots;

@@ -13,6 +13,19 @@ pub struct Rights {
     permissions: Vec<Permission>,
     /// The buckets whose points it may read or write, by the names of database and policy.
     policies: BTreeMap<String, BTreeMap<String, Vec<Action>>>,
+    /// Whether the user is an admin. A token of that user need not be one.
+    pub(crate) is_user_admin: bool,
+    generation: Generation,
+}
+
+/// The [`Schema::generation`] from which rights were resolved. Rights are equal whenever they were resolved.
+#[derive(Debug, Clone, Default, Eq)]
+struct Generation(Option<u64>);
+
+impl PartialEq for Generation {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
 }
 
 /// Returns true if a privilege on a database allows an action.
@@ -26,10 +39,23 @@ pub(crate) fn privilege_allows(privilege: Option<&Privilege>, action: Action) ->
 }
 
 impl Rights {
+    fn none(user: &User, schema: &Schema) -> Self {
+        Self {
+            is_user_admin: user.admin,
+            generation: Generation(schema.generation()),
+            ..Self::default()
+        }
+    }
+
+    /// Returns true if the schema has not changed since the rights were resolved.
+    pub(crate) fn is_current(&self, schema: &Schema) -> bool {
+        self.generation.0.is_some() && self.generation.0 == schema.generation()
+    }
+
     /// The rights of a user who logs in. A permission for one bucket lets a user write its points but not rename or drop
     /// it, just as a privilege on a database does not.
     pub(crate) fn for_user(user: &User, schema: &Schema) -> Self {
-        let mut rights = Self::default();
+        let mut rights = Self::none(user, schema);
         for permission in &user.permissions {
             rights.add_points(permission, schema);
             let is_one_bucket = permission.resource == ResourceType::Buckets
@@ -44,7 +70,7 @@ impl Rights {
     /// The rights of an active token of `user`.
     pub(crate) fn for_token(token: &Token, user: &User, schema: &Schema) -> Self {
         let limit = (token.is_limited_by_user && !user.admin).then(|| Self::for_user(user, schema));
-        let mut rights = Self::default();
+        let mut rights = Self::none(user, schema);
         for permission in &token.permissions {
             match &limit {
                 Some(limit) if !limit.covers(permission) => {

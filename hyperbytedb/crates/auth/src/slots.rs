@@ -1,4 +1,4 @@
-//! Shares a limited number of slots, such as SQL engines, among users.
+//! Shares a limited number of slots, such as SQL engines, among users and tokens.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -8,30 +8,39 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::Identity;
 
-/// Beyond this number of users, those who neither hold a slot nor wait for one are forgotten.
-const REMEMBERED_USERS: usize = 1024;
+/// Beyond this number of users and tokens, those that neither hold a slot nor wait for one are forgotten.
+const REMEMBERED_HOLDERS: usize = 1024;
 
 /// Slots of which one user can hold all but one, unless there is only one. Without authentication, clients cannot be
 /// told apart, so only the total applies.
+///
+/// Tokens usually belong to an admin but serve different clients, so each of an admin's tokens counts as a user of its
+/// own. The tokens of anyone else share that user's slots, and each can hold all of those but one.
 #[derive(Debug)]
 pub struct FairSlots {
     all: Arc<Semaphore>,
-    user_max: usize,
-    users: Mutex<HashMap<String, Arc<Semaphore>>>,
+    count: usize,
+    limits: Mutex<HashMap<Holder, Arc<Semaphore>>>,
 }
 
-/// The slots that one user can take.
+#[derive(Debug, PartialEq, Eq, Hash)]
+enum Holder {
+    User(String),
+    /// With the number of limits above it.
+    Token(u64, usize),
+}
+
+/// The slots that one user or token can take.
 #[derive(Debug)]
 pub struct SlotShare {
-    all: Arc<Semaphore>,
-    own: Option<Arc<Semaphore>>,
+    /// The narrowest first, and the total last.
+    limits: Vec<Arc<Semaphore>>,
 }
 
 /// A slot, which is released on drop.
 #[derive(Debug)]
 pub struct Slot {
-    _own: Option<OwnedSemaphorePermit>,
-    _any: OwnedSemaphorePermit,
+    _permits: Vec<OwnedSemaphorePermit>,
 }
 
 impl FairSlots {
@@ -39,8 +48,8 @@ impl FairSlots {
     pub fn new(count: usize) -> Self {
         Self {
             all: Arc::new(Semaphore::new(count)),
-            user_max: count.saturating_sub(1).max(1),
-            users: Mutex::default(),
+            count,
+            limits: Mutex::default(),
         }
     }
 
@@ -52,23 +61,28 @@ impl FairSlots {
 
     #[must_use]
     pub fn share(&self, identity: &Identity) -> SlotShare {
-        SlotShare {
-            all: self.all.clone(),
-            own: identity.name().map(|name| self.user_limit(name)),
+        let mut limits = vec![self.all.clone()];
+        if let Identity::User(user) = identity {
+            let token = identity.token_id();
+            if token.is_none() || !user.rights.is_user_admin {
+                limits.push(self.limit(Holder::User(user.name.clone()), limits.len()));
+            }
+            if let Some(id) = token {
+                limits.push(self.limit(Holder::Token(id.0, limits.len()), limits.len()));
+            }
         }
+        limits.reverse();
+        SlotShare { limits }
     }
 
-    fn user_limit(&self, name: &str) -> Arc<Semaphore> {
-        let mut users = self.users.lock();
-        if let Some(limit) = users.get(name) {
-            return limit.clone();
+    /// The limit of a holder who must leave `spared` slots to others.
+    fn limit(&self, holder: Holder, spared: usize) -> Arc<Semaphore> {
+        let mut limits = self.limits.lock();
+        if limits.len() >= REMEMBERED_HOLDERS && !limits.contains_key(&holder) {
+            limits.retain(|_, limit| Arc::strong_count(limit) > 1);
         }
-        if users.len() >= REMEMBERED_USERS {
-            users.retain(|_, limit| Arc::strong_count(limit) > 1);
-        }
-        let limit = Arc::new(Semaphore::new(self.user_max));
-        users.insert(name.to_string(), limit.clone());
-        limit
+        let new_limit = || Arc::new(Semaphore::new(self.count.saturating_sub(spared).max(1)));
+        limits.entry(holder).or_insert_with(new_limit).clone()
     }
 }
 
@@ -76,23 +90,22 @@ impl SlotShare {
     /// Takes a slot if that needs no waiting.
     #[must_use]
     pub fn try_acquire(&self) -> Option<Slot> {
-        let own = self.own.clone().map(Semaphore::try_acquire_owned);
+        let permits = self
+            .limits
+            .iter()
+            .map(|limit| limit.clone().try_acquire_owned().ok());
         Some(Slot {
-            _own: own.transpose().ok()?,
-            _any: self.all.clone().try_acquire_owned().ok()?,
+            _permits: permits.collect::<Option<_>>()?,
         })
     }
 
-    /// Waits for a slot. Users at their limit wait apart, so they do not hold up the queue of the others.
+    /// Waits for a slot. Those at their limit wait apart, so they do not hold up the queue of the others.
     pub async fn acquire(&self) -> Slot {
-        let own = match &self.own {
-            Some(own) => Some(acquire(own).await),
-            None => None,
-        };
-        Slot {
-            _own: own,
-            _any: acquire(&self.all).await,
+        let mut permits = Vec::with_capacity(self.limits.len());
+        for limit in &self.limits {
+            permits.push(acquire(limit).await);
         }
+        Slot { _permits: permits }
     }
 }
 
@@ -118,6 +131,27 @@ mod tests {
             assert_eq!(held.each_ref().map(Vec::len), [first, second]);
             drop(held);
             assert_eq!(take_all(&slots, &Identity::Server).len(), count);
+        }
+    }
+
+    #[test]
+    fn token_leaves_a_slot_for_other_tokens_and_only_those_of_an_admin_fill_all() {
+        let token = |id, is_user_admin| {
+            let mut user = AuthenticatedUser::unprivileged("ann");
+            user.login = crate::Login::Token {
+                id: storage::ResourceId(id),
+                hash: String::new(),
+            };
+            user.rights.is_user_admin = is_user_admin;
+            Identity::User(Arc::new(user))
+        };
+        for (is_user_admin, wanted) in [(true, [7, 1, 0]), (false, [6, 1, 0])] {
+            let slots = FairSlots::new(8);
+            let taken = [1, 2, 3].map(|id| {
+                let share = slots.share(&token(id, is_user_admin));
+                std::iter::from_fn(|| share.try_acquire()).collect::<Vec<_>>()
+            });
+            assert_eq!(taken.each_ref().map(Vec::len), wanted);
         }
     }
 }

@@ -9,6 +9,7 @@ use hyper::http::request::Parts;
 use storage::{Engine, ResourceId, TaskOwner};
 
 use super::credentials::{header_token, session_key};
+use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
 use super::token::find_token;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
@@ -41,6 +42,7 @@ pub struct Authenticator {
     settings: AuthSettings,
     passwords: PasswordChecker,
     sessions: Arc<Sessions>,
+    token_rights: RightsCache,
     /// True while the server itself is about to create the first admin, so clients must not.
     expects_admin: AtomicBool,
 }
@@ -58,6 +60,7 @@ impl Authenticator {
             store_hash: Arc::new(store_hash),
             passwords: PasswordChecker::new(settings.password_checks_max),
             sessions: Arc::default(),
+            token_rights: RightsCache::default(),
             settings,
             expects_admin: AtomicBool::new(false),
         }
@@ -229,8 +232,8 @@ impl Authenticator {
         self.engine.with_schema(|schema| {
             let mut texts = texts.into_iter().flatten();
             let token = texts.find_map(|text| find_token(&schema.organization, text))?;
-            let user = AuthenticatedUser::for_token(token, schema).ok_or(AuthError::InactiveToken);
-            Some(user.map(|user| Identity::User(Arc::new(user))))
+            let user = self.token_rights.resolve(token, schema);
+            Some(user.map(Identity::User).ok_or(AuthError::InactiveToken))
         })
     }
 

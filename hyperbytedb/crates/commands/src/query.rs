@@ -255,7 +255,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
             (OutputFormat::Spreadsheet, Value::String(text))
                 if text.starts_with(FORMULA_PREFIXES) =>
             {
-                quote_csv(&format!("'{text}"))
+                points::csv::quote(&format!("'{text}"), ',').into_owned()
             }
             (OutputFormat::Csv | OutputFormat::Spreadsheet, Value::Null) => String::new(),
             // Quotes distinguish these strings from null. An import reads a bare `-` as null too, because earlier
@@ -263,7 +263,9 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
             (OutputFormat::Csv, Value::String(text)) if text.is_empty() || text == "-" => {
                 format!("\"{text}\"")
             }
-            (OutputFormat::Csv | OutputFormat::Spreadsheet, _) => quote_csv(&format_value(value)),
+            (OutputFormat::Csv | OutputFormat::Spreadsheet, _) => {
+                points::csv::quote(&format_value(value), ',').into_owned()
+            }
             _ => format_value(value),
         };
         let cells = |row: &Value| -> Vec<String> {
@@ -300,14 +302,6 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
         }
     }
     text
-}
-
-pub(crate) fn quote_csv(cell: &str) -> String {
-    if cell.contains(['"', ',', '\n', '\r']) {
-        format!("\"{}\"", cell.replace('"', "\"\""))
-    } else {
-        cell.to_string()
-    }
 }
 
 #[cfg(test)]

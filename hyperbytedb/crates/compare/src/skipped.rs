@@ -18,3 +18,12 @@ impl SkippedInput {
         }
     }
 }
+
+/// The beginnings of the reasons that predict a failure on the node.
+pub(crate) const WILL_FAIL: &str = "it will fail";
+pub(crate) const UNPARSED_FLUX: &str = "it is Flux that cannot be parsed";
+
+/// Returns true if a query was skipped because it would fail, not just because it cannot be compared.
+pub(crate) fn predicts_failure(reason: &str) -> bool {
+    reason.starts_with(WILL_FAIL) || reason.starts_with(UNPARSED_FLUX)
+}

@@ -1,10 +1,13 @@
 //! Lets the reader aggregate, so that it can use summaries and no row travels to the interpreter.
 
+use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
-use arrow_array::{Array, ArrayRef, RecordBatch, StringArray};
+use arrow_array::{Array, ArrayRef, RecordBatch, StringArray, UInt32Array};
 use arrow_select::concat::concat;
+use arrow_select::take::take;
 use flux::{Aggregate, AggregateFunction, Predicate, Read, Series, Tags};
 use query::error::QueryError;
 use query::memory_budget::Reservation;
@@ -17,15 +20,30 @@ use crate::points::RowMask;
 use crate::selection::{SelectedField, TableSelection, time_span};
 use crate::{BucketReader, SeriesStream, arrow_error, chain};
 
-/// The memory of a group apart from its values, for each tag and each slice of a column.
-const ENTRY_BYTES: usize = 128;
+/// The results of the scans of one measurement. They stay in their batches, because a copy for each of many series would
+/// take ten times the memory.
+struct Results {
+    table: TableSelection,
+    measurement: Arc<str>,
+    aggregate: Aggregate,
+    /// The tags that the scans group by.
+    keys: Vec<Arc<str>>,
+    batches: Vec<Batch>,
+}
 
-/// The result of a scan for one group.
-struct Group {
-    tags: Tags,
-    /// From each batch in which the group has rows: the start of the window, then the columns of the calls.
-    slices: Vec<Vec<ArrayRef>>,
-    bytes: usize,
+struct Batch {
+    dimensions: Vec<StringArray>,
+    /// The times, and then the columns of each field.
+    columns: Vec<ArrayRef>,
+    /// The fields of the table that it is about.
+    fields: Range<usize>,
+    row_bytes: usize,
+}
+
+/// The rows of one group in one batch.
+struct Piece {
+    batch: usize,
+    rows: Range<usize>,
 }
 
 impl<'a> BucketReader<'a> {
@@ -64,45 +82,105 @@ impl<'a> BucketReader<'a> {
                 .map(|key| key.as_str().into())
                 .collect(),
         };
-        let mut memory = Reservation::new(self.context);
-        let mut groups = Vec::new();
-        for batch in self
-            .reader
-            .scan(&to_scan(&table, aggregate, &keys), self.context)?
-        {
-            add_groups(&batch?, &keys, &mut groups, &mut memory)?;
+        let (mut batches, mut pieces, mut memory) =
+            (Vec::new(), Vec::new(), Reservation::new(self.context));
+        for (fields, output) in outputs(&table.fields, aggregate) {
+            let scan = Scan {
+                table: table.name.clone(),
+                time: table.time,
+                filter: scan_filter(&table),
+                dimensions: keys.iter().map(ToString::to_string).collect(),
+                descending: matches!(aggregate.function, AggregateFunction::Tail(_)),
+                output,
+            };
+            let stream =
+                if aggregate.function == AggregateFunction::Any && aggregate.group_by.is_some() {
+                    self.reader.scan_samples(&scan, self.context)?
+                } else {
+                    self.reader.scan(&scan, self.context)?
+                };
+            for batch in stream {
+                let (batch, known) = (
+                    Batch::new(&batch?, keys.len(), fields.clone()),
+                    pieces.len(),
+                );
+                pieces.extend(batch.groups().map(|rows| Piece {
+                    batch: batches.len(),
+                    rows,
+                }));
+                memory.grow(
+                    batch.row_bytes * batch.columns[0].len() + size_of_val(&pieces[known..]),
+                )?;
+                batches.push(batch);
+            }
         }
+        let measurement = table.name.measurement.as_str().into();
+        let results = Results {
+            table,
+            measurement,
+            aggregate: aggregate.clone(),
+            keys,
+            batches,
+        };
         // The reader sorts a series that lacks a tag as if the value were empty, while Flux compares the next key.
-        groups.sort_by(|a, b| a.tags.cmp(&b.tags));
-        let measurement: Arc<str> = table.name.measurement.as_str().into();
-        let aggregate = aggregate.clone();
-        Ok(chain(groups, move |group| {
-            memory.shrink(group.bytes);
-            let fields = group.split_fields(&measurement, &table.fields, &aggregate)?;
-            let fields: SeriesStream<'a> = Box::new(fields.into_iter().map(Ok));
+        pieces.sort_by(|one, other| results.compare(one, other));
+        let mut next = 0;
+        let groups = std::iter::from_fn(move || {
+            let group = pieces[next..]
+                .chunk_by(|one, other| results.compare(one, other).is_eq())
+                .next()?;
+            next += group.len();
+            // The interpreter counts what it keeps of these rows.
+            memory.shrink(
+                group
+                    .iter()
+                    .map(|piece| results.batches[piece.batch].row_bytes * piece.rows.len())
+                    .sum(),
+            );
+            Some(results.split_fields(group))
+        });
+        Ok(chain(groups, |fields| {
+            let fields: SeriesStream<'a> = Box::new(fields?.into_iter().map(Ok));
             Ok(fields)
         }))
     }
 }
 
 fn accepts(function: AggregateFunction, field_type: FieldType) -> bool {
-    use AggregateFunction::{Count, First, Last};
-    matches!(function, Count | First | Last)
+    use AggregateFunction::{Max, Mean, Min, Sum};
+    !matches!(function, Sum | Mean | Min | Max)
         || !matches!(field_type, FieldType::String | FieldType::Boolean)
 }
 
-/// For each field, the scan has a column of values, then one of times and one of counts if they are asked for.
-fn to_scan(table: &TableSelection, aggregate: &Aggregate, keys: &[Arc<str>]) -> Scan {
+/// The scans for some fields. For each field, a scan has a column of values, then one of times and one of counts if an
+/// aggregate asks for them.
+fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>, ScanOutput)> {
     let function = match aggregate.function {
         AggregateFunction::Count => scan::AggregateFunction::Count,
         AggregateFunction::Sum => scan::AggregateFunction::Sum,
         AggregateFunction::Mean => scan::AggregateFunction::Mean,
         AggregateFunction::Min => scan::AggregateFunction::Min,
         AggregateFunction::Max => scan::AggregateFunction::Max,
-        AggregateFunction::First => scan::AggregateFunction::First,
+        AggregateFunction::First | AggregateFunction::Any => scan::AggregateFunction::First,
         AggregateFunction::Last => scan::AggregateFunction::Last,
+        // The reader's limit counts points, whichever of the fields they have.
+        AggregateFunction::Head(count) | AggregateFunction::Tail(count) => {
+            let output = |(place, each): (usize, &SelectedField)| {
+                let (fields, limit) = (vec![each.field.clone()], Some(count as u64));
+                (
+                    place..place + 1,
+                    ScanOutput::Rows {
+                        fields,
+                        tags: Vec::new(),
+                        limit,
+                        top_n: None,
+                    },
+                )
+            };
+            return fields.iter().enumerate().map(output).collect();
+        }
     };
-    let calls = table.fields.iter().flat_map(|each| {
+    let calls = fields.iter().flat_map(|each| {
         let call = |function, with_time| AggregateCall {
             function,
             field: each.field.clone(),
@@ -119,105 +197,139 @@ fn to_scan(table: &TableSelection, aggregate: &Aggregate, keys: &[Arc<str>]) -> 
             offset: window.offset_ns,
         })
     });
-    Scan {
-        table: table.name.clone(),
-        time: table.time,
-        filter: scan_filter(table),
-        dimensions: keys.iter().map(ToString::to_string).collect(),
-        descending: false,
-        output: ScanOutput::Aggregates {
+    vec![(
+        0..fields.len(),
+        ScanOutput::Aggregates {
             window,
             calls: calls.collect(),
         },
-    }
+    )]
 }
 
-/// Appends the groups of a batch. Its first group may continue the last one of `groups`.
-fn add_groups(
-    batch: &RecordBatch,
-    keys: &[Arc<str>],
-    groups: &mut Vec<Group>,
-    memory: &mut Reservation,
-) -> Result<(), QueryError> {
-    let (dimensions, columns) = batch.columns().split_at(keys.len());
-    let dimensions: Vec<&StringArray> =
-        dimensions.iter().map(|column| column.as_string()).collect();
-    let sizes = columns
-        .iter()
-        .map(|column| column.to_data().get_slice_memory_size());
-    let row_bytes = sizes.flatten().sum::<usize>() / batch.num_rows().max(1);
-    let rows: Vec<usize> = (0..batch.num_rows()).collect();
-    let mut rest = rows.as_slice();
-    while let Some(&start) = rest.first() {
-        let is_same = |row: &usize| {
-            dimensions
+impl Batch {
+    fn new(batch: &RecordBatch, dimension_count: usize, fields: Range<usize>) -> Self {
+        let (dimensions, columns) = batch.columns().split_at(dimension_count);
+        let sizes = batch
+            .columns()
+            .iter()
+            .map(|column| column.to_data().get_slice_memory_size());
+        Self {
+            dimensions: dimensions
                 .iter()
-                .all(|tag| tag.value(*row) == tag.value(start))
-        };
-        let length = rest.partition_point(is_same);
-        rest = &rest[length..];
-        let values = dimensions.iter().map(|tag| tag.value(start));
-        let pairs = keys
-            .iter()
-            .zip(values)
-            .filter(|(_, value)| !value.is_empty());
-        let tags: Tags = pairs
-            .map(|(key, value)| (key.clone(), value.into()))
-            .collect();
-        let slice = columns
-            .iter()
-            .map(|column| column.slice(start, length))
-            .collect();
-        let bytes = length * row_bytes + (tags.len() + columns.len()) * ENTRY_BYTES;
-        memory.grow(bytes)?;
-        match groups.last_mut() {
-            Some(group) if start == 0 && group.tags == tags => {
-                group.slices.push(slice);
-                group.bytes += bytes;
-            }
-            _ => groups.push(Group {
-                tags,
-                slices: vec![slice],
-                bytes,
-            }),
+                .map(|column| column.as_string().clone())
+                .collect(),
+            columns: columns.to_vec(),
+            fields,
+            row_bytes: sizes.flatten().sum::<usize>() / batch.num_rows().max(1),
         }
     }
-    Ok(())
+
+    /// The rows of each group.
+    fn groups(&self) -> impl Iterator<Item = Range<usize>> {
+        let (rows, mut end) = (self.columns[0].len(), 0);
+        std::iter::from_fn(move || {
+            let start = Some(end).filter(|start| *start < rows)?;
+            let is_same = |row: usize| {
+                row < rows
+                    && self
+                        .dimensions
+                        .iter()
+                        .all(|tag| tag.value(row) == tag.value(start))
+            };
+            // Groups may have one row or millions.
+            while is_same(end) {
+                let mut step = 1;
+                while is_same(end + 2 * step) {
+                    step *= 2;
+                }
+                end += step;
+            }
+            Some(start..end)
+        })
+    }
 }
 
-impl Group {
-    fn column(&self, index: usize) -> Result<ArrayRef, QueryError> {
-        let slices: Vec<&dyn Array> = self
-            .slices
+impl Results {
+    fn tags<'s>(&'s self, piece: &'s Piece) -> impl Iterator<Item = (&'s Arc<str>, &'s str)> {
+        let values = self.batches[piece.batch]
+            .dimensions
             .iter()
-            .map(|slice| slice[index].as_ref())
-            .collect();
-        concat(&slices).map_err(|error| arrow_error(&error))
+            .map(|tag| tag.value(piece.rows.start));
+        self.keys
+            .iter()
+            .zip(values)
+            .filter(|(_, value)| !value.is_empty())
     }
 
-    /// The windows of each field that has any.
-    fn split_fields(
-        &self,
-        measurement: &Arc<str>,
-        fields: &[SelectedField],
-        aggregate: &Aggregate,
-    ) -> Result<Vec<Series>, QueryError> {
-        let width = 1 + usize::from(aggregate.with_times) + usize::from(aggregate.with_counts);
+    fn compare(&self, one: &Piece, other: &Piece) -> Ordering {
+        let first_field = |piece: &Piece| self.batches[piece.batch].fields.start;
+        self.tags(one)
+            .cmp(self.tags(other))
+            .then_with(|| first_field(one).cmp(&first_field(other)))
+    }
+
+    /// A column of a group, in the order of time.
+    fn column(&self, group: &[Piece], index: usize) -> Result<ArrayRef, QueryError> {
+        let slice = |piece: &Piece| {
+            self.batches[piece.batch].columns[index].slice(piece.rows.start, piece.rows.len())
+        };
+        let column = match group {
+            [only] => Ok(slice(only)),
+            _ => {
+                let slices: Vec<ArrayRef> = group.iter().map(slice).collect();
+                concat(
+                    &slices
+                        .iter()
+                        .map(AsRef::as_ref)
+                        .collect::<Vec<&dyn Array>>(),
+                )
+            }
+        };
+        let ascending = column.and_then(|column| match self.aggregate.function {
+            AggregateFunction::Tail(_) => take(
+                &column,
+                &UInt32Array::from_iter_values((0..column.len() as u32).rev()),
+                None,
+            ),
+            _ => Ok(column),
+        });
+        ascending.map_err(|error| arrow_error(&error))
+    }
+
+    /// The rows of each field of a group that has any.
+    fn split_fields(&self, group: &[Piece]) -> Result<Vec<Series>, QueryError> {
+        let Aggregate {
+            function,
+            with_times,
+            with_counts,
+            ..
+        } = self.aggregate;
+        let with_times = with_times
+            && !matches!(
+                function,
+                AggregateFunction::Head(_) | AggregateFunction::Tail(_)
+            );
+        let width = 1 + usize::from(with_times) + usize::from(with_counts);
+        let tags: Tags = self
+            .tags(&group[0])
+            .map(|(key, value)| (key.clone(), value.into()))
+            .collect();
+        let fields = &self.table.fields[self.batches[group[0].batch].fields.clone()];
         let mut series = Vec::new();
         for (field, first) in fields.iter().zip((1..).step_by(width)) {
-            let values = self.column(first)?;
+            let values = self.column(group, first)?;
             let Some(rows) = RowMask::new(matching_values(&Predicate::Constant(true), &values))
             else {
                 continue;
             };
-            let integers = |index| rows.integers(&self.column(index)?);
-            let counts = aggregate.with_counts.then(|| integers(first + width - 1));
+            let integers = |index| rows.integers(&self.column(group, index)?);
+            let counts = with_counts.then(|| integers(first + width - 1));
             series.push(Series {
-                measurement: measurement.clone(),
+                measurement: self.measurement.clone(),
                 field: field.name.clone(),
                 field_type: field.field_type,
-                tags: self.tags.clone(),
-                times: integers(if aggregate.with_times { first + 1 } else { 0 })?,
+                tags: tags.clone(),
+                times: integers(if with_times { first + 1 } else { 0 })?,
                 values: rows.values(&values)?,
                 counts: counts.transpose()?,
             });

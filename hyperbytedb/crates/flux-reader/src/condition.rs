@@ -23,13 +23,30 @@ pub fn scan_filter(table: &TableSelection) -> Option<scan::Predicate> {
         &table.fields[..]
     };
     let matches_all = |field: &SelectedField| field.predicate == Predicate::Constant(true);
-    if fields.iter().any(matches_all) {
-        return None;
+    let mut conditions = Vec::new();
+    if !matches!(table.tags.filter, SeriesFilter::Const(true)) {
+        conditions.push(Condition::Tags(table.tags.filter.clone()));
     }
-    let conditions = fields
-        .iter()
-        .map(|each| translate(&each.predicate, &each.field));
-    Some(Condition::any(conditions.collect()).into())
+    if !fields.iter().any(matches_all) {
+        let each_field = fields
+            .iter()
+            .map(|each| translate(&each.predicate, &each.field));
+        match Condition::any(each_field.collect()) {
+            Condition::All(parts) => conditions.extend(parts),
+            other => conditions.push(other),
+        }
+    }
+    (!conditions.is_empty()).then(|| Condition::all(conditions).into())
+}
+
+/// Translates a predicate that tests no values.
+pub fn series_filter(predicate: &Predicate) -> SeriesFilter {
+    match predicate {
+        Predicate::And(operands) => SeriesFilter::And(operands.iter().map(series_filter).collect()),
+        Predicate::Or(operands) => SeriesFilter::Or(operands.iter().map(series_filter).collect()),
+        Predicate::Tag { key, test } => tag_filter(key, test),
+        other => SeriesFilter::Const(*other == Predicate::Constant(true)),
+    }
 }
 
 fn translate(predicate: &Predicate, field: &FieldRef) -> Condition {
@@ -76,8 +93,15 @@ fn tag_filter(key: &str, test: &TextTest) -> SeriesFilter {
             key,
             pattern: ValuePattern::new(pattern.regex().clone()),
         },
+        TextTest::OneOf(values) | TextTest::NoneOf(values) => SeriesFilter::Match {
+            key,
+            pattern: ValuePattern::one_of(values.iter().map(ToString::to_string).collect()),
+        },
     };
-    filter.negated_unless(matches!(test, TextTest::Equal(_) | TextTest::Matches(_)))
+    filter.negated_unless(matches!(
+        test,
+        TextTest::Equal(_) | TextTest::Matches(_) | TextTest::OneOf(_)
+    ))
 }
 
 fn operator(comparison: flux::Comparison) -> scan::Comparison {

@@ -10,10 +10,10 @@ mod listing;
 mod points;
 mod selection;
 
-use flux::Series;
+use flux::{Read, Series};
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::read::DirectReader;
+use query::read::{DirectReader, Snapshot};
 use query::schema::SchemaView;
 
 /// Series in the order of their measurement, then their tags, then their field. A measurement is scanned only when the
@@ -22,11 +22,24 @@ pub type SeriesStream<'a> = Box<dyn Iterator<Item = Result<Series, QueryError>> 
 
 /// Reads the retention policy of one bucket.
 pub struct BucketReader<'a> {
-    pub reader: &'a DirectReader,
+    pub reader: DirectReader,
     pub schema: &'a dyn SchemaView,
     pub context: &'a QueryContext,
     pub database: String,
     pub policy: String,
+}
+
+impl BucketReader<'_> {
+    /// Implements [`flux::Storage::snapshot`]. [`DirectReader::at`] reads it.
+    ///
+    /// # Errors
+    /// As [`BucketReader::read`].
+    pub fn snapshot(&self, read: &Read) -> Result<Snapshot, QueryError> {
+        let time = selection::time_span(read);
+        let tables = self.select(&read.predicate, time)?.into_iter();
+        self.reader
+            .snapshot(tables.map(|table| table.name).collect(), time, self.context)
+    }
 }
 
 /// Chains the streams that `open` makes of `items`. A failure to open one becomes an item.

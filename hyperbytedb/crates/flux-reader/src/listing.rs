@@ -8,12 +8,12 @@ use std::borrow::Cow;
 use flux::{FIELD, MEASUREMENT, Read};
 use query::error::QueryError;
 use query::memory_budget::Reservation;
-use query::read::SERIES_PER_COST_UNIT;
+
 use query::scan::TimeSpan;
 use query::schema::{SeriesSelection, TagValuesRequest};
 use query::shard::{WEEK_NS, shard_range};
 use query::window::ALL_TIMES;
-use storage::{IndexBudget, SeriesFilter};
+use storage::SeriesFilter;
 
 use crate::BucketReader;
 use crate::condition::scan_filter;
@@ -85,9 +85,7 @@ impl BucketReader<'_> {
             .as_ref()
             .and_then(|filter| filter.condition.series_filter());
         let filter = filter.unwrap_or(Cow::Owned(SeriesFilter::Const(true)));
-        let max_rows = self.context.scan_budget.max_rows();
-        let budget =
-            IndexBudget::new(max_rows.map(|rows| rows.saturating_mul(SERIES_PER_COST_UNIT)));
+        let budget = self.context.index_budget();
         let selection = SeriesSelection {
             filter: &filter,
             time: (table.time != ALL_TIMES).then_some(table.time),
@@ -121,11 +119,7 @@ impl BucketReader<'_> {
                 }
             }
         }
-        if budget.is_exhausted() {
-            // The result is incomplete. Only an inline attempt has a budget, and it is repeated without one.
-            self.context.scan_budget.mark_exceeded();
-            return Err(QueryError::ScanLimit);
-        }
+        self.context.check_search(&budget)?;
         Ok(names)
     }
 }

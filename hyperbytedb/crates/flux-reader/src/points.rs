@@ -34,8 +34,12 @@ impl<'a> BucketReader<'a> {
         };
         let series = self.reader.scan_series(scan, self.context)?;
         let measurement: Arc<str> = table.name.measurement.as_str().into();
-        let is_filtered = table.has_one_filter();
+        let (is_filtered, context) = (table.has_one_filter(), self.context);
         Ok(chain(series.into_iter().flatten(), move |points| {
+            // A long predicate may reject series after series, and then the interpreter has no turn to check.
+            if !is_filtered {
+                context.check()?;
+            }
             let fields = split_fields(&points?, &measurement, &table, is_filtered)?;
             let fields: SeriesStream<'a> = Box::new(fields.into_iter().map(Ok));
             Ok(fields)

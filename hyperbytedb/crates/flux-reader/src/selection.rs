@@ -5,19 +5,34 @@ use std::sync::Arc;
 
 use flux::{MEASUREMENT, Predicate, Read, TextTest};
 use query::error::QueryError;
+use query::memory_budget::Reservation;
 use query::scan::{FieldRef, FieldType, TableName, TimeSpan};
 use query::window::ALL_TIMES;
+use storage::SeriesFilter;
 
 use crate::BucketReader;
+use crate::condition::series_filter;
+
+/// The memory of one test of a predicate, with its translation for the reader.
+const TEST_BYTES: usize = 192;
 
 /// What a read needs of one measurement.
 pub struct TableSelection {
     pub name: TableName,
     pub time: TimeSpan,
+    /// What the series of all fields must meet.
+    pub tags: Arc<TagCondition>,
     /// Sorted by name; at least one.
     pub fields: Vec<SelectedField>,
     /// Sorted.
     pub tag_keys: Vec<String>,
+    _memory: Reservation,
+}
+
+/// A condition on tags. It can be very long, so consecutive measurements share it.
+pub struct TagCondition {
+    predicate: Predicate,
+    pub filter: SeriesFilter,
 }
 
 pub struct SelectedField {
@@ -25,7 +40,7 @@ pub struct SelectedField {
     /// The field's name, which all of its series share.
     pub name: Arc<str>,
     pub field_type: flux::FieldType,
-    /// What is left to test: only tags and this field's value.
+    /// What is left to test besides [`TableSelection::tags`]: only tags and this field's value.
     pub predicate: Predicate,
 }
 
@@ -58,12 +73,12 @@ impl BucketReader<'_> {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
             None => self.schema.measurements(&self.database, Some(&self.policy)),
         };
-        let mut tables = Vec::new();
+        let mut tables: Vec<TableSelection> = Vec::new();
         for measurement in measurements {
             self.context.check()?;
             let predicate = predicate.for_measurement(&measurement);
             if predicate != Predicate::Constant(false) {
-                tables.extend(self.select_fields(measurement, &predicate, time)?);
+                tables.extend(self.select_fields(measurement, predicate, time, tables.last())?);
             }
         }
         Ok(tables)
@@ -72,8 +87,9 @@ impl BucketReader<'_> {
     fn select_fields(
         &self,
         measurement: String,
-        predicate: &Predicate,
+        predicate: Predicate,
         time: TimeSpan,
+        previous: Option<&TableSelection>,
     ) -> Result<Option<TableSelection>, QueryError> {
         let name = TableName {
             database: self.database.clone(),
@@ -90,21 +106,43 @@ impl BucketReader<'_> {
         } else {
             self.schema.fields_in(&name, time)
         };
-        let select = |(name, field_type): (String, FieldType)| {
+        let (tags, predicate) = predicate.split_by_fields();
+        let (mut fields, mut memory) = (Vec::new(), Reservation::new(self.context));
+        for (name, field_type) in all_fields {
             let predicate = predicate.for_field(&name, flux_type(field_type));
-            (predicate != Predicate::Constant(false)).then(|| SelectedField {
-                name: name.as_str().into(),
-                field_type: flux_type(field_type),
-                field: FieldRef { name, field_type },
-                predicate,
-            })
+            if predicate.size() > 1 {
+                self.context.check()?;
+                memory.grow(predicate.size() * TEST_BYTES)?;
+            }
+            fields.extend(
+                (predicate != Predicate::Constant(false)).then(|| SelectedField {
+                    name: name.as_str().into(),
+                    field_type: flux_type(field_type),
+                    field: FieldRef { name, field_type },
+                    predicate,
+                }),
+            );
+        }
+        if fields.is_empty() {
+            return Ok(None);
+        }
+        let tags = match previous.filter(|previous| previous.tags.predicate == tags) {
+            Some(previous) => previous.tags.clone(),
+            None => {
+                memory.grow(tags.size() * TEST_BYTES)?;
+                Arc::new(TagCondition {
+                    filter: series_filter(&tags),
+                    predicate: tags,
+                })
+            }
         };
-        let fields: Vec<SelectedField> = all_fields.into_iter().filter_map(select).collect();
-        Ok((!fields.is_empty()).then(|| TableSelection {
+        Ok(Some(TableSelection {
             name,
             time,
+            tags,
             fields,
             tag_keys: info.tag_keys,
+            _memory: memory,
         }))
     }
 }
@@ -116,6 +154,10 @@ fn named_measurements(predicate: &Predicate) -> Option<BTreeSet<&str>> {
             key,
             test: TextTest::Equal(name),
         } if &**key == MEASUREMENT => Some(BTreeSet::from([&**name])),
+        Predicate::Tag {
+            key,
+            test: TextTest::OneOf(names),
+        } if &**key == MEASUREMENT => Some(names.iter().map(|name| &**name).collect()),
         Predicate::And(operands) => operands.iter().find_map(named_measurements),
         Predicate::Or(operands) => operands
             .iter()

@@ -180,12 +180,14 @@ impl Parser<'_> {
     fn list<T>(
         &mut self,
         closing: &'static str,
+        commas: Commas,
         mut item: impl FnMut(&mut Self) -> Result<T>,
     ) -> Result<Vec<T>> {
         let mut items = Vec::new();
         while !self.eat(closing)? {
             items.push(item(self)?);
-            if !self.is(closing) && !self.eat(",")? {
+            let needs_comma = commas == Commas::All || items.len() == 1;
+            if !self.is(closing) && !self.eat(",")? && needs_comma {
                 return Err(self.unexpected(&format!("a comma or {closing}")));
             }
         }
@@ -286,4 +288,12 @@ pub(crate) fn check_parameters(parameters: &[Parameter]) -> Result<()> {
         ));
     }
     check_distinct(parameters.iter().map(|parameter| &parameter.name))
+}
+
+/// The commas that a list needs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Commas {
+    All,
+    /// InfluxDB's parser demands no more in arrays, dictionaries and parameters, and published scripts rely on that.
+    First,
 }

@@ -2,7 +2,10 @@
 
 mod dialect;
 
+use std::borrow::Cow;
+
 use crate::error::Result;
+use crate::memory::check_room;
 use crate::storage::Budget;
 use crate::stream::Tables;
 use crate::table::Table;
@@ -37,23 +40,14 @@ impl<'a> Cells<'a> {
         }
     }
 
-    /// Quotes as Go's writer does.
+    /// As in InfluxDB, the line breaks within a cell become CR LF too.
     fn text(&self, out: &mut Vec<u8>, text: &str) {
-        let is_special =
-            |letter: char| letter == self.dialect.delimiter || matches!(letter, '"' | '\r' | '\n');
-        if !text.contains(is_special) && !text.starts_with(char::is_whitespace) && text != r"\." {
-            return out.extend_from_slice(text.as_bytes());
-        }
-        out.push(b'"');
-        for byte in text.bytes() {
-            match byte {
-                b'"' => out.extend_from_slice(b"\"\""),
-                b'\n' => out.extend_from_slice(NEWLINE),
-                b'\r' => {}
-                other => out.push(other),
+        match points::csv::quote(text, self.dialect.delimiter) {
+            Cow::Borrowed(plain) => out.extend_from_slice(plain.as_bytes()),
+            Cow::Owned(quoted) => {
+                out.extend_from_slice(quoted.replace('\r', "").replace('\n', "\r\n").as_bytes())
             }
         }
-        out.push(b'"');
     }
 
     /// Writes a delimiter and a cell.
@@ -229,6 +223,12 @@ impl<'a> Writer<'a> {
     }
 
     fn rows(&mut self, name: &str, number: i64, table: &Table) -> Result<()> {
+        // A row is built whole, and its columns may all refer to one long string.
+        let texts = table
+            .columns
+            .iter()
+            .map(|column| column.values.longest_string());
+        check_room(2 * texts.sum::<usize>())?;
         // What all rows share is formatted once: the text before each varying column, and after the last.
         let mut varying: Vec<(Vec<u8>, &Vector)> = Vec::new();
         let mut shared = Vec::with_capacity(128);

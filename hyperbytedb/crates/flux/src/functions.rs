@@ -1,5 +1,6 @@
 //! The table of all functions and constants. The manual's list and the console's completion are made from it.
 
+pub(crate) mod aggregate_window;
 mod aggregates;
 mod call;
 pub(crate) mod columns;
@@ -10,8 +11,9 @@ mod find;
 pub(crate) mod group;
 mod join;
 pub(crate) mod listings;
+pub(crate) mod map;
 mod math;
-mod pivot;
+pub(crate) mod pivot;
 pub(crate) mod reducers;
 mod regexp;
 pub(crate) mod rows;

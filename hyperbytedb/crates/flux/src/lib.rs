@@ -16,6 +16,7 @@ mod error;
 mod functions;
 mod limits;
 mod machine;
+mod memory;
 mod pattern;
 mod plan;
 mod planner;
@@ -39,8 +40,8 @@ pub use plan::{Options, Plan, compile};
 pub use program::{Missing, may_write, missing};
 pub use storage::{
     Access, Aggregate, AggregateFunction, Bucket, BucketRef, Budget, Comparison, FIELD, FieldType,
-    FieldValue, FixedWindow, MEASUREMENT, Points, Predicate, Read, Series, SeriesStream, Storage,
-    Tags, TextTest,
+    FieldValue, FixedWindow, MEASUREMENT, MemoryLimit, Points, Predicate, Read, Series,
+    SeriesStream, Snapshot, Storage, Tags, TextTest,
 };
 
 /// Runs `work` with enough stack for one more level of recursion. The limits bound the number of levels.

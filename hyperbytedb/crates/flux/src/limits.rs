@@ -17,6 +17,8 @@ pub struct Limits {
     pub max_value_depth: usize,
     /// The windows or interpolated rows that one call creates, over all its tables. 0 means no limit.
     pub max_windows: usize,
+    /// Otherwise, windows that have points and do not overlap are free, since they cannot outnumber the points.
+    pub counts_all_windows: bool,
 }
 
 impl Default for Limits {
@@ -28,6 +30,7 @@ impl Default for Limits {
             max_call_depth: 100,
             max_value_depth: 500,
             max_windows: 10_000_000,
+            counts_all_windows: false,
         }
     }
 }

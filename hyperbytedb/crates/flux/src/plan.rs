@@ -11,6 +11,7 @@ use crate::functions::sources::{FromBucket, Yield};
 use crate::functions::to::To;
 use crate::limits::Limits;
 use crate::machine::{Frame, Machine};
+use crate::memory;
 use crate::planner;
 use crate::program::Program;
 use crate::storage::{Access, BucketRef, Budget, Storage};
@@ -286,10 +287,14 @@ impl Plan {
                 },
             );
             let results = graph.names.iter().zip(&graph.streams);
-            results
-                .map(|(name, stream)| consume(name, executor.tables(stream)))
-                .sum::<Result<u64>>()
+            let mut rows = 0;
+            for (number, (name, stream)) in results.enumerate() {
+                rows += consume(name, executor.tables(stream))?;
+                executor.finish_result(number);
+            }
+            Ok(rows)
         };
-        crate::with_stack(executed).map_err(|error: Error| error.located(&self.source))
+        memory::with_limit(budget.memory(), || crate::with_stack(executed))
+            .map_err(|error: Error| error.located(&self.source))
     }
 }

@@ -1,28 +1,35 @@
 //! Rewrites the graph that a script built.
 //!
 //! Some rewrites fix the *meaning*: InfluxDB's answers differ directly behind storage, and scripts rely on that. They
-//! always apply. The others are *speed-ups*, which hand work to storage and change no answer.
+//! always apply. The others are *speed-ups*, which change no answer: filters go to storage here, and `shortcuts` then
+//! reduces rows as early as it can.
 
 mod conditions;
+mod shortcuts;
 
 use std::sync::Arc;
 
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use crate::error::{Error, Result};
+use crate::functions::aggregate_window::{AggregateWindow, WholeRange};
 use crate::functions::columns::{Duplicate, Keep};
 use crate::functions::group::{Group, Grouping};
 use crate::functions::listings::{Distinct, ListColumns};
+use crate::functions::map::Map;
+use crate::functions::pivot::Pivot;
 use crate::functions::reducers::{Reduce, Reducer};
 use crate::functions::rows::{Filter, Range};
 use crate::functions::sources::{FromBucket, Yield};
-use crate::functions::window::{AggregateWindow, FillEmpty, Windowing};
+use crate::functions::window::{FillEmpty, Windowing};
 use crate::machine::Machine;
-use crate::scan::{Closeness, IndexScan, Scan};
-use crate::storage::{Aggregate, AggregateFunction, FIELD, MEASUREMENT, Predicate, Read};
-use crate::stream::{Bounds, Operation, Settings, Stream, count_uses, upstream_first};
+use crate::scan::{IndexScan, Scan, StorageRules};
+use crate::storage::{Predicate, Read};
+use crate::stream::{KeyShape, Operation, PointUse, Settings, Stream, count_uses, upstream_first};
 use crate::table::{START, TIME, VALUE, is_bound, is_time_or_value};
-use crate::windows::Grid;
+
+/// Each test lists the values of its tags.
+const MAX_TAG_TESTS: usize = 8;
 
 /// Returns the streams to run in place of `roots`.
 pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>> {
@@ -51,7 +58,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
                 result = source(
                     &result,
                     Scan {
-                        closeness: Closeness::Shared,
+                        rules: StorageRules::None,
                         ..scan.clone()
                     },
                 );
@@ -60,7 +67,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
         }
         let predicate_size = result
             .operation::<Scan>()
-            .map_or(0, |scan| size(&scan.read.predicate));
+            .map_or(0, |scan| scan.read.predicate.size());
         let weight = stream
             .inputs
             .iter()
@@ -82,14 +89,8 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
         .find(|stream| stream.operation::<FromBucket>().is_some())
     {
         Some(from) => Err(FromBucket::unbounded().in_call(from.function, from.span)),
+        None if settings.speed_ups => Ok(shortcuts::apply(&roots)),
         None => Ok(roots),
-    }
-}
-
-fn size(predicate: &Predicate) -> usize {
-    match predicate {
-        Predicate::And(operands) | Predicate::Or(operands) => operands.iter().map(size).sum(),
-        _ => 1,
     }
 }
 
@@ -106,7 +107,36 @@ fn moved(stream: &Stream, input: Stream) -> Stream {
 fn direct(stream: &Stream) -> Option<&Scan> {
     stream
         .operation::<Scan>()
-        .filter(|scan| scan.closeness == Closeness::Direct)
+        .filter(|scan| scan.rules == StorageRules::All)
+}
+
+/// Directly behind a `group` in storage, `first` and `last` go by time, and `count` takes any types.
+fn reduce_group(stream: &Stream, reduce: &Reduce, input: &Stream) -> Option<Stream> {
+    let scan = direct(input).filter(|scan| scan.group.is_some() && &*reduce.column == VALUE)?;
+    let reducer = match reduce.reducer {
+        Reducer::First => Reducer::Earliest,
+        Reducer::Last => Reducer::Latest,
+        Reducer::Count => {
+            return Some(moved(
+                stream,
+                source(
+                    input,
+                    Scan {
+                        only_count: true,
+                        ..scan.clone()
+                    },
+                ),
+            ));
+        }
+        _ => return None,
+    };
+    Some(stream.replaced(
+        Arc::new(Reduce {
+            reducer,
+            column: reduce.column.clone(),
+        }),
+        vec![input.clone()],
+    ))
 }
 
 struct Planner<'a> {
@@ -145,29 +175,24 @@ impl Planner<'_> {
                 start_ns,
                 stop_ns,
                 predicate: Predicate::Constant(true),
+                snapshot: None,
             };
-            return Ok(Some(source(input, Scan::new(read))));
+            return Ok(Some(source(input, Scan::new(input.id(), read))));
         }
         Ok(if stream.operation::<Yield>().is_some() {
             Some(input.clone())
         } else if let Some(filter) = stream.operation() {
-            self.filter(stream, filter, input)
+            let rewritten = self.filter(stream, filter, input);
+            self.test_tags_early(rewritten.as_ref().unwrap_or(stream))
+                .or(rewritten)
         } else if let Some(Group(Grouping::By(columns))) = stream.operation() {
             self.group(stream, columns, input)
         } else if let Some(reduce) = stream.operation() {
-            self.reduce(stream, reduce, input)
+            reduce_group(stream, reduce, input)
         } else if let Some(windowing) = stream.operation() {
             self.aggregate_window(stream, windowing, input)
         } else if let Some(Distinct(column)) = stream.operation() {
-            self.index_scan(stream, column, input).or_else(|| {
-                Some(moved(
-                    stream,
-                    self.one_point_each(input)
-                        .filter(|_| !is_time_or_value(column))?,
-                ))
-            })
-        } else if stream.operation::<ListColumns>().is_some() {
-            self.one_point_each(input).map(|input| moved(stream, input))
+            self.index_scan(stream, column, input)
         } else {
             None
         })
@@ -185,7 +210,7 @@ impl Planner<'_> {
             below = next;
         }
         let scan = below.operation::<Scan>().filter(|_| !filter.keeps_empty)?;
-        let is_behind_storage = scan.closeness <= Closeness::Filtered && scan.group.is_none();
+        let is_behind_storage = scan.rules <= StorageRules::OnlyFilters && scan.group.is_none();
         let may_speed_up = self.settings.speed_ups && between.is_empty() && scan.group.is_none();
         let split = conditions::split(
             &filter.condition,
@@ -196,7 +221,7 @@ impl Planner<'_> {
         let mut scan = scan.clone();
         scan.read.predicate = Predicate::all([scan.read.predicate, split.predicate]);
         if split.is_beyond_influxdb {
-            scan.closeness = scan.closeness.max(Closeness::Filtered);
+            scan.rules = scan.rules.max(StorageRules::OnlyFilters);
         }
         let below = between
             .into_iter()
@@ -233,86 +258,44 @@ impl Planner<'_> {
         )
     }
 
-    fn reduce(&self, stream: &Stream, reduce: &Reduce, input: &Stream) -> Option<Stream> {
-        if let Some((windowing, below)) = self.sole::<Windowing>(input) {
-            let below = self
-                .aggregated(below, reduce, Some(&windowing.grid), true)
-                .filter(|_| windowing.has_usual_columns())?;
-            return Some(moved(stream, moved(input, below)));
-        }
-        let is_grouped =
-            direct(input).is_some_and(|scan| scan.group.is_some()) && &*reduce.column == VALUE;
-        let mut below = self.aggregated(input, reduce, None, true)?;
-        let reducer = match reduce.reducer {
-            Reducer::First if is_grouped => Reducer::Earliest,
-            Reducer::Last if is_grouped => Reducer::Latest,
-            Reducer::Count if is_grouped => {
-                below = source(
-                    &below,
-                    Scan {
-                        only_count: true,
-                        ..below.operation::<Scan>()?.clone()
-                    },
-                );
-                Reducer::Count
+    /// Tells the scan below a filter which conditions on tags its series will have to meet.
+    fn test_tags_early(&self, stream: &Stream) -> Option<Stream> {
+        let filter = stream
+            .operation::<Filter>()
+            .filter(|filter| !filter.keeps_empty && self.settings.speed_ups)?;
+        let mut tests = conditions::tag_tests(&filter.condition, &self.machine);
+        let (mut between, mut below) = (vec![stream], &stream.inputs[0]);
+        while below.operation::<Scan>().is_none() && !tests.is_empty() {
+            self.machine.work(tests.len()).ok()?;
+            if let Some((Keep(kept), _)) = self.sole(below) {
+                tests.retain(|test| test.tags.iter().all(|tag| kept.contains(tag)));
+            } else if let Some((pivot, _)) = self.sole::<Pivot>(below) {
+                tests.retain(|test| test.tags.iter().all(|tag| pivot.keeps_key_column(tag)));
+                tests
+                    .iter_mut()
+                    .for_each(|test| test.may_gain_columns = true);
+            } else {
+                self.sole::<Filter>(below).filter(|_| {
+                    below
+                        .row_wise()
+                        .is_some_and(|step| step.points != PointUse::Any)
+                })?;
             }
-            same => same,
-        };
-        Some(stream.replaced(
-            Arc::new(Reduce {
-                reducer,
-                column: reduce.column.clone(),
-            }),
-            vec![below],
-        ))
-    }
-
-    /// A scan that does as much of a reduction as storage can.
-    fn aggregated(
-        &self,
-        stream: &Stream,
-        reduce: &Reduce,
-        grid: Option<&Grid>,
-        needs_times: bool,
-    ) -> Option<Stream> {
-        let scan = stream
+            between.push(below);
+            below = &below.inputs[0];
+        }
+        let mut scan = below
             .operation::<Scan>()
-            .filter(|_| &*reduce.column == VALUE)?;
-        let is_selector = reduce.reducer.is_selector();
-        let bounds = Bounds {
-            start: scan.read.start_ns,
-            stop: scan.read.stop_ns,
-        };
-        let aggregate = reduce
-            .reducer
-            .in_storage()
-            .filter(|_| self.settings.speed_ups)
-            .and_then(|function| {
-                let (window, is_same) =
-                    grid.map_or(Some((None, true)), |grid| grid.common_step(bounds))?;
-                let group_by = scan.group.clone().filter(|_| !is_selector).map(|mut tags| {
-                    tags.retain(|tag| !is_bound(tag) && ![FIELD, MEASUREMENT].contains(&&**tag));
-                    tags.sort_unstable();
-                    tags
-                });
-                let with_counts =
-                    function == AggregateFunction::Mean && (group_by.is_some() || !is_same);
-                Some(Aggregate {
-                    function,
-                    window,
-                    with_times: is_selector && needs_times,
-                    with_counts,
-                    group_by,
-                })
-            });
-        Some(source(
-            stream,
-            Scan {
-                aggregate,
-                only_key: !is_selector,
-                ..scan.clone()
-            },
-        ))
+            .filter(|scan| scan.group.is_none() && !tests.is_empty())?
+            .clone();
+        scan.tag_tests.extend(tests);
+        scan.tag_tests.truncate(MAX_TAG_TESTS);
+        Some(
+            between
+                .into_iter()
+                .rev()
+                .fold(source(below, scan), |input, step| moved(step, input)),
+        )
     }
 
     /// Makes one operation of `window |> reduce |> duplicate |> window(every: inf)`.
@@ -324,7 +307,11 @@ impl Planner<'_> {
     ) -> Option<Stream> {
         let (duplicate, below) = self.sole::<Duplicate>(input)?;
         let filled = self.sole::<FillEmpty>(below).map(|(_, below)| below);
-        let reduced = filled.unwrap_or(below);
+        let last_step = filled.unwrap_or(below);
+        let mapped = self
+            .sole::<Map>(last_step)
+            .filter(|(map, _)| self.settings.speed_ups && map.ignores_windows());
+        let reduced = mapped.map_or(last_step, |(_, below)| below);
         let (reduce, windowed) = self.sole::<Reduce>(reduced)?;
         let (inner, below) = self.sole::<Windowing>(windowed)?;
         let fits = outer.grid.is_infinite()
@@ -336,21 +323,35 @@ impl Planner<'_> {
             && is_bound(&duplicate.from)
             && &*duplicate.to == TIME
             && !is_bound(&reduce.column)
-            && &*reduce.column != TIME;
+            && &*reduce.column != TIME
+            && (mapped.is_none() || &*reduce.column == VALUE && below.key != KeyShape::Any);
         if !fits {
             return None;
         }
-        let below = self
-            .aggregated(below, reduce, Some(&inner.grid), false)
-            .unwrap_or_else(|| below.clone());
-        let (grid, creates_empty) = (inner.grid, inner.creates_empty);
+        let below = match below.operation::<Scan>() {
+            Some(_) => below.clone(),
+            None => stream.replaced(Arc::new(WholeRange), vec![below.clone()]),
+        };
+        // `map` drops the empty table of a window in which a selector finds nothing.
+        let drops_empty =
+            mapped.is_some() && reduce.reducer.is_selector() && !reduce.always_has_row();
         let operation = AggregateWindow {
-            grid,
-            creates_empty,
+            grid: inner.grid,
+            creates_empty: inner.creates_empty && !drops_empty,
             reduce: reduce.clone(),
             stamps_start: &*duplicate.from == START,
+            is_one_step: mapped.is_some(),
         };
-        Some(stream.replaced(Arc::new(operation), vec![below]))
+        let result = stream.replaced(Arc::new(operation), vec![below]);
+        Some(if mapped.is_some() {
+            // Like the last `window`, this sorts the tables by their keys.
+            stream.replaced(
+                Arc::new(Group(Grouping::Extend(Vec::new()))),
+                vec![moved(last_step, result)],
+            )
+        } else {
+            result
+        })
     }
 
     /// Answers the pipelines that `schema.tagValues` and `schema.tagKeys` stand for from the index.
@@ -385,28 +386,6 @@ impl Planner<'_> {
                 read: scan.read.clone(),
                 tag,
             },
-        ))
-    }
-
-    /// The stream with one point of each series, for an operation that looks only at tags.
-    fn one_point_each(&self, stream: &Stream) -> Option<Stream> {
-        if let Some(scan) = stream.operation::<Scan>() {
-            return Some(source(
-                stream,
-                Scan {
-                    aggregate: Some(Aggregate::one_point()),
-                    ..scan.clone()
-                },
-            ));
-        }
-        let by_tags = self
-            .sole::<Group>(stream)
-            .filter(|(group, _)| group.is_by_tags())
-            .map(|(_, below)| below);
-        let below = by_tags.or_else(|| self.sole::<Keep>(stream).map(|(_, below)| below))?;
-        Some(moved(
-            stream,
-            crate::with_stack(|| self.one_point_each(below))?,
         ))
     }
 }

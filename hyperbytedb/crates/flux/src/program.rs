@@ -1,6 +1,7 @@
 //! A script with its names resolved: variables are numbered, and functions and literals are values.
 
 mod resolve;
+mod uses;
 
 use std::sync::Arc;
 
@@ -112,29 +113,23 @@ pub(crate) enum Passing {
 }
 
 impl Expr {
-    /// Returns true if `test` holds for this expression or one inside it. Of a function, only the captures are searched.
-    pub fn contains(&self, test: &mut dyn FnMut(&Self) -> bool) -> bool {
-        if test(self) {
-            return true;
+    /// The expressions directly inside this one. Of a function, these are only the captures.
+    pub fn children(&self) -> Vec<&Self> {
+        fn both(pairs: &[(Expr, Expr)]) -> impl Iterator<Item = &Expr> {
+            pairs.iter().flat_map(|(first, second)| [first, second])
         }
-        let mut within = |inner: &Self| inner.contains(test);
         match &self.kind {
-            Kind::Constant(_) | Kind::Local(_) | Kind::Captured(_) => false,
+            Kind::Constant(_) | Kind::Local(_) | Kind::Captured(_) => Vec::new(),
             Kind::Interpolation(all) | Kind::Array(all) | Kind::Logical { operands: all, .. } => {
-                all.iter().any(within)
+                all.iter().collect()
             }
-            Kind::Dictionary(pairs) => pairs
-                .iter()
-                .flat_map(|(key, value)| [key, value])
-                .any(within),
+            Kind::Dictionary(pairs) => both(pairs).collect(),
             Kind::Record { base, values, .. } => {
-                base.as_deref().into_iter().chain(values).any(within)
+                base.as_deref().into_iter().chain(values).collect()
             }
-            Kind::Function(lambda) => lambda.captures.iter().any(within),
-            Kind::Member { object: inner, .. } | Kind::Unary { operand: inner, .. } => {
-                within(inner)
-            }
-            Kind::Index { array, index } => within(array) || within(index),
+            Kind::Function(lambda) => lambda.captures.iter().collect(),
+            Kind::Member { object: inner, .. } | Kind::Unary { operand: inner, .. } => vec![inner],
+            Kind::Index { array, index } => vec![array, index],
             Kind::Calls { input, calls } => {
                 let parts = calls.iter().flat_map(|call| {
                     call.arguments
@@ -142,20 +137,25 @@ impl Expr {
                         .map(|(_, value)| value)
                         .chain([&call.callee])
                 });
-                input.as_deref().into_iter().chain(parts).any(within)
+                input.as_deref().into_iter().chain(parts).collect()
             }
-            Kind::Binary { first, rest } => {
-                within(first) || rest.iter().any(|(_, operand)| within(operand))
-            }
+            Kind::Binary { first, rest } => std::iter::once(&**first)
+                .chain(rest.iter().map(|(_, operand)| operand))
+                .collect(),
             Kind::If {
                 branches,
                 otherwise,
-            } => branches
-                .iter()
-                .flat_map(|(test, result)| [test, result])
-                .chain([&**otherwise])
-                .any(within),
+            } => both(branches).chain([&**otherwise]).collect(),
         }
+    }
+
+    /// Returns true if `test` holds for this expression or one inside it; see [`Expr::children`].
+    pub fn contains(&self, test: &mut dyn FnMut(&Self) -> bool) -> bool {
+        test(self)
+            || self
+                .children()
+                .into_iter()
+                .any(|inner| inner.contains(test))
     }
 
     /// The number of the local variable and the name, if this is `variable.name`.

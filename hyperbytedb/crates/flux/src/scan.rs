@@ -1,9 +1,11 @@
 //! The operations that read storage. Only the planner creates them.
 
-use std::collections::BTreeSet;
+mod index;
+mod tag_test;
 
 use crate::error::{Error, Result};
-use crate::functions::reducers::WEIGHT;
+use crate::functions::reducers::{PARTIAL_MEAN, WEIGHT};
+
 use crate::storage::{
     Aggregate, AggregateFunction, FIELD, FieldType, FieldValue, MEASUREMENT, Predicate, Read,
     Series, SeriesStream,
@@ -13,26 +15,37 @@ use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat, is_bound, is
 use crate::value::{Name, Value};
 use crate::vector::{Cell, Row, Type, Vector};
 
-/// How much of InfluxDB's meaning of "directly behind storage" the next operation gets.
+pub(crate) use index::IndexScan;
+pub(crate) use tag_test::TagTest;
+
+/// Where a scan stands by the rules of InfluxDB, whose operations mean something else directly behind storage. It says
+/// nothing about what may be pushed down.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Closeness {
-    Direct,
+pub(crate) enum StorageRules {
+    /// The next operation is directly behind storage.
+    All,
     /// The scan includes a filter that InfluxDB's storage cannot take. Only further filters still reach storage.
-    Filtered,
+    OnlyFilters,
     /// The stream is used more than once.
-    Shared,
+    None,
 }
 
 /// `from |> range`, with what storage takes over from the following operations.
 #[derive(Debug, Clone)]
 pub(crate) struct Scan {
+    /// Equal for the scans that stem from one call of `from`.
+    pub source: usize,
     pub read: Read,
-    pub closeness: Closeness,
+    pub rules: StorageRules,
+    /// Conditions that a later `filter` applies. Series that fail them need not be read.
+    pub tag_tests: Vec<TagTest>,
     /// The columns of a `group` directly behind storage.
     pub group: Option<Vec<Name>>,
-    /// The next operation gives the same answer if it gets these rows instead of the points. Counts come with a
-    /// [`WEIGHT`].
+    /// The next operation gives the same answer if it gets these rows instead of the points. Counts and
+    /// means come as partial aggregates; see [`WEIGHT`].
     pub aggregate: Option<Aggregate>,
+    /// The next operation merges the series of a `group`, with [`concat_series`].
+    pub leaves_merge: bool,
     /// The next operation drops the tags outside the key.
     pub only_key: bool,
     /// The next operation only counts the rows, so their types may differ.
@@ -40,13 +53,16 @@ pub(crate) struct Scan {
 }
 
 /// The names that every table of a scan has, so that they are allocated once.
-struct Names([Name; 7]);
+struct Names([Name; 8]);
 
 impl Scan {
-    pub fn new(read: Read) -> Self {
+    pub fn new(source: usize, read: Read) -> Self {
         Self {
+            source,
             read,
-            closeness: Closeness::Direct,
+            rules: StorageRules::All,
+            tag_tests: Vec::new(),
+            leaves_merge: false,
             group: None,
             aggregate: None,
             only_key: false,
@@ -55,14 +71,14 @@ impl Scan {
     }
 
     /// The series, and whether they are aggregated.
-    fn series<'a>(&'a self, run: Run<'a>) -> Result<(SeriesStream<'a>, bool)> {
-        if self.read.predicate == Predicate::Constant(false) {
+    fn series<'a>(&'a self, read: &Read, run: Run<'a>) -> Result<(SeriesStream<'a>, bool)> {
+        if read.predicate == Predicate::Constant(false) {
             return Ok((Box::new(std::iter::empty()), false));
         }
         if !run.settings.speed_ups {
             let all = run.storage.read(&Read {
                 predicate: Predicate::Constant(true),
-                ..self.read.clone()
+                ..read.clone()
             })?;
             let matching = all.filter_map(|series| {
                 series
@@ -74,45 +90,50 @@ impl Scan {
         match self
             .aggregate
             .as_ref()
-            .map(|aggregate| run.storage.aggregate(&self.read, aggregate))
+            .map(|aggregate| run.storage.aggregate(read, aggregate))
             .transpose()?
             .flatten()
         {
             Some(series) => Ok((series, true)),
-            None => Ok((run.storage.read(&self.read)?, false)),
+            None => Ok((run.storage.read(read)?, false)),
         }
     }
 
     fn table(&self, series: &Series, is_aggregated: bool, names: &Names) -> Result<Table> {
-        let Names([start, stop, time, value, field, measurement, weight]) = names;
+        let Names([start, stop, time, value, field, measurement, weight, mean]) = names;
         let rows = series.times.len();
-        let mut times = Vector::from_times(&series.times);
-        if series
-            .times
-            .values()
-            .first()
-            .is_some_and(|&first| first < self.read.start_ns)
-        {
+        let mut times = Vector::from_times(&series.times)?;
+        if series.times.value(0) < self.read.start_ns {
             let clamped = series
                 .times
                 .values()
                 .iter()
                 .map(|&time| time.max(self.read.start_ns));
-            times = Vector::new(Type::Time, clamped.collect(), None);
+            times = Vector::new(Type::Time, clamped.collect(), None)?;
         }
-        let values = Vector::from_arrow(&series.values)?;
-        let weights = match (&self.aggregate, &series.counts) {
-            (
-                Some(Aggregate {
-                    function: AggregateFunction::Count,
-                    ..
-                }),
-                _,
-            ) if is_aggregated => Some(values.clone()),
-            (_, Some(counts)) => Some(Vector::from_arrow(counts)?),
-            _ => None,
+        let mut values = Vector::from_arrow(&series.values)?;
+        if rows == 1 {
+            (times, values) = (times.take(&[0])?, values.take(&[0])?);
+        }
+        let function = self
+            .aggregate
+            .as_ref()
+            .filter(|_| is_aggregated)
+            .map(|aggregate| aggregate.function);
+        let partials = match (function, &series.counts) {
+            (Some(AggregateFunction::Count), _) => {
+                vec![Column::new(weight.clone(), values.clone())]
+            }
+            (_, Some(counts)) => vec![
+                Column::new(mean.clone(), values.clone()),
+                Column::new(weight.clone(), Vector::from_arrow(counts)?),
+            ],
+            _ => Vec::new(),
         };
-        let mut columns = Vec::with_capacity(7 + series.tags.len());
+        if !partials.is_empty() {
+            values = Vector::Constant(Value::TypedNull(column_type(series.field_type)));
+        }
+        let mut columns = Vec::with_capacity(6 + series.tags.len() + partials.len());
         columns.push(Column::key(start.clone(), Value::Time(self.read.start_ns)));
         columns.push(Column::key(stop.clone(), Value::Time(self.read.stop_ns)));
         columns.push(Column::new(time.clone(), times));
@@ -146,9 +167,39 @@ impl Scan {
             }
         }
         sort_tags(&mut columns);
-        columns.extend(weights.map(|weights| Column::new(weight.clone(), weights)));
-        Ok(Table::new(columns, rows))
+        columns.extend(partials);
+        let mut table = Table::new(columns, rows);
+        let absent = self
+            .group
+            .iter()
+            .flatten()
+            .filter(|name| table.find(name).is_none());
+        table.absent_key = absent.cloned().collect();
+        Ok(table)
     }
+}
+
+fn column_type(field_type: FieldType) -> Type {
+    match field_type {
+        FieldType::Float => Type::Float,
+        FieldType::Int => Type::Int,
+        FieldType::UInt => Type::UInt,
+        FieldType::Bool => Type::Bool,
+        FieldType::String => Type::String,
+    }
+}
+
+/// Merges the series of a `group` directly behind storage, for which a missing tag is an empty one.
+pub(crate) fn concat_series(tables: Vec<Table>, run: Run<'_>) -> Result<Table> {
+    let kind = |table: &Table| table.find(VALUE).map(|column| column.values.kind());
+    if tables.iter().any(|table| kind(table) != kind(&tables[0])) {
+        return Err(Error::script(
+            "fields of different types cannot be in one table; group by _field, or filter them",
+        ));
+    }
+    let mut table = concat(tables, Cell::String(""), run)?;
+    sort_tags(&mut table.columns);
+    Ok(table)
 }
 
 fn sort_tags(columns: &mut [Column]) {
@@ -158,39 +209,31 @@ fn sort_tags(columns: &mut [Column]) {
 impl Operation for Scan {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let names = Names([START, STOP, TIME, VALUE, FIELD, MEASUREMENT, WEIGHT].map(Name::from));
-        let (all, is_aggregated) = self.series(run)?;
-        let Some(group) = &self.group else {
-            return Ok(Box::new(
-                all.map(move |series| self.table(&series?, is_aggregated, &names)),
-            ));
-        };
-        let mut merger = Merger::new(run);
-        let mut types: Vec<FieldType> = Vec::new();
-        for series in all {
-            let series = series?;
-            let mut table = self.table(&series, is_aggregated, &names)?;
-            table.absent_key = group
-                .iter()
-                .filter(|name| table.find(name).is_none())
-                .cloned()
-                .collect();
-            match types.get(merger.push(table)?) {
-                None => types.push(series.field_type),
-                Some(&other) if other != series.field_type && !self.only_count => {
-                    return Err(Error::script(
-                        "fields of different types cannot be in one table; group by _field, or filter them",
-                    ));
-                }
-                Some(_) => {}
-            }
+        let names = Names(
+            [
+                START,
+                STOP,
+                TIME,
+                VALUE,
+                FIELD,
+                MEASUREMENT,
+                WEIGHT,
+                PARTIAL_MEAN,
+            ]
+            .map(Name::from),
+        );
+        let mut read = input.snapshots.read(self, run)?;
+        for test in &self.tag_tests {
+            read.predicate = Predicate::all([test.predicate(&read, run)?, read.predicate]);
         }
-        Ok(merger.finish_with(move |tables| {
-            // For storage, a missing tag is an empty one.
-            let mut table = concat(tables, Cell::String(""), run)?;
-            sort_tags(&mut table.columns);
-            Ok(table)
-        }))
+        let (all, is_aggregated) = self.series(&read, run)?;
+        let mut tables = all.map(move |series| self.table(&series?, is_aggregated, &names));
+        if self.group.is_none() || self.leaves_merge {
+            return Ok(Box::new(tables));
+        }
+        let mut merger = Merger::with_concat(run, concat_series, None);
+        tables.try_for_each(|table| merger.push(table?))?;
+        Ok(merger.finish())
     }
 
     fn key(&self, _: KeyShape) -> KeyShape {
@@ -256,119 +299,10 @@ fn matching(series: Series, predicate: &Predicate) -> Result<Option<Series>> {
         .map(|&row| series.times.value(row as usize))
         .collect::<Vec<_>>()
         .into();
+    let values = values.take(&rows)?.to_arrow(rows.len());
     Ok((!rows.is_empty()).then(|| Series {
         times,
-        values: values.take(&rows).to_arrow(rows.len()),
+        values,
         ..series
     }))
-}
-
-/// The values of one tag, or the tag keys, as one table.
-pub(crate) struct IndexScan {
-    pub read: Read,
-    /// `None` asks for the keys.
-    pub tag: Option<Name>,
-}
-
-impl IndexScan {
-    /// InfluxDB's index does not know which series has which field. It then looks at the points of the exact range.
-    fn needs_points(&self) -> bool {
-        fn mentions(predicate: &Predicate, test: &impl Fn(&str) -> bool) -> bool {
-            match predicate {
-                Predicate::And(operands) | Predicate::Or(operands) => {
-                    operands.iter().any(|one| mentions(one, test))
-                }
-                Predicate::Tag { key, .. } => test(key),
-                _ => false,
-            }
-        }
-        let lists_fields = self.tag.as_deref() == Some(FIELD);
-        let predicate = &self.read.predicate;
-        predicate.tests_values()
-            || mentions(predicate, &|key| {
-                key == FIELD || (lists_fields && key != MEASUREMENT)
-            })
-    }
-
-    fn names(&self, run: Run<'_>) -> Result<Vec<String>> {
-        if !self.needs_points() {
-            return match self.tag.as_deref() {
-                None => run.storage.tag_keys(&self.read),
-                Some(MEASUREMENT) => run.storage.tag_values(
-                    &Read {
-                        start_ns: i64::MIN,
-                        stop_ns: i64::MAX,
-                        ..self.read.clone()
-                    },
-                    MEASUREMENT,
-                ),
-                Some(key) => run.storage.tag_values(&self.read, key),
-            };
-        }
-        let scan = Scan {
-            aggregate: Some(Aggregate::one_point()),
-            ..Scan::new(self.read.clone())
-        };
-        let (mut names, mut held) = (BTreeSet::new(), run.hold());
-        for series in scan.series(run)?.0 {
-            let series = series?;
-            run.check()?;
-            let keys = series
-                .tags
-                .iter()
-                .filter(|_| self.tag.is_none())
-                .map(|(key, _)| &**key);
-            for name in keys.chain(self.tag.as_ref().map(|key| tag(&series, key))) {
-                if !names.contains(name) {
-                    held.add(name.len() + size_of::<String>())?;
-                    names.insert(name.to_string());
-                }
-            }
-        }
-        Ok(names.into_iter().collect())
-    }
-}
-
-impl Aggregate {
-    /// Some point of each series and field.
-    pub(crate) fn one_point() -> Self {
-        Self {
-            function: AggregateFunction::First,
-            window: None,
-            with_times: false,
-            with_counts: false,
-            group_by: None,
-        }
-    }
-}
-
-impl Operation for IndexScan {
-    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let mut names = self.names(input.run)?;
-        names.sort_unstable();
-        names.dedup();
-        let fixed = [START, STOP, FIELD, MEASUREMENT]
-            .into_iter()
-            .filter(|_| self.tag.is_none());
-        let all: Vec<&str> = fixed.chain(names.iter().map(String::as_str)).collect();
-        let table = Table::new(
-            vec![Column::new(
-                VALUE,
-                Vector::from_strings(all.iter().copied()),
-            )],
-            all.len(),
-        );
-        Ok(Box::new(std::iter::once(Ok(table))))
-    }
-
-    fn key(&self, _: KeyShape) -> KeyShape {
-        KeyShape::Tags
-    }
-
-    fn bounds(&self, _: Option<Bounds>) -> Option<Bounds> {
-        Some(Bounds {
-            start: self.read.start_ns,
-            stop: self.read.stop_ns,
-        })
-    }
 }

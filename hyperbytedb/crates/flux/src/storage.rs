@@ -4,12 +4,14 @@
 
 mod predicate;
 
+use std::any::Any;
 use std::fmt;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array};
 
 use crate::error::Result;
+use crate::table::{is_bound, is_time_or_value};
 
 pub use predicate::{Comparison, FieldType, FieldValue, Predicate, TextTest};
 
@@ -54,8 +56,11 @@ pub struct Bucket {
     pub retention_period_ns: i64,
 }
 
+/// The points of a bucket at one moment, in a form that only the storage which took it knows.
+pub type Snapshot = Arc<dyn Any + Send + Sync>;
+
 /// The points to read.
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone)]
 pub struct Read {
     pub bucket: BucketRef,
     /// Included. Always before `stop_ns`.
@@ -64,6 +69,8 @@ pub struct Read {
     pub stop_ns: i64,
     /// Must be applied exactly: the interpreter does not test the rows again.
     pub predicate: Predicate,
+    /// Where to read the points instead of the bucket's present state. The index is always read as it is now.
+    pub snapshot: Option<Snapshot>,
 }
 
 /// The values of one field of one series.
@@ -96,9 +103,35 @@ pub struct Aggregate {
     pub with_times: bool,
     /// Asks for [`Series::counts`].
     pub with_counts: bool,
-    /// Only with `Count`, `Sum` and `Mean`: the series of a measurement that agree in these tags may be combined, for each
+    /// Only with `Count`, `Sum`, `Mean` and `Any`: the series of a measurement that agree in these tags may be combined, for each
     /// field. [`Series::tags`] then holds only these tags. Sorted, and without `_measurement` and `_field`.
     pub group_by: Option<Vec<Arc<str>>>,
+}
+
+impl Aggregate {
+    /// The function over the whole range of each series.
+    pub(crate) fn whole(function: AggregateFunction) -> Self {
+        Self {
+            function,
+            window: None,
+            with_times: false,
+            with_counts: false,
+            group_by: None,
+        }
+    }
+
+    /// Combines the series that agree in `columns`, if those are given.
+    pub(crate) fn by_tags(self, columns: Option<&[Arc<str>]>) -> Self {
+        let is_tag = |name: &&Arc<str>| {
+            !is_bound(name) && !is_time_or_value(name) && ![FIELD, MEASUREMENT].contains(&&***name)
+        };
+        let group_by = columns.map(|columns| {
+            let mut tags: Vec<_> = columns.iter().filter(is_tag).cloned().collect();
+            tags.sort_unstable();
+            tags
+        });
+        Self { group_by, ..self }
+    }
 }
 
 /// `Count` gives Int64 and `Mean` gives Float64; the others keep the field's type. Integer sums wrap around. Among equal
@@ -112,6 +145,12 @@ pub enum AggregateFunction {
     Max,
     First,
     Last,
+    /// Some point. Like the next two, it takes no window.
+    Any,
+    /// So many of the earliest points, with their times.
+    Head(usize),
+    /// So many of the latest points, with their times.
+    Tail(usize),
 }
 
 /// Windows that begin at `offset_ns + n * every_ns`.
@@ -145,6 +184,9 @@ pub trait Storage {
     /// The buckets that the client may see, sorted by name.
     fn buckets(&self) -> Result<Vec<Bucket>>;
 
+    /// Keeps the points of a read as they are now. The snapshot answers that read and any narrower one.
+    fn snapshot(&self, read: &Read) -> Result<Snapshot>;
+
     fn read(&self, read: &Read) -> Result<SeriesStream<'_>>;
 
     /// Like [`Storage::read`], with one row for each window.
@@ -158,7 +200,8 @@ pub trait Storage {
     /// The predicate tests no values. The range may be widened to the shard groups that it touches.
     fn tag_keys(&self, read: &Read) -> Result<Vec<String>>;
 
-    /// The values of a tag, which may be `_measurement` or `_field`. Otherwise like [`Storage::tag_keys`].
+    /// The values of a tag, which may be `_measurement` or `_field`. Otherwise like [`Storage::tag_keys`], except that the
+    /// predicate may test values and fields. The result may then have too many.
     fn tag_values(&self, read: &Read, key: &str) -> Result<Vec<String>>;
 
     /// Returns when the points are stored. A partial write is an error.
@@ -171,7 +214,14 @@ pub trait Budget {
     /// Fails if the script must stop. Called every few thousand rows or steps.
     fn check(&self) -> Result<()>;
 
-    /// Fails if the script would hold too much. The bytes are released later in either case.
+    /// Called once for each execution.
+    fn memory(&self) -> Arc<dyn MemoryLimit>;
+}
+
+/// The memory of a running script.
+#[allow(clippy::missing_errors_doc)]
+pub trait MemoryLimit: Send + Sync {
+    /// Fails, and reserves nothing, if the script would hold too much.
     fn reserve(&self, bytes: usize) -> Result<()>;
 
     fn release(&self, bytes: usize);

@@ -1,10 +1,14 @@
 //! The graph of table operations that a script builds, and what an operation can use while it runs.
 
+mod condense;
 mod execute;
 mod merge;
+mod parts;
+mod snapshots;
 
 use std::any::Any;
 use std::ops::Deref;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use flux_syntax::Span;
@@ -12,11 +16,15 @@ use flux_syntax::Span;
 use crate::error::Result;
 use crate::limits::Limits;
 use crate::storage::{Budget, Storage};
-use crate::table::Table;
+use crate::table::{Table, is_time_or_value};
 use crate::time::Location;
+use crate::value::Name;
 
+pub(crate) use condense::{Condense, Spans};
 pub(crate) use execute::{Executor, count_uses, upstream_first};
-pub(crate) use merge::Merger;
+pub(crate) use merge::{Concat, Merger, concat_with_nulls};
+pub(crate) use parts::{InParts, LaterMerge};
+pub(crate) use snapshots::Snapshots;
 
 /// The tables of a stream. No two have the same group key.
 pub(crate) type Tables<'a> = Box<dyn Iterator<Item = Result<Table>> + 'a>;
@@ -44,45 +52,6 @@ impl<'a> Run<'a> {
     /// Fails if the script must stop.
     pub fn check(self) -> Result<()> {
         self.budget.check()
-    }
-
-    pub fn hold(self) -> Hold<'a> {
-        Hold {
-            budget: self.budget,
-            bytes: 0,
-        }
-    }
-
-    /// Fails unless there is room for `bytes` beside what is held.
-    pub fn afford(self, bytes: usize) -> Result<()> {
-        self.hold().add(bytes)
-    }
-}
-
-/// Memory that counts against the budget until this is dropped.
-pub(crate) struct Hold<'a> {
-    budget: &'a dyn Budget,
-    bytes: usize,
-}
-
-impl Hold<'_> {
-    pub fn add(&mut self, bytes: usize) -> Result<()> {
-        // An absurd estimate must not overflow the budget's counter.
-        let bytes = bytes.min(usize::MAX >> 8);
-        self.bytes += bytes;
-        self.budget.reserve(bytes)
-    }
-
-    pub fn release(&mut self, bytes: usize) {
-        let bytes = bytes.min(self.bytes);
-        self.bytes -= bytes;
-        self.budget.release(bytes);
-    }
-}
-
-impl Drop for Hold<'_> {
-    fn drop(&mut self) {
-        self.release(self.bytes);
     }
 }
 
@@ -114,6 +83,7 @@ pub(crate) struct Input<'a> {
     pub key: KeyShape,
     /// Of all inputs together.
     pub bounds: Option<Bounds>,
+    pub snapshots: Rc<Snapshots>,
 }
 
 impl<'a> Input<'a> {
@@ -154,6 +124,48 @@ impl<'a> Input<'a> {
     }
 }
 
+/// What the planner may know of an operation that treats each row by itself. Such an operation gives the same rows
+/// whether it gets a table whole or in parts.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RowWise {
+    /// Whether it collects its tables to merge them.
+    pub merges: bool,
+    pub points: PointUse,
+}
+
+/// What an operation does to `_time` and `_value`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PointUse {
+    /// It neither reads nor sets them, so it treats all rows of a series alike. It may drop them.
+    Ignores {
+        keeps_time: bool,
+    },
+    /// It only converts `_value` to float.
+    ToFloat,
+    Any,
+}
+
+impl PointUse {
+    /// For an operation that drops no column, and reads or sets these.
+    pub fn for_columns<'n>(names: impl IntoIterator<Item = &'n Name>) -> Self {
+        if names.into_iter().any(|name| is_time_or_value(name)) {
+            Self::Any
+        } else {
+            Self::Ignores { keeps_time: true }
+        }
+    }
+}
+
+impl RowWise {
+    /// For an operation that uses [`Input::rewrite`].
+    pub fn rewrite(touches_only_values: bool, input: KeyShape, points: PointUse) -> Self {
+        Self {
+            merges: !touches_only_values || input == KeyShape::Any,
+            points,
+        }
+    }
+}
+
 /// What a table function does.
 pub(crate) trait Operation: Any + Send + Sync {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>>;
@@ -161,6 +173,11 @@ pub(crate) trait Operation: Any + Send + Sync {
     /// The keys of the output. An operation that can change a key must override this.
     fn key(&self, input: KeyShape) -> KeyShape {
         input
+    }
+
+    /// `None` unless the operation treats each row by itself.
+    fn row_wise(&self, _input: KeyShape) -> Option<RowWise> {
+        None
     }
 
     /// The range of the output.
@@ -248,6 +265,15 @@ impl Stream {
     pub fn operation<T: Operation>(&self) -> Option<&T> {
         let operation: &dyn Any = &*self.0.operation;
         operation.downcast_ref()
+    }
+
+    /// The keys of the first input.
+    pub fn input_key(&self) -> KeyShape {
+        self.inputs.first().map_or(KeyShape::Any, |input| input.key)
+    }
+
+    pub fn row_wise(&self) -> Option<RowWise> {
+        self.0.operation.row_wise(self.input_key())
     }
 
     /// Tells streams apart for as long as they exist.

@@ -11,7 +11,7 @@ use crate::storage::Budget;
 use crate::value::{Name, Record, Value};
 use crate::vector::{Classes, Row, Type, Vector};
 
-pub(crate) use concat::{check_rows, concat, concat_vectors};
+pub(crate) use concat::{check_rows, common_type, concat, concat_vectors};
 pub(crate) use key::GroupKey;
 
 pub(crate) const START: &str = "_start";
@@ -26,6 +26,12 @@ pub(crate) fn is_time_or_value(name: &str) -> bool {
 
 pub(crate) fn is_bound(name: &str) -> bool {
     name == START || name == STOP
+}
+
+pub(crate) fn out_of_order(column: &str) -> Error {
+    Error::script(format!(
+        "the rows are out of order; sort them by {column:?} first"
+    ))
 }
 
 #[derive(Debug, Clone)]
@@ -70,6 +76,9 @@ pub(crate) struct Table {
     pub rows: usize,
     /// The tags by which storage grouped and which none of the series has. They appear, empty, in aggregates.
     pub absent_key: Vec<Name>,
+    /// The rows at which another of the tables begins that were merged into this one, ascending. InfluxDB keeps them in
+    /// separate buffers, and `integral` checks the order of times only within each.
+    pub seams: Vec<Row>,
 }
 
 impl Table {
@@ -78,6 +87,7 @@ impl Table {
             columns,
             rows,
             absent_key: Vec::new(),
+            seams: Vec::new(),
         }
     }
 
@@ -129,9 +139,7 @@ impl Table {
     pub fn ascending_times(&self, name: &str) -> Result<Cow<'_, [i64]>> {
         let times = self.times(name)?;
         if !times.is_sorted() {
-            return Err(Error::script(format!(
-                "the rows are out of order; sort them by {name:?} first"
-            )));
+            return Err(out_of_order(name));
         }
         Ok(times)
     }
@@ -194,38 +202,70 @@ impl Table {
             }
         }
         columns.into_iter().for_each(|column| self.put(column));
-        Self { rows, ..self }
+        Self::new(self.columns, rows)
     }
 
     /// Copies some rows, in the given order. `NO_ROW` gives a row that is null outside the key.
-    pub fn take(&self, rows: &[Row]) -> Self {
-        let columns = self.columns.iter().map(|column| match column.values {
-            Vector::Constant(_) if column.in_key => column.clone(),
-            _ => Column {
-                name: column.name.clone(),
-                in_key: column.in_key,
-                values: column.values.take(rows),
-            },
-        });
-        Self {
-            columns: columns.collect(),
-            rows: rows.len(),
-            absent_key: self.absent_key.clone(),
+    pub fn take(&self, rows: &[Row]) -> Result<Self> {
+        self.with_values(rows.len(), |values| values.take(rows))
+            .map(|table| Self {
+                seams: self.seams_among(rows),
+                ..table
+            })
+    }
+
+    /// Some rows for a short while; see [`Vector::view`].
+    pub fn view(&self, rows: Range<usize>) -> Result<Self> {
+        self.with_values(rows.len(), |values| values.view(rows.clone()))
+    }
+
+    /// A table with the same key, whose other columns are made from these.
+    fn with_values(&self, rows: usize, change: impl Fn(&Vector) -> Result<Vector>) -> Result<Self> {
+        let mut columns = Vec::with_capacity(self.columns.len());
+        for column in &self.columns {
+            columns.push(match column.values {
+                Vector::Constant(_) if column.in_key => column.clone(),
+                _ => Column {
+                    name: column.name.clone(),
+                    in_key: column.in_key,
+                    values: change(&column.values)?,
+                },
+            });
         }
+        Ok(Self {
+            absent_key: self.absent_key.clone(),
+            ..Self::new(columns, rows)
+        })
+    }
+
+    /// Where the seams are after [`Table::take`]. Rows in a new order have none.
+    fn seams_among(&self, rows: &[Row]) -> Vec<Row> {
+        if self.seams.is_empty() || !rows.is_sorted() {
+            return Vec::new();
+        }
+        let (mut seams, mut next_seam) = (Vec::new(), 0);
+        for (place, &row) in rows.iter().enumerate() {
+            if row >= next_seam {
+                seams.extend((place > 0).then_some(place as Row));
+                let passed = self.seams.partition_point(|&seam| seam <= row);
+                next_seam = self.seams.get(passed).copied().unwrap_or(Row::MAX);
+            }
+        }
+        seams
     }
 
     /// Keeps some rows, which must be ascending and distinct.
-    pub fn select(self, rows: &[Row]) -> Self {
+    pub fn select(self, rows: &[Row]) -> Result<Self> {
         if rows.len() == self.rows {
-            self
+            Ok(self)
         } else {
             self.take(rows)
         }
     }
 
-    pub fn slice(&self, rows: Range<usize>) -> Self {
+    pub fn slice(&self, rows: Range<usize>) -> Result<Self> {
         if rows.len() == self.rows {
-            return self.clone();
+            return Ok(self.clone());
         }
         self.take(&(rows.start as Row..rows.end as Row).collect::<Vec<_>>())
     }
@@ -243,31 +283,41 @@ impl Table {
             return emit(self);
         }
         let key: Vec<_> = self.key_columns().map(|column| &column.values).collect();
-        for rows in Classes::new(&key, self.rows, budget)?.members() {
+        for rows in Classes::new(&key, self.rows, budget)?.members()?.iter() {
             let columns = self.columns.iter().map(|column| {
-                if column.in_key {
+                Ok(if column.in_key {
                     Column::key(column.name.clone(), column.values.value(rows[0] as usize))
                 } else {
-                    Column::new(column.name.clone(), column.values.take(&rows))
-                }
+                    Column::new(column.name.clone(), column.values.take(rows)?)
+                })
             });
-            emit(Self::new(columns.collect(), rows.len()))?;
+            emit(Self {
+                seams: self.seams_among(rows),
+                ..Self::new(columns.collect::<Result<_>>()?, rows.len())
+            })?;
         }
         Ok(())
     }
 
-    /// The memory that the table occupies. Rows count even if all columns are constant, since operations list them.
-    pub fn bytes(&self) -> usize {
-        let columns = self
-            .columns
-            .iter()
-            .map(|column| size_of::<Column>() + column.name.len() + column.values.bytes());
-        size_of::<Self>() + columns.sum::<usize>().max(self.rows * size_of::<Row>())
-    }
-
-    /// An estimate of the memory for `rows` rows taken from this table.
-    pub fn bytes_for(&self, rows: usize) -> usize {
-        let varying = self.columns.iter().filter(|column| !column.in_key).count();
-        rows.saturating_mul(8 * varying.max(1))
+    /// The memory that whoever keeps the table must count; varying columns count themselves. Rows count even if all
+    /// columns are constant, since operations list them.
+    pub fn overhead_bytes(&self) -> usize {
+        let constants = || {
+            self.columns
+                .iter()
+                .filter(|column| column.values.constant().is_some())
+        };
+        let texts: usize = constants().map(|column| column.values.bytes()).sum();
+        let names: usize = self.columns.iter().map(|column| column.name.len()).sum();
+        let listed_rows = if constants().count() == self.columns.len() {
+            self.rows
+        } else {
+            self.seams.len()
+        };
+        size_of::<Self>()
+            + self.columns.capacity() * size_of::<Column>()
+            + texts
+            + names
+            + listed_rows * size_of::<Row>()
     }
 }

@@ -1,8 +1,12 @@
 //! The values of a script. They never change, and cloning one copies no contents.
 
 use std::fmt;
+use std::hash::BuildHasher;
 use std::ops::Deref;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use foldhash::fast::RandomState;
+use hashbrown::HashTable;
 
 use crate::error::{Error, Result};
 use crate::functions::Function;
@@ -157,16 +161,60 @@ impl From<Vector> for Value {
 
 #[derive(Clone)]
 pub(crate) struct Array {
-    elements: Arc<Vec<Value>>,
+    elements: Arc<Elements>,
     depth: u32,
+}
+
+struct Elements {
+    values: Vec<Value>,
+    /// The places of the values by their hashes, once someone has searched. `None` unless all are cells of one type.
+    places: OnceLock<Option<(RandomState, HashTable<u32>)>>,
 }
 
 impl Array {
     pub fn new(elements: Vec<Value>) -> Self {
         Self {
             depth: depth_above(&elements) as u32,
-            elements: Arc::new(elements),
+            elements: Arc::new(Elements {
+                values: elements,
+                places: OnceLock::new(),
+            }),
         }
+    }
+
+    /// Returns true if the next [`Array::has`] must first hash all values.
+    pub fn is_unhashed(&self) -> bool {
+        self.elements.places.get().is_none()
+    }
+
+    /// Tells in constant time whether a value is among the elements. `None` unless they all have its type.
+    pub fn has(&self, value: &Value) -> Option<bool> {
+        let kind = |value: &Value| value.cell()?.kind();
+        let wanted = kind(value).filter(|wanted| self.first().and_then(kind) == Some(*wanted))?;
+        let (hasher, places) = self
+            .elements
+            .places
+            .get_or_init(|| {
+                let (hasher, mut places) = (RandomState::default(), HashTable::new());
+                for (element, place) in self.iter().zip(0_u32..) {
+                    kind(element).filter(|other| *other == wanted)?;
+                    let cell = |place: &u32| self[*place as usize].cell();
+                    let hash = |place: &u32| hasher.hash_one(cell(place));
+                    places
+                        .entry(hash(&place), |other| cell(other) == element.cell(), hash)
+                        .or_insert(place);
+                }
+                Some((hasher, places))
+            })
+            .as_ref()?;
+        let is_equal = |place: &u32| self[*place as usize].cell() == value.cell();
+        let is_nan = matches!(value, Value::Float(number) if number.is_nan());
+        Some(
+            !is_nan
+                && places
+                    .find(hasher.hash_one(value.cell()), is_equal)
+                    .is_some(),
+        )
     }
 }
 
@@ -174,7 +222,7 @@ impl Deref for Array {
     type Target = [Value];
 
     fn deref(&self) -> &[Value] {
-        &self.elements
+        &self.elements.values
     }
 }
 

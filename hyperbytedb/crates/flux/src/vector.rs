@@ -2,7 +2,7 @@
 //!
 //! A column with one value for all rows stores it once, which covers the group key and most tags. Every other column
 //! is an Arrow buffer of 64-bit words, whatever its type, so that one piece of code moves rows for all types. The words
-//! of a string column are indices into an Arrow array of strings.
+//! of a string column are indices into an Arrow array of strings. Building a column reserves its memory, and so can fail.
 
 mod builder;
 mod rows;
@@ -10,6 +10,7 @@ mod rows;
 use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
+use std::ops::{Deref, Range};
 use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
@@ -22,10 +23,11 @@ use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuf
 use arrow_schema::DataType;
 
 use crate::error::{Error, Result};
+use crate::memory::{Hold, check_room};
 use crate::value::Value;
 
 pub(crate) use builder::Builder;
-pub(crate) use rows::{Classes, compare_rows, sorted_rows};
+pub(crate) use rows::{Classes, first_sorted_rows, sorted_rows};
 
 /// The number of a row in its table.
 pub(crate) type Row = u32;
@@ -161,17 +163,36 @@ impl Hash for Cell<'_> {
 pub(crate) enum Vector {
     /// A value with a column type. The table knows the number of rows.
     Constant(Value),
-    Varying(Words),
+    Varying(Arc<Words>),
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Words {
     kind: Type,
     /// The word of a null is arbitrary.
     words: ScalarBuffer<u64>,
     nulls: Option<NullBuffer>,
-    strings: Option<Arc<LargeStringArray>>,
+    strings: Option<Arc<Strings>>,
+    _memory: Hold,
 }
+
+/// The strings that the words of some columns refer to.
+#[derive(Debug)]
+struct Strings {
+    array: LargeStringArray,
+    _memory: Hold,
+}
+
+impl Deref for Strings {
+    type Target = LargeStringArray;
+
+    fn deref(&self) -> &LargeStringArray {
+        &self.array
+    }
+}
+
+/// The memory of a varying column apart from its values.
+const WORDS_BYTES: usize = 256;
 
 impl Words {
     #[inline]
@@ -200,24 +221,40 @@ impl Words {
 
 impl Vector {
     /// A column that is no string column. `T` has 64 bits.
-    pub fn new<T: ArrowNativeType>(kind: Type, values: Vec<T>, nulls: Option<NullBuffer>) -> Self {
+    pub fn new<T: ArrowNativeType>(
+        kind: Type,
+        values: Vec<T>,
+        nulls: Option<NullBuffer>,
+    ) -> Result<Self> {
         Self::from_buffer(kind, Buffer::from_vec(values), nulls)
     }
 
-    fn from_buffer(kind: Type, words: Buffer, nulls: Option<NullBuffer>) -> Self {
+    fn from_buffer(kind: Type, words: Buffer, nulls: Option<NullBuffer>) -> Result<Self> {
+        let memory = Hold::with_bytes(WORDS_BYTES + words.len())?;
+        Ok(Self::from_parts(kind, words.into(), nulls, None, memory))
+    }
+
+    fn from_parts(
+        kind: Type,
+        words: ScalarBuffer<u64>,
+        nulls: Option<NullBuffer>,
+        strings: Option<Arc<Strings>>,
+        memory: Hold,
+    ) -> Self {
         let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
-        Self::Varying(Words {
+        Self::Varying(Arc::new(Words {
             kind,
-            words: words.into(),
+            words,
             nulls,
-            strings: None,
-        })
+            strings,
+            _memory: memory,
+        }))
     }
 
     pub fn from_options<T: ArrowNativeType>(
         kind: Type,
         values: impl IntoIterator<Item = Option<T>>,
-    ) -> Self {
+    ) -> Result<Self> {
         let (values, valid): (Vec<T>, Vec<bool>) = values
             .into_iter()
             .map(|value| (value.unwrap_or_default(), value.is_some()))
@@ -225,24 +262,25 @@ impl Vector {
         Self::new(kind, values, valid.contains(&false).then(|| valid.into()))
     }
 
-    pub fn from_bools(values: impl IntoIterator<Item = Option<bool>>) -> Self {
+    pub fn from_bools(values: impl IntoIterator<Item = Option<bool>>) -> Result<Self> {
         Self::from_options(
             Type::Bool,
             values.into_iter().map(|value| value.map(u64::from)),
         )
     }
 
-    pub fn from_cells<'a>(kind: Type, cells: impl IntoIterator<Item = Cell<'a>>) -> Self {
-        let mut builder = Builder::new(kind);
-        cells.into_iter().for_each(|cell| builder.push(cell));
-        builder.finish()
+    pub fn from_cells<'a>(kind: Type, cells: impl IntoIterator<Item = Cell<'a>>) -> Result<Self> {
+        let mut cells = cells.into_iter();
+        let mut builder = Builder::new(kind, cells.size_hint().0)?;
+        cells.try_for_each(|cell| builder.push(cell))?;
+        Ok(builder.finish())
     }
 
-    pub fn from_strings<'a>(texts: impl IntoIterator<Item = &'a str>) -> Self {
+    pub fn from_strings<'a>(texts: impl IntoIterator<Item = &'a str>) -> Result<Self> {
         Self::from_cells(Type::String, texts.into_iter().map(Cell::String))
     }
 
-    pub fn from_times(times: &Int64Array) -> Self {
+    pub fn from_times(times: &Int64Array) -> Result<Self> {
         Self::from_buffer(Type::Time, times.values().inner().clone(), None)
     }
 
@@ -261,13 +299,13 @@ impl Vector {
                 Type::UInt,
                 array.as_primitive::<UInt64Type>().values().inner(),
             ),
-            DataType::Boolean => return Ok(Self::from_bools(array.as_boolean())),
+            DataType::Boolean => return Self::from_bools(array.as_boolean()),
             DataType::Utf8 => {
                 let cells = array
                     .as_string::<i32>()
                     .iter()
                     .map(|text| text.map_or(Cell::Null, Cell::String));
-                return Ok(Self::from_cells(Type::String, cells));
+                return Self::from_cells(Type::String, cells);
             }
             other => {
                 return Err(Error::node(format!(
@@ -275,11 +313,7 @@ impl Vector {
                 )));
             }
         };
-        Ok(Self::from_buffer(
-            kind,
-            words.clone(),
-            array.nulls().cloned(),
-        ))
+        Self::from_buffer(kind, words.clone(), array.nulls().cloned())
     }
 
     /// The values of a field. Times become integers. Strings must add up to less than 2 GiB.
@@ -406,16 +440,12 @@ impl Vector {
     }
 
     /// A column with the order and the nulls of this one, in which no strings are compared.
-    fn without_strings(&self) -> Self {
-        let Self::Varying(Words {
-            words,
-            nulls,
-            strings: Some(all),
-            ..
-        }) = self
-        else {
-            return self.clone();
+    fn without_strings(&self) -> Result<Self> {
+        let (Self::Varying(source), Some(all)) = (self, self.strings()) else {
+            return Ok(self.clone());
         };
+        let Words { words, nulls, .. } = &**source;
+        check_room(24 * all.len())?;
         let mut order: Vec<_> = (0..all.len()).collect();
         order.sort_by_key(|&index| all.value(index));
         let mut ranks = vec![0_u64; all.len()];
@@ -431,13 +461,21 @@ impl Vector {
         Self::new(Type::UInt, ranked.collect(), nulls.clone())
     }
 
-    /// The length of the longest string that a varying column may have.
-    fn longest_string(&self) -> usize {
+    /// The length of the longest string that the column may have.
+    pub fn longest_string(&self) -> usize {
         match self {
-            Self::Varying(Words {
-                strings: Some(all), ..
-            }) => all.offsets().lengths().max().unwrap_or(0),
-            _ => 0,
+            Self::Constant(_) => self.bytes(),
+            Self::Varying(_) => self
+                .strings()
+                .and_then(|all| all.offsets().lengths().max())
+                .unwrap_or(0),
+        }
+    }
+
+    fn strings(&self) -> Option<&LargeStringArray> {
+        match self {
+            Self::Varying(words) => words.strings.as_ref().map(|all| &all.array),
+            Self::Constant(_) => None,
         }
     }
 
@@ -450,31 +488,35 @@ impl Vector {
     }
 
     /// Copies some rows, in the given order. [`NO_ROW`] gives a null.
-    pub fn take(&self, rows: &[Row]) -> Self {
+    pub fn take(&self, rows: &[Row]) -> Result<Self> {
         let has_gaps = rows.contains(&NO_ROW);
         match self {
-            Self::Constant(_) if !has_gaps => self.clone(),
+            Self::Constant(_) if !has_gaps => Ok(self.clone()),
+            // This needs no buffer, which makes tables of one row much smaller.
+            Self::Varying(source) if rows.len() == 1 && !has_gaps && source.strings.is_none() => {
+                Ok(Self::Constant(self.value(rows[0] as usize)))
+            }
             // Sharing the strings would keep many alive for the sake of a few; copying could repeat long ones.
             Self::Varying(source)
                 if source.strings.as_ref().is_none_or(|all| {
                     all.len() <= 2 * rows.len() || self.text_bytes(rows) > all.value_data().len()
                 }) =>
             {
+                let memory = Hold::with_bytes(WORDS_BYTES + 8 * rows.len())?;
                 let words = rows
                     .iter()
                     .map(|&row| source.words.get(row as usize).copied().unwrap_or(0));
                 let is_valid =
                     |index: usize| rows[index] != NO_ROW && self.is_valid(rows[index] as usize);
                 let nulls = (has_gaps || source.nulls.is_some())
-                    .then(|| NullBuffer::new(BooleanBuffer::collect_bool(rows.len(), is_valid)))
-                    .filter(|nulls| nulls.null_count() > 0);
-                let strings = source.strings.clone();
-                Self::Varying(Words {
-                    kind: source.kind,
-                    words: words.collect(),
+                    .then(|| NullBuffer::new(BooleanBuffer::collect_bool(rows.len(), is_valid)));
+                Ok(Self::from_parts(
+                    source.kind,
+                    words.collect(),
                     nulls,
-                    strings,
-                })
+                    source.strings.clone(),
+                    memory,
+                ))
             }
             _ => {
                 let cell = |&row: &Row| {
@@ -485,6 +527,30 @@ impl Vector {
                     }
                 };
                 Self::from_cells(self.kind(), rows.iter().map(cell))
+            }
+        }
+    }
+
+    /// Some rows for a short while. Numbers are not copied, so the result keeps all of them alive without counting them.
+    pub fn view(&self, rows: Range<usize>) -> Result<Self> {
+        match self {
+            Self::Constant(_) => Ok(self.clone()),
+            Self::Varying(source) if source.strings.is_none() => {
+                let nulls = source
+                    .nulls
+                    .as_ref()
+                    .map(|nulls| nulls.slice(rows.start, rows.len()));
+                let words = source.words.slice(rows.start, rows.len());
+                Ok(Self::from_parts(
+                    source.kind,
+                    words,
+                    nulls,
+                    None,
+                    Hold::new(),
+                ))
+            }
+            Self::Varying(_) => {
+                self.take(&(rows.start as Row..rows.end as Row).collect::<Vec<_>>())
             }
         }
     }
@@ -514,8 +580,8 @@ mod tests {
             .into_iter()
             .chain((0..1000).map(|number| number.to_string()))
             .collect();
-        let source = Vector::from_strings(texts.iter().map(String::as_str));
-        let taken = source.take(&[0, 1].repeat(100));
+        let source = Vector::from_strings(texts.iter().map(String::as_str)).unwrap();
+        let taken = source.take(&[0, 1].repeat(100)).unwrap();
         assert_eq!(taken.string(199), Some(&*texts[1]));
         assert!(taken.bytes() <= source.bytes());
     }

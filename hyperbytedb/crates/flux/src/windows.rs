@@ -3,13 +3,19 @@
 //! Window `n` begins when the clocks of the location show `offset + n * every` since the epoch, and lasts for `period`
 //! on those clocks.
 
+mod assignment;
+
 use std::ops::Range;
 
 use crate::error::{Error, Result};
+use crate::memory::check_room;
 use crate::storage::FixedWindow;
-use crate::stream::{Bounds, Run};
+use crate::stream::Bounds;
+
 use crate::time::{Duration, Location, month_number, month_start, saturate};
-use crate::vector::Row;
+use crate::vector::{Row, Vector};
+
+pub(crate) use assignment::{Assignment, Batch, Counter, WindowRules};
 
 /// The length `inf`: one window for all time.
 pub(crate) const INFINITE: Duration = Duration::from_ns(i64::MAX);
@@ -30,41 +36,6 @@ pub(crate) struct Window {
     pub start: i64,
     pub stop: i64,
     pub rows: Range<usize>,
-}
-
-pub(crate) struct Assignment {
-    /// The rows that [`Window::rows`] refers to, unless those are the table's own.
-    pub order: Option<Vec<Row>>,
-    pub windows: Vec<Window>,
-}
-
-/// Counts the windows of one call against the limit.
-pub(crate) struct Counter<'a> {
-    run: Run<'a>,
-    count: usize,
-}
-
-impl<'a> Counter<'a> {
-    pub fn new(run: Run<'a>) -> Self {
-        Self { run, count: 0 }
-    }
-
-    /// Fails unless `count` more are allowed, and there is memory for them.
-    pub fn expect(&self, count: i128) -> Result<()> {
-        let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
-        let limit = self.run.settings.limits.max_windows;
-        if limit > 0 && self.count.saturating_add(count) > limit {
-            return Err(Error::limit(format!(
-                "there would be more than {limit} windows; use a larger `every` or a shorter range"
-            )));
-        }
-        crate::table::check_rows(count)?;
-        self.run.afford(count * size_of::<Window>())
-    }
-
-    pub fn add(&mut self, count: usize) {
-        self.count += count;
-    }
 }
 
 /// The first place from `from` on whose time is not before `time`.
@@ -255,9 +226,18 @@ impl Grid {
         keep_empty: bool,
         counter: &mut Counter<'_>,
     ) -> Result<Vec<Window>> {
+        // Windows that have points and do not overlap cannot outnumber the points.
+        let overlaps = self.period.approximate_ns().unsigned_abs()
+            > self.every.approximate_ns().unsigned_abs();
+        let counts_all = overlaps || counter.run.settings.limits.counts_all_windows;
+        let free_with = |rows: usize| if counts_all { 0 } else { rows };
+        let mut free = 0;
         let mut index = self.first_ending_after(bounds.start);
         if keep_empty {
-            counter.expect(self.first_ending_after(bounds.stop) - index)?;
+            counter.expect_beside(
+                self.first_ending_after(bounds.stop) - index,
+                free_with(times.len()),
+            )?;
         } else if !times.is_empty() {
             counter.expect((self.period.approximate_ns() / self.every.approximate_ns()).into())?;
         }
@@ -266,7 +246,7 @@ impl Grid {
         for turn in 1_usize.. {
             if turn % 4096 == 0 {
                 counter.run.check()?;
-                counter.expect(windows.len() as i128)?;
+                counter.expect_beside(windows.len() as i128, free)?;
             }
             let (start, stop) = self.at(index);
             if start >= bounds.stop {
@@ -284,6 +264,7 @@ impl Grid {
                 // The clocks skipped this window.
                 index = index.max(self.first_ending_after(stop));
             } else if keep_empty || !rows.is_empty() {
+                free += free_with(rows.len().min(1));
                 windows.push(Window {
                     start: start.max(bounds.start),
                     stop: stop.min(bounds.stop),
@@ -295,8 +276,8 @@ impl Grid {
                 break;
             }
         }
-        counter.expect(windows.len() as i128)?;
-        counter.add(windows.len());
+        counter.expect_beside(windows.len() as i128, free)?;
+        counter.add(windows.len() - free);
         Ok(windows)
     }
 
@@ -336,74 +317,40 @@ impl Grid {
             .collect()
     }
 
-    /// Assigns rows to windows. `valid` tells which rows have a time.
-    ///
-    /// With `as_tables`, windows are what `window()` makes of them: sorted, and merged if they are equal once cut.
+    /// Assigns the rows that have a time to windows.
     pub fn assign(
         &self,
-        (times, valid): (&[i64], Option<&arrow_buffer::NullBuffer>),
+        column: &Vector,
+        rows: usize,
         bounds: Bounds,
-        (keep_empty, as_tables): (bool, bool),
+        rules: WindowRules,
         counter: &mut Counter<'_>,
     ) -> Result<Assignment> {
-        let with_time = || {
-            (0..times.len() as Row)
-                .filter(|&row| valid.is_none_or(|valid| valid.is_valid(row as usize)))
-        };
+        let (times, has_nulls) = (column.ints(rows), column.nulls(rows).is_some());
+        let with_time = || (0..rows as Row).filter(|&row| column.is_valid(row as usize));
         if self.is_infinite() {
-            let order: Option<Vec<Row>> = valid.map(|_| with_time().collect());
-            let rows = 0..order.as_ref().map_or(times.len(), Vec::len);
-            let window = (keep_empty || !rows.is_empty()).then_some(Window {
+            let order: Option<Vec<Row>> = has_nulls.then(|| with_time().collect());
+            let rows = 0..order.as_ref().map_or(rows, Vec::len);
+            let window = (rules.keeps_empty || !rows.is_empty()).then_some(Window {
                 start: bounds.start,
                 stop: bounds.stop,
                 rows,
             });
-            return Ok(Assignment {
-                order,
-                windows: window.into_iter().collect(),
-            });
+            return Assignment::new(order, window.into_iter().collect(), false);
         }
-        let by_time = (valid.is_some() || !times.is_sorted()).then(|| {
+        let (mut by_time, mut times) = (None, times);
+        if has_nulls || !times.is_sorted() {
+            check_room(32 * rows)?;
             let mut pairs: Vec<_> = with_time().map(|row| (times[row as usize], row)).collect();
             pairs.sort();
-            pairs.into_iter().unzip::<_, _, Vec<_>, Vec<_>>()
-        });
-        let times = by_time.as_ref().map_or(times, |(times, _)| times);
-        let mut windows = self.overlapping(times, bounds, keep_empty, counter)?;
-        let key = |window: &Window| (window.start, window.stop);
-        if as_tables {
-            windows.extend(self.outside(times, bounds));
-            windows.sort_by_key(key);
+            let (sorted, order): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+            (by_time, times) = (Some(order), sorted.into());
         }
-        let is_same = |one: &Window, other: &Window| as_tables && key(one) == key(other);
-        if by_time.is_none() && !windows.windows(2).any(|pair| is_same(&pair[0], &pair[1])) {
-            return Ok(Assignment {
-                order: None,
-                windows,
-            });
+        let mut windows = self.overlapping(&times, bounds, rules.keeps_empty, counter)?;
+        if rules.as_tables {
+            windows.extend(self.outside(&times, bounds));
+            windows.sort_by_key(|window| (window.start, window.stop));
         }
-        let total = windows.iter().map(|window| window.rows.len()).sum();
-        crate::table::check_rows(total)?;
-        counter.run.afford(total * size_of::<Row>())?;
-        let (mut order, mut merged) = (Vec::with_capacity(total), Vec::new());
-        for same in windows.chunk_by(is_same) {
-            let first = order.len();
-            let places = same.iter().flat_map(|window| window.rows.clone());
-            order.extend(places.map(|place| {
-                by_time
-                    .as_ref()
-                    .map_or(place as Row, |(_, rows)| rows[place])
-            }));
-            // Within a window, rows keep the order that they had.
-            order[first..].sort_unstable();
-            merged.push(Window {
-                rows: first..order.len(),
-                ..same[0]
-            });
-        }
-        Ok(Assignment {
-            order: Some(order),
-            windows: merged,
-        })
+        Assignment::new(by_time, windows, rules.as_tables)
     }
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use storage::long_work;
+use storage::{IndexBudget, SeriesFilter, SeriesSet, SeriesSource, Table, long_work};
 
 use crate::error::QueryError;
+use crate::read::SERIES_PER_COST_UNIT;
 use crate::scan_budget::ScanBudget;
 
 /// Decides which databases a client may list.
@@ -48,6 +49,51 @@ impl QueryContext {
     /// [`QueryError::Timeout`] or [`QueryError::Killed`], or [`QueryError::ScanLimit`] in an inline attempt.
     pub fn check(&self) -> Result<(), QueryError> {
         long_work::yield_if_due();
+        self.check_without_yielding()
+    }
+
+    /// A budget for searches in the series index that ends them when the statement must stop, or when an inline attempt
+    /// has done enough. [`QueryContext::check_search`] must follow.
+    #[must_use]
+    pub fn index_budget(&self) -> IndexBudget {
+        let max_rows = self.scan_budget.max_rows();
+        let context = self.clone();
+        IndexBudget::new(max_rows.map(|rows| rows.saturating_mul(SERIES_PER_COST_UNIT)))
+            .with_stop(move || context.check_without_yielding().is_err())
+    }
+
+    /// Fails if a search has ended early, so that its result is incomplete.
+    ///
+    /// # Errors
+    /// As [`QueryContext::check`].
+    pub fn check_search(&self, budget: &IndexBudget) -> Result<(), QueryError> {
+        if !budget.is_exhausted() {
+            return Ok(());
+        }
+        self.check()?;
+        if self.scan_budget.max_rows().is_none() {
+            // The clock of a statement stands still while it waits for its client, which hides that it has run out.
+            return Err(QueryError::Timeout);
+        }
+        self.scan_budget.mark_exceeded();
+        Err(QueryError::ScanLimit)
+    }
+
+    /// The live series of a table that match a filter.
+    ///
+    /// # Errors
+    /// As [`QueryContext::check`].
+    pub fn select_series(
+        &self,
+        table: &Table,
+        filter: &SeriesFilter,
+    ) -> Result<SeriesSet, QueryError> {
+        let budget = self.index_budget();
+        let series = table.select_within(filter, &budget);
+        self.check_search(&budget).map(|()| series)
+    }
+
+    fn check_without_yielding(&self) -> Result<(), QueryError> {
         if self.cancelled.load(Ordering::Relaxed) {
             return Err(QueryError::Killed);
         }

@@ -13,3 +13,4 @@ pub use direct::{
     DirectReader, NewestPoints, PartialAggregates, SeriesPoints, SeriesScan, SeriesStream,
     TableColumn, TablePeriod, TableRange, aggregate_table, scan_table,
 };
+pub use open::Snapshot;

@@ -21,7 +21,7 @@ use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::plan::sources::resolve_policy;
-use crate::read::SERIES_PER_COST_UNIT;
+
 use crate::scan::TimeSpan;
 use crate::schema::{PolicyInfo, SchemaView};
 
@@ -62,8 +62,7 @@ pub fn execute(
     if shows_series(statement) {
         schema.await_deletes();
     }
-    let max_rows = context.scan_budget.max_rows();
-    let budget = IndexBudget::new(max_rows.map(|rows| rows.saturating_mul(SERIES_PER_COST_UNIT)));
+    let budget = context.index_budget();
     let show = ShowContext {
         schema,
         context,
@@ -203,11 +202,7 @@ impl ShowContext<'_> {
     }
 
     fn check_budget(&self) -> Result<(), QueryError> {
-        if self.budget.is_exhausted() {
-            self.context.scan_budget.mark_exceeded();
-            return Err(QueryError::ScanLimit);
-        }
-        Ok(())
+        self.context.check_search(&self.budget)
     }
 
     /// The database of the `ON` clause, or that of the request.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use divan::Bencher;
 use divan::counter::ItemsCount;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
+use storage::SeriesSource;
 use storage::{
     ColumnId, Engine, EngineConfig, Rows, SeriesFilter, SyncPolicy, TableName, TimeSpan,
     WriteOrigin, WriteRequest,

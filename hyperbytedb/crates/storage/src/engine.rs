@@ -61,7 +61,7 @@ use crate::state::{
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
 use crate::table::Table;
-use crate::table::schema::Schema;
+use crate::table::schema::{Schema, SchemaLock};
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
 use crate::worker::{PanickedWorkers, Worker, WorkerSignal};
@@ -397,7 +397,7 @@ fn build_state(
         summaries: Arc::new(summaries),
         inventory: FileInventory::new(purge),
         wal_entries_lost: AtomicU64::new(0),
-        schema: RwLock::new(Schema::default()),
+        schema: SchemaLock::default(),
         positions: Mutex::new(EnginePositions::default()),
         flush: FlushState::default(),
         deletes,

@@ -112,6 +112,7 @@ pub use rows::convert::{coalesce, convert};
 pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
 pub use series::budget::IndexBudget;
 pub use series::filter::{SeriesFilter, ValuePattern};
+pub use series::select::SeriesSource;
 pub use series::tag_index::SeriesSet;
 pub use series::witness::TagListing;
 pub use series::{SeriesId, SeriesIndex, tag_pairs};

@@ -1,7 +1,7 @@
 //! The series of one measurement: tag sets by id, and ids by tag set.
 //!
 //! Only `SeriesIndex` changes the inverted tag index, which holds the live series and no others. Lookups by tag must go
-//! through `SeriesIndex::select` and never scan all series keys.
+//! through `SeriesSource::select` and never scan all series keys.
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
@@ -14,7 +14,7 @@ use crate::series::tag_index::{SeriesSet, TagIndex};
 pub mod budget;
 pub mod filter;
 pub mod order;
-mod select;
+pub mod select;
 pub mod tag_index;
 #[cfg(test)]
 mod tests;

@@ -36,7 +36,7 @@ use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::summary::SummaryStore;
 use crate::table::Table;
-use crate::table::schema::Schema;
+use crate::table::schema::SchemaLock;
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
 use crate::worker::WorkerSignal;
@@ -94,7 +94,7 @@ pub(crate) struct EngineState {
     pub inventory: FileInventory,
     /// The number of WAL entries that were unreadable at the last startup.
     pub wal_entries_lost: AtomicU64,
-    pub schema: RwLock<Schema>,
+    pub schema: SchemaLock,
     /// Held during each group commit, schema change and memtable freeze. Schema changes and freezes therefore never
     /// happen in the middle of a write.
     pub positions: Mutex<EnginePositions>,

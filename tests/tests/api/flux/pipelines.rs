@@ -14,7 +14,7 @@ use super::corpus::answer::{Answer, difference};
 use super::corpus::{annotated, to_answer};
 use super::{ROUTE, column, send};
 
-const PIPELINES: usize = 120;
+const PIPELINES: usize = 160;
 const DAY: u64 = 86_400;
 /// In seconds. The clocks of Berlin go back in the second night.
 const TIMES: Range<u64> = 20_022 * DAY..20_024 * DAY;
@@ -45,6 +45,9 @@ const TAGS: &[&str] = &[
 const GROUPS: &[&str] = &[
     "", "", "", r#"|> group(columns: ["_field"])"#, r#"|> group(columns: ["rack", "_field"])"#,
     r#"|> group(columns: ["_measurement", "_field", "host"])"#, r#"|> group(columns: ["az", "host"])"#, "|> group()",
+    r#"|> keep(columns: ["_time", "_value", "rack", "_field"])"#, r#"|> set(key: "host", value: "all") |> drop(columns: ["_start"])"#,
+    r#"|> filter(fn: (r) => r.host > "a" or r.rack > "x")"#, r#"|> filter(fn: (r) => r.host < "c") |> group(columns: ["_field"])"#,
+    r#"|> filter(fn: (r) => contains(value: r.host, set: ["a", "c", "x", "y", "z"]))"#,
 ];
 const FUNCTIONS: &[&str] = &[
     "mean", "mean", "sum", "count", "min", "max", "first", "last", "median",
@@ -67,11 +70,17 @@ fn pipeline(rng: &mut SeededRng) -> String {
     let stop = (start + DAY / 2 + rng.below_u64(2 * DAY)) / step * step;
     let (fields, tags, group) = (pick(rng, FIELDS), pick(rng, TAGS), pick(rng, GROUPS));
     let (function, window) = (pick(rng, FUNCTIONS), pick(rng, WINDOWS));
-    let end = match rng.below(10) {
+    let end = match rng.below(13) {
         0 => format!("limit(n: 5, offset: {})", rng.below(3_000)),
         1 => r#"keep(columns: ["host"]) |> distinct(column: "host")"#.to_owned(),
         2 => format!("window(every: 12h) |> {function}()"),
         3 | 4 => format!("{function}()"),
+        5 => format!("tail(n: {})", 1 + rng.below(5)),
+        6 => format!(
+            r#"sort(columns: ["_time"], desc: {}) |> limit(n: 7)"#,
+            rng.below(2) == 0
+        ),
+        7 => r#"keep(columns: ["_field"]) |> group() |> distinct(column: "_field")"#.to_owned(),
         _ => format!("aggregateWindow({window}, fn: {function})"),
     };
     format!(

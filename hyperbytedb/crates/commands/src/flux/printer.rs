@@ -7,7 +7,7 @@ use client::output::{escape_line, format_table};
 
 use super::reader::{Column, Page};
 use crate::chart::{ChartLine, MAX_CHART_LINES};
-use crate::query::{FORMULA_PREFIXES, fit_to_terminal, quote_csv};
+use crate::query::{FORMULA_PREFIXES, fit_to_terminal};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FluxFormat {
@@ -198,9 +198,11 @@ fn csv(page: &Page, escapes_formulas: bool) -> String {
                 && cell.starts_with(FORMULA_PREFIXES)
                 && cell.parse::<f64>().is_err();
             if is_formula {
-                quote_csv(&format!("'{cell}"))
+                points::csv::quote(&format!("'{cell}"), ',')
+                    .into_owned()
+                    .into()
             } else {
-                quote_csv(cell)
+                points::csv::quote(cell, ',')
             }
         });
         text.push_str(&cells.collect::<Vec<_>>().join(","));

@@ -150,12 +150,7 @@ fn write_csv_record(cells: impl Iterator<Item = String>, out: &mut String) {
         if index > 0 {
             out.push(',');
         }
-        let has_special = field.contains([',', '"', '\r', '\n']);
-        if has_special || field == "\\." || field.starts_with(char::is_whitespace) {
-            out.push_str(&format!("\"{}\"", field.replace('"', "\"\"")));
-        } else {
-            out.push_str(field);
-        }
+        out.push_str(&points::csv::quote(field, ','));
     }
     out.push('\n');
 }

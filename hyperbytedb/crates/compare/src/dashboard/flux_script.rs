@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::scope::{PLACEHOLDER, VariableScope};
-use crate::skipped::SkippedInput;
+use crate::skipped::{SkippedInput, UNPARSED_FLUX, WILL_FAIL};
 
 /// Reports a script as not compared. The reason names whatever is missing.
 #[must_use]
@@ -20,10 +20,10 @@ pub fn review_flux(name: &str, script: &str, scope: &VariableScope) -> SkippedIn
                 "it is Flux, whose results are not compared; HyperbyteDB has all the functions that it uses".to_string()
             } else {
                 let names = Vec::from_iter(names).join(", ");
-                format!("it will fail, because HyperbyteDB's Flux lacks {names}")
+                format!("{WILL_FAIL}, because HyperbyteDB's Flux lacks {names}")
             }
         }
-        Err(error) => format!("it is Flux that cannot be parsed: {error}"),
+        Err(error) => format!("{UNPARSED_FLUX}: {error}"),
     };
     SkippedInput::new(name, script, reason)
 }

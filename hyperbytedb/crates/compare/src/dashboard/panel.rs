@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{array_member, builder, string_member};
 use crate::skipped::SkippedInput;
@@ -28,9 +28,14 @@ pub struct Panel {
     pub(super) library_uid: Option<String>,
 }
 
-/// Maps the names of a dashboard's data source inputs and variables to their plugin types.
+/// What a dashboard tells about its data sources.
 #[derive(Debug, Default)]
-pub struct DataSources(BTreeMap<String, String>);
+pub struct DataSources {
+    /// The plugin types of its inputs and variables, by name.
+    plugins: BTreeMap<String, String>,
+    /// By how many its queries that can only be Flux outnumber those that can only be InfluxQL, for each data source.
+    flux_leads: BTreeMap<String, i64>,
+}
 
 /// The kind of a query, determined from its data source and its text.
 pub enum TargetKind {
@@ -54,7 +59,54 @@ impl DataSources {
         };
         let inputs = plugin_types(array_member(model, "__inputs"), "pluginId");
         let variables = plugin_types(array_member(&model["templating"], "list"), "query");
-        Self(inputs.into_iter().chain(variables).collect())
+        let mut sources = Self {
+            plugins: inputs.into_iter().chain(variables).collect(),
+            flux_leads: BTreeMap::new(),
+        };
+        sources.count_languages(model);
+        for variable in array_member(&model["templating"], "list") {
+            if variable["type"] == "query" {
+                sources.count_language(&variable_target(variable), variable);
+            }
+        }
+        sources
+    }
+
+    /// Counts the queries of the panels below `parent`. The JSON parser limits the recursion depth.
+    fn count_languages(&mut self, parent: &Value) {
+        for panel in array_member(parent, "rows")
+            .iter()
+            .chain(array_member(parent, "panels"))
+        {
+            for target in array_member(panel, "targets") {
+                self.count_language(target, panel);
+            }
+            self.count_languages(panel);
+        }
+    }
+
+    fn count_language(&mut self, target: &Value, parent: &Value) {
+        let query = string_member(target, "query");
+        let lead = match self.classify(target, parent) {
+            _ if target["rawQuery"] == false && looks_like_flux(&query) => return,
+            TargetKind::Flux(_) => 1,
+            TargetKind::InfluxQl(_) => -1,
+            _ => return,
+        };
+        *self
+            .flux_leads
+            .entry(source_name(target, parent))
+            .or_default() += lead;
+    }
+
+    /// Decides the language of a target that has both Flux and the members of the InfluxQL editor. Grafana decides by a
+    /// setting of the data source, which a dashboard does not hold. So the other queries of that data source decide, or else
+    /// those of the dashboard. Without any, it is Flux: users convert their panels to Flux, and seldom back.
+    fn sends_flux(&self, target: &Value, parent: &Value) -> bool {
+        let lead = self.flux_leads.get(&source_name(target, parent)).copied();
+        lead.filter(|&lead| lead != 0)
+            .unwrap_or_else(|| self.flux_leads.values().sum())
+            >= 0
     }
 
     /// Returns the plugin type of a data source reference. Returns `None` if the reference is the default data source
@@ -65,7 +117,7 @@ impl DataSources {
             return None;
         }
         let variable = name.and_then(|name| name.strip_prefix('$'));
-        let declared = variable.and_then(|name| self.0.get(name.trim_matches(['{', '}'])));
+        let declared = variable.and_then(|name| self.plugins.get(name.trim_matches(['{', '}'])));
         let plugin = declared.map(String::as_str).or(reference["type"].as_str());
         let built_in = name.filter(|name| *name == EXPRESSION);
         plugin.or(built_in).filter(|plugin| !plugin.is_empty())
@@ -96,6 +148,7 @@ impl DataSources {
         // A target retains JSON members from editor modes that it no longer uses.
         let is_flux = looks_like_flux(&query);
         let uses_builder = match target["rawQuery"].as_bool() {
+            Some(false) if is_flux => !self.sends_flux(target, parent),
             Some(is_raw) => !is_raw,
             None => !is_flux,
         };
@@ -116,6 +169,26 @@ impl DataSources {
         } else {
             TargetKind::Unsupported(query, "it is not a SELECT or SHOW statement")
         }
+    }
+}
+
+/// The name or UID of a target's data source; empty for the default one.
+fn source_name(target: &Value, parent: &Value) -> String {
+    let name = |holder: &Value| {
+        let reference = &holder["datasource"];
+        reference
+            .as_str()
+            .or(reference["uid"].as_str())
+            .map(str::to_string)
+    };
+    name(target).or_else(|| name(parent)).unwrap_or_default()
+}
+
+/// The query of a variable is a string, or a target as in a panel.
+pub(super) fn variable_target(definition: &Value) -> Value {
+    match &definition["query"] {
+        Value::String(query) => json!({ "query": query }),
+        target => target.clone(),
     }
 }
 

@@ -297,3 +297,28 @@ fn interval_is_rounded_and_respects_minimum() {
         );
     }
 }
+
+#[test]
+fn target_with_both_languages_follows_its_data_source_and_then_its_dashboard() {
+    let flux = "from(bucket: \"a\") |> last()";
+    let target = |uid: &str, query: &str, raw: Value| {
+        json!({"datasource": {"type": "influxdb", "uid": uid}, "query": query, "rawQuery": raw,
+               "measurement": "m", "select": [[{"type": "field", "params": ["v"]}]]})
+    };
+    let in_flux = |uid| target(uid, flux, Value::Null);
+    let in_influxql = |uid| target(uid, "SELECT v FROM m", json!(true));
+    for (others, is_flux) in [
+        (vec![], true),
+        (vec![in_flux("a")], true),
+        (vec![in_influxql("a")], false),
+        (vec![in_influxql("b")], false),
+        (vec![in_flux("a"), in_influxql("b"), in_influxql("b")], true),
+        (vec![in_influxql("a"), in_flux("b"), in_flux("b")], false),
+    ] {
+        let board = json!({"panels": [{"targets": [target("a", flux, json!(false))]},
+                                      {"type": "row", "panels": [{"targets": others}]}]});
+        let panel = &panels(&[&board.to_string()])[0];
+        let counts = (panel.flux_scripts.len(), panel.queries.len());
+        assert_eq!(counts, if is_flux { (1, 0) } else { (0, 1) }, "{board}");
+    }
+}

@@ -3,9 +3,9 @@
 use std::collections::{BTreeSet, HashSet};
 
 use regex::{Regex, RegexBuilder};
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::panel::{DataSources, TargetKind};
+use super::panel::{DataSources, TargetKind, variable_target};
 use super::scope::{InterpolationError, VariableScope, VariableSelection, references};
 use super::{array_member, interval, string_member};
 use crate::skipped::SkippedInput;
@@ -85,7 +85,7 @@ impl Variable {
         let (mut skipped, mut flux_script) = (None, None);
         let source = match definition["type"].as_str().unwrap_or("query") {
             "adhoc" => return None,
-            "query" => match classify_query(definition, sources) {
+            "query" => match sources.classify(&variable_target(definition), definition) {
                 TargetKind::InfluxQl(query) => {
                     if references(&filter).next().is_none() && compile_filter(&filter).is_none() {
                         let reason = "its regular expression is not supported, so its options were not filtered";
@@ -230,14 +230,6 @@ pub fn in_dependency_order(variables: Vec<Variable>) -> Vec<Variable> {
         sorted.push(variable);
     }
     sorted
-}
-
-/// The query of a variable is a string, or a target as in a panel.
-fn classify_query(definition: &Value, sources: &DataSources) -> TargetKind {
-    match &definition["query"] {
-        Value::String(query) => sources.classify(&json!({ "query": query }), definition),
-        target => sources.classify(target, definition),
-    }
 }
 
 fn scalar_to_string(value: &Value) -> Option<String> {

@@ -112,7 +112,7 @@ impl Report {
         write_remainder(out, "\n", self.total.different, MAX_PRINTED_QUERIES)
     }
 
-    /// Lists the queries that could not be compared, grouped by the reason.
+    /// Lists the queries that could not be compared, grouped by the reason. Failures come first.
     fn write_unverified(&self, out: &mut Formatter<'_>) -> fmt::Result {
         let mut groups: BTreeMap<(&str, &str), Vec<&Finding>> = BTreeMap::new();
         for finding in &self.findings {
@@ -132,7 +132,10 @@ impl Report {
             groups.entry(key).or_default().push(finding);
         }
         let mut groups: Vec<_> = groups.into_iter().collect();
-        groups.sort_by_key(|(_, findings)| std::cmp::Reverse(findings.len()));
+        groups.sort_by_key(|((label, reason), findings)| {
+            let fails = *label != "skipped" || crate::skipped::predicts_failure(reason);
+            std::cmp::Reverse((fails, findings.len()))
+        });
         for ((label, reason), findings) in groups.iter().take(MAX_PRINTED_REASONS) {
             let reason = truncated(&collapse_whitespace(reason), 4 * MAX_VALUE_CHARS);
             writeln!(

@@ -166,6 +166,11 @@ impl<'a> RecordReader<'a> {
                 let unescaped = record.cell(index).replace("\"\"", "\"");
                 record.set(index, &unescaped);
             }
+            // Flux writes a line feed in a string as CR LF, and `influx write` reads that as a line feed again.
+            if self.dialect == CsvDialect::Annotated && record.cell(index).contains("\r\n") {
+                let converted = record.cell(index).replace("\r\n", "\n");
+                record.set(index, &converted);
+            }
         }
         Ok(())
     }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Parser, check_distinct, check_parameters};
+use super::{Commas, Parser, check_distinct, check_parameters};
 use crate::lexer::{Kind, regex_text, string_text};
 use crate::span::Result;
 use crate::{
@@ -104,7 +104,7 @@ impl Parser<'_> {
             return Ok(ExprKind::Dictionary(Vec::new()));
         }
         let (mut elements, mut pairs) = (Vec::new(), Vec::new());
-        self.list("]", |parser| {
+        self.list("]", Commas::First, |parser| {
             let first = parser.expression()?;
             if elements.is_empty() && (!pairs.is_empty() || parser.is(":")) {
                 parser.expect(":")?;
@@ -146,7 +146,7 @@ impl Parser<'_> {
     /// The properties of a record or the arguments of a call, up to and including `closing`.
     fn properties(&mut self, closing: &'static str) -> Result<Vec<Property>> {
         let mut all_short = None;
-        self.list(closing, |parser| {
+        self.list(closing, Commas::All, |parser| {
             let is_bare = parser.token.kind == Kind::Identifier;
             let name = if is_bare {
                 parser.name()?
@@ -189,7 +189,7 @@ impl Parser<'_> {
 
     fn function(&mut self) -> Result<ExprKind> {
         self.advance()?;
-        let parameters = self.list(")", |parser| {
+        let parameters = self.list(")", Commas::First, |parser| {
             let name = parser.name()?;
             let kind = if !parser.eat("=")? {
                 ParameterKind::Required

@@ -1,6 +1,6 @@
 //! The functions that reduce each table to one row.
 
-use super::columns::rewrite;
+use super::columns::{Reach, rewrite};
 use super::reducers::{Reduce, Reducer};
 use super::{
     COLUMN, Call, Function, Literal, Parameter, TABLES, TIME_COLUMN, UNIT, maybe, optional,
@@ -9,9 +9,9 @@ use super::{
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
 use crate::stream::each_table;
-use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value};
+use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value, out_of_order};
 use crate::value::{Name, Value};
-use crate::vector::Vector;
+use crate::vector::{Row, Vector};
 
 const PLAIN: &[Parameter] = &[TABLES, COLUMN];
 const METHOD: Parameter = optional("method", Literal::String("estimate_tdigest"));
@@ -97,8 +97,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
             );
             let extends = call.optional("interpolate", Call::string)? == Some("linear");
             call.then(each_table(move |table, _| {
-                let (area, _) = integral(&table, &column, &times, extends)?;
-                Ok(with_float(table, column.clone(), area / unit as f64))
+                let (area, _) = integral(&table, &column, &times, unit as f64, extends)?;
+                Ok(with_float(table, column.clone(), area))
             }))
         },
     ),
@@ -107,10 +107,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &[TABLES, required("unit")],
         "Averages the values over time.",
         |call| {
-            call.positive_ns("unit")?;
-            call.then(each_table(|table, _| {
-                let (area, length) = integral(&table, VALUE, TIME, true)?;
-                Ok(with_float(table, VALUE.into(), area / length))
+            let unit = call.positive_ns("unit")? as f64;
+            call.then(each_table(move |table, _| {
+                let (area, length) = integral(&table, VALUE, TIME, unit, true)?;
+                Ok(with_float(table, VALUE.into(), area * unit / length))
             }))
         },
     ),
@@ -159,8 +159,32 @@ fn with_float(table: Table, name: Name, value: f64) -> Table {
     )
 }
 
-/// The area in value times nanoseconds, and the length of the table's range.
-fn integral(table: &Table, column: &str, times: &str, extends: bool) -> Result<(f64, f64)> {
+/// The points that `integral` connects. Of rows with the same time, the first one counts. At a seam, time may go back.
+fn integral_points(table: &Table, values: &Vector, times: &str) -> Result<Vec<(i64, f64)>> {
+    let (column, times) = (times, table.times(times)?);
+    let floats = values.floats(table.rows);
+    let mut points = Vec::new();
+    for (row, &time) in times.iter().enumerate() {
+        let continues =
+            row == 0 || time > times[row - 1] || table.seams.binary_search(&(row as Row)).is_ok();
+        if !continues && time < times[row - 1] {
+            return Err(out_of_order(column));
+        }
+        if continues && values.is_valid(row) {
+            points.push((time, floats[row]));
+        }
+    }
+    Ok(points)
+}
+
+/// The area in value times `unit`, and the length of the table's range. Times are in nanoseconds.
+fn integral(
+    table: &Table,
+    column: &str,
+    times: &str,
+    unit: f64,
+    extends: bool,
+) -> Result<(f64, f64)> {
     let column = table.column(column)?;
     if !column.values.kind().is_number() || column.in_key {
         return Err(column.unsupported());
@@ -168,17 +192,10 @@ fn integral(table: &Table, column: &str, times: &str, extends: bool) -> Result<(
     let (Some(start), Some(stop)) = (table.key_time(START), table.key_time(STOP)) else {
         return Err(Error::script("_start and _stop must be in the group key"));
     };
-    let (times, values) = (
-        table.ascending_times(times)?,
-        column.values.floats(table.rows),
-    );
-    let mut points: Vec<_> = (0..table.rows)
-        .filter(|&row| column.values.is_valid(row))
-        .map(|row| (times[row], values[row]))
-        .collect();
-    points.dedup_by_key(|point| point.0);
+    let points = integral_points(table, &column.values, times)?;
     let between = |from: i64, to: i64| (i128::from(to) - i128::from(from)) as f64;
-    let area = |from: (i64, f64), to: (i64, f64)| 0.5 * (from.1 + to.1) * between(from.0, to.0);
+    let area =
+        |from: (i64, f64), to: (i64, f64)| 0.5 * (from.1 + to.1) * between(from.0, to.0) / unit;
     // The point at `time` on the line through two others.
     let beyond = |near: (i64, f64), far: (i64, f64), time: i64| {
         (
@@ -190,11 +207,13 @@ fn integral(table: &Table, column: &str, times: &str, extends: bool) -> Result<(
         .windows(2)
         .fold(0.0, |sum, pair| sum + area(pair[0], pair[1]));
     match points[..] {
-        [(_, only)] if extends => sum = only * between(start, stop),
+        [(_, only)] if extends => sum = only * between(start, stop) / unit,
         [first, second, ..] if extends => {
             let (last, before) = (points[points.len() - 1], points[points.len() - 2]);
-            sum += area(beyond(first, second, start.min(first.0)), first)
-                + area(last, beyond(last, before, stop.max(last.0)));
+            if start < first.0 {
+                sum += area(beyond(first, second, start), first);
+            }
+            sum += area(last, beyond(last, before, stop.max(last.0)));
         }
         _ => {}
     }
@@ -207,24 +226,31 @@ fn fold(call: &Call<'_>) -> Result<Value> {
         call.record("identity")?.clone(),
     );
     let touches_only_values = identity.names().iter().all(|name| is_time_or_value(name));
-    rewrite(call, (touches_only_values, false), move |table, run| {
-        let result =
-            RowFunction::new(&closure, run).fold(&table, Value::Record(identity.clone()))?;
-        let mut columns = RowFunction::columns(&result)?;
-        let known: foldhash::HashSet<_> = identity.names().iter().collect();
-        if let Some(added) = columns.iter().find(|column| !known.contains(&column.name)) {
-            return Err(Error::script(format!(
-                "fn returns the member {:?}, which identity lacks",
-                added.name
-            )));
-        }
-        columns.sort_by(|one, other| one.name.cmp(&other.name));
-        let mut table = table.into_aggregate(Vec::new(), 1);
-        let key = table.places();
-        table.put_all(columns.into_iter().map(|column| Column {
-            in_key: key.contains_key(&column.name),
-            ..column
-        }));
-        Ok(Some(table))
-    })
+    rewrite(
+        call,
+        Reach {
+            touches_only_values,
+            ..Reach::default()
+        },
+        move |table, run| {
+            let result =
+                RowFunction::new(&closure, run).fold(&table, Value::Record(identity.clone()))?;
+            let mut columns = RowFunction::columns(&result)?;
+            let known: foldhash::HashSet<_> = identity.names().iter().collect();
+            if let Some(added) = columns.iter().find(|column| !known.contains(&column.name)) {
+                return Err(Error::script(format!(
+                    "fn returns the member {:?}, which identity lacks",
+                    added.name
+                )));
+            }
+            columns.sort_by(|one, other| one.name.cmp(&other.name));
+            let mut table = table.into_aggregate(Vec::new(), 1);
+            let key = table.places();
+            table.put_all(columns.into_iter().map(|column| Column {
+                in_key: key.contains_key(&column.name),
+                ..column
+            }));
+            Ok(Some(table))
+        },
+    )
 }

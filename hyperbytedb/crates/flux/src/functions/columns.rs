@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use super::convert::convert_column;
+use super::map::Map;
 use super::{COLUMN, Call, Function, Literal, TABLES, TIME_COLUMN, maybe, optional, required};
 use crate::error::{Error, Result};
 use crate::machine::{RowFunction, expected};
-use crate::program::Kind;
-use crate::stream::{Bounds, Input, KeyShape, Operation, Run, Tables};
+use crate::memory::Hold;
+
+use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Run, Tables};
 use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat_vectors, is_time_or_value};
 use crate::time::Duration;
 use crate::value::{Closure, Name, Value};
@@ -60,7 +62,11 @@ pub(super) const FUNCTIONS: &[Function] = &[
                 call.name("key")?,
                 Vector::Constant(Value::String(call.name("value")?)),
             );
-            replace(call, name, move |_| Ok(Some(value.clone())))
+            replace(
+                call,
+                (name.clone(), PointUse::for_columns([&name])),
+                move |_| Ok(Some(value.clone())),
+            )
         },
     ),
     Function::tables(
@@ -114,7 +120,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
 ];
 
 /// The keys after an operation that may change or remove key columns, but adds none.
-fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape {
+pub(super) fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape {
     if touches_only_values {
         input
     } else {
@@ -122,11 +128,20 @@ fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape {
     }
 }
 
+/// What an operation may do to the columns of a table.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Reach {
+    /// Whether it changes only `_time` and `_value`.
+    pub touches_only_values: bool,
+    /// Whether a key column can get another name.
+    pub renames: bool,
+    /// `None` unless it treats each row by itself.
+    pub points: Option<PointUse>,
+}
+
 /// An operation that the planner need not know, and that may change the key.
 struct Rewrite<F> {
-    touches_only_values: bool,
-    /// Whether a key column can get another name.
-    renames: bool,
+    reach: Reach,
     change: F,
 }
 
@@ -136,45 +151,49 @@ where
 {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        input.rewrite(self.touches_only_values, move |table| {
+        input.rewrite(self.reach.touches_only_values, move |table| {
             (self.change)(table, run)
         })
     }
 
     fn key(&self, input: KeyShape) -> KeyShape {
-        if self.renames && !self.touches_only_values {
+        if self.reach.renames && !self.reach.touches_only_values {
             KeyShape::Any
         } else {
-            key_after(self.touches_only_values, input)
+            key_after(self.reach.touches_only_values, input)
         }
+    }
+
+    fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
+        Some(RowWise::rewrite(
+            self.reach.touches_only_values,
+            input,
+            self.reach.points?,
+        ))
     }
 }
 
 /// Adds an operation that may change the key, unless it touches only `_time` and `_value`.
-pub(super) fn rewrite<F>(
-    call: &Call<'_>,
-    (touches_only_values, renames): (bool, bool),
-    change: F,
-) -> Result<Value>
+pub(super) fn rewrite<F>(call: &Call<'_>, reach: Reach, change: F) -> Result<Value>
 where
     F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
 {
-    call.then(Rewrite {
-        touches_only_values,
-        renames,
-        change,
-    })
+    call.then(Rewrite { reach, change })
 }
 
 /// Sets one column. `None` drops the table.
 fn replace(
     call: &Call<'_>,
-    name: Name,
+    (name, points): (Name, PointUse),
     values: impl Fn(&Table) -> Result<Option<Vector>> + Send + Sync + 'static,
 ) -> Result<Value> {
     rewrite(
         call,
-        (is_time_or_value(&name), false),
+        Reach {
+            touches_only_values: is_time_or_value(&name),
+            renames: false,
+            points: Some(points),
+        },
         move |mut table, _| {
             Ok(values(&table)?.map(|values| {
                 table.set(&name, values);
@@ -182,45 +201,6 @@ fn replace(
             }))
         },
     )
-}
-
-struct Map(Arc<Closure>);
-
-impl Map {
-    /// Returns true for `(r) => ({r with _value: …})`.
-    fn touches_only_values(&self) -> bool {
-        let lambda = &self.0.lambda;
-        matches!(&lambda.result.kind, Kind::Record { base: Some(base), names, .. }
-            if matches!(base.kind, Kind::Local(0)) && &*lambda.parameters[0].0 == "r" && names.iter().all(|name| is_time_or_value(name)))
-    }
-}
-
-impl Operation for Map {
-    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let function = RowFunction::for_map(&self.0, input.run);
-        input.rewrite(self.touches_only_values(), move |table| {
-            if table.rows == 0 {
-                return Ok(None);
-            }
-            let mut mapped = function.records(&[("r", &table)])?;
-            let keeps_key = self.touches_only_values();
-            let places = mapped.places();
-            for old in table.key_columns() {
-                if let Some(&place) = places.get(&old.name) {
-                    mapped.columns[place].in_key = true;
-                    // Evaluated row by row, even an unchanged column is not constant.
-                    if keeps_key && !is_time_or_value(&old.name) {
-                        mapped.columns[place].values = old.values.clone();
-                    }
-                }
-            }
-            Ok(Some(mapped))
-        })
-    }
-
-    fn key(&self, input: KeyShape) -> KeyShape {
-        key_after(self.touches_only_values(), input)
-    }
 }
 
 fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Result<Option<Table>> {
@@ -231,7 +211,10 @@ fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Res
         }
     }
     let rows = if kept.is_empty() { 0 } else { table.rows };
-    Ok(Some(Table::new(kept, rows)))
+    Ok(Some(Table {
+        seams: table.seams,
+        ..Table::new(kept, rows)
+    }))
 }
 
 pub(crate) struct Keep(pub Vec<Name>);
@@ -243,6 +226,14 @@ impl Operation for Keep {
 
     fn key(&self, input: KeyShape) -> KeyShape {
         key_after(false, input)
+    }
+
+    fn row_wise(&self, _: KeyShape) -> Option<RowWise> {
+        let keeps_time = self.0.iter().any(|name| &**name == TIME);
+        Some(RowWise {
+            merges: true,
+            points: PointUse::Ignores { keeps_time },
+        })
     }
 }
 
@@ -256,32 +247,44 @@ fn column_function(call: &Call<'_>) -> Result<Option<Arc<Closure>>> {
 
 fn choose(call: &Call<'_>, keeps_chosen: bool) -> Result<Value> {
     if let Some(closure) = column_function(call)? {
-        return rewrite(call, (false, false), move |table, run| {
-            let function = RowFunction::new(&closure, run);
-            retain(table, |name| {
-                match function.call(&mut [("column", Value::String(name.clone()))])? {
-                    Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
-                    other => Err(expected("fn to return a bool", &other)),
-                }
-            })
-        });
+        return rewrite(
+            call,
+            Reach {
+                points: Some(PointUse::Ignores { keeps_time: false }),
+                ..Reach::default()
+            },
+            move |table, run| {
+                let function = RowFunction::new(&closure, run);
+                retain(table, |name| {
+                    match function.call(&mut [("column", Value::String(name.clone()))])? {
+                        Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
+                        other => Err(expected("fn to return a bool", &other)),
+                    }
+                })
+            },
+        );
     }
     let names = call.names("columns")?;
     if keeps_chosen {
         return call.then(Keep(names));
     }
     let touches_only_values = names.iter().all(|name| is_time_or_value(name));
-    rewrite(call, (touches_only_values, false), move |table, _| {
+    let keeps_time = !names.iter().any(|name| &**name == TIME);
+    let reach = Reach {
+        touches_only_values,
+        renames: false,
+        points: Some(PointUse::Ignores { keeps_time }),
+    };
+    rewrite(call, reach, move |table, _| {
         retain(table, |name| Ok(!names.contains(name)))
     })
 }
 
 fn renamed(
     mut table: Table,
-    run: Run<'_>,
     mut new_name: impl FnMut(&Name) -> Result<Value>,
 ) -> Result<Option<Table>> {
-    let (mut seen, mut held) = (foldhash::HashSet::default(), run.hold());
+    let (mut seen, mut held) = (foldhash::HashSet::default(), Hold::new());
     for column in &mut table.columns {
         column.name = match new_name(&column.name)? {
             Value::String(name) => name,
@@ -300,12 +303,20 @@ fn renamed(
 
 fn rename(call: &Call<'_>) -> Result<Value> {
     if let Some(closure) = column_function(call)? {
-        return rewrite(call, (false, true), move |table, run| {
-            let function = RowFunction::new(&closure, run);
-            renamed(table, run, |name| {
-                function.call(&mut [("column", Value::String(name.clone()))])
-            })
-        });
+        return rewrite(
+            call,
+            Reach {
+                touches_only_values: false,
+                renames: true,
+                points: Some(PointUse::Any),
+            },
+            move |table, run| {
+                let function = RowFunction::new(&closure, run);
+                renamed(table, |name| {
+                    function.call(&mut [("column", Value::String(name.clone()))])
+                })
+            },
+        );
     }
     let names = call.record("columns")?.clone();
     if let Some(other) = names
@@ -315,25 +326,27 @@ fn rename(call: &Call<'_>) -> Result<Value> {
     {
         return Err(expected("a string as the new name", other));
     }
-    rewrite(
-        call,
-        (
-            names.names().iter().all(|name| is_time_or_value(name)),
-            true,
-        ),
-        move |table, run| {
-            names
-                .names()
-                .iter()
-                .try_for_each(|name| table.column(name).map(drop))?;
-            renamed(table, run, |name| {
-                Ok(names
-                    .get(name)
-                    .cloned()
-                    .unwrap_or_else(|| Value::String(name.clone())))
-            })
-        },
-    )
+    let new_names = names.values().iter().filter_map(|name| match name {
+        Value::String(name) => Some(name),
+        _ => None,
+    });
+    let reach = Reach {
+        touches_only_values: names.names().iter().all(|name| is_time_or_value(name)),
+        renames: true,
+        points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
+    };
+    rewrite(call, reach, move |table, _| {
+        names
+            .names()
+            .iter()
+            .try_for_each(|name| table.column(name).map(drop))?;
+        renamed(table, |name| {
+            Ok(names
+                .get(name)
+                .cloned()
+                .unwrap_or_else(|| Value::String(name.clone())))
+        })
+    })
 }
 
 pub(crate) struct Duplicate {
@@ -359,6 +372,14 @@ impl Operation for Duplicate {
     fn key(&self, input: KeyShape) -> KeyShape {
         key_after(is_time_or_value(&self.to), input)
     }
+
+    fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
+        Some(RowWise::rewrite(
+            is_time_or_value(&self.to),
+            input,
+            PointUse::for_columns([&self.from, &self.to]),
+        ))
+    }
 }
 
 fn fill(call: &Call<'_>) -> Result<Value> {
@@ -374,7 +395,11 @@ fn fill(call: &Call<'_>) -> Result<Value> {
     }
     rewrite(
         call,
-        (is_time_or_value(&name), false),
+        Reach {
+            touches_only_values: is_time_or_value(&name),
+            renames: false,
+            points: value.as_ref().map(|_| PointUse::for_columns([&name])),
+        },
         move |mut table, _| {
             if let Some(values) = filled(&table, &name, value.as_ref())? {
                 table.set(&name, values);
@@ -397,7 +422,7 @@ fn filled(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vec
         return Ok(Some(if old.constant().is_some() {
             old.clone()
         } else {
-            old.take(&previous.collect::<Vec<_>>())
+            old.take(&previous.collect::<Vec<_>>())?
         }));
     };
     let filler = Vector::Constant(value.clone());
@@ -419,7 +444,7 @@ fn filled(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vec
             let rows =
                 (0..table.rows).map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
             concat_vectors(name, &pieces, table.rows + 1, Cell::Null)?
-                .take(&rows.collect::<Vec<_>>())
+                .take(&rows.collect::<Vec<_>>())?
         }
     }))
 }
@@ -441,7 +466,7 @@ fn map_times(times: &Vector, rows: usize, change: impl Fn(i64) -> Result<i64>) -
                 Type::Time,
                 changed.collect::<Result<_>>()?,
                 times.nulls(rows),
-            )
+            )?
         }
     })
 }
@@ -451,10 +476,23 @@ struct TimeShift {
     columns: Vec<Name>,
 }
 
+impl TimeShift {
+    /// Months can move different days to the same one.
+    fn keeps_keys_apart(&self, input: KeyShape) -> bool {
+        input == KeyShape::Series || self.duration.months == 0
+    }
+}
+
 impl Operation for TimeShift {
+    fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
+        Some(RowWise {
+            merges: !self.keeps_keys_apart(input),
+            points: PointUse::Any,
+        })
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        // Months can move different days to the same one.
-        let keeps_keys_apart = input.key == KeyShape::Series || self.duration.months == 0;
+        let keeps_keys_apart = self.keeps_keys_apart(input.key);
         let shift = |mut table: Table| {
             for name in &self.columns {
                 if table.find(name).is_some() {
@@ -490,7 +528,7 @@ fn truncate(call: &Call<'_>) -> Result<Value> {
         call.location()?,
     );
     location.truncate(0, unit)?;
-    replace(call, name.clone(), move |table| {
+    replace(call, (name.clone(), PointUse::Any), move |table| {
         let truncated = || {
             map_times(table.typed_column(&name, Type::Time)?, table.rows, |time| {
                 location.truncate(time, unit)
@@ -502,9 +540,16 @@ fn truncate(call: &Call<'_>) -> Result<Value> {
 
 /// Like `map`, this drops empty tables.
 fn convert(call: &Call<'_>, kind: Type) -> Result<Value> {
-    replace(call, VALUE.into(), move |table| match table.find(VALUE) {
-        _ if table.rows == 0 => Ok(None),
-        Some(column) => convert_column(&column.values, table.rows, kind).map(Some),
-        None => Ok(Some(Vector::Constant(Value::TypedNull(kind)))),
+    let points = if kind == Type::Float {
+        PointUse::ToFloat
+    } else {
+        PointUse::Any
+    };
+    replace(call, (VALUE.into(), points), move |table| {
+        match table.find(VALUE) {
+            _ if table.rows == 0 => Ok(None),
+            Some(column) => convert_column(&column.values, table.rows, kind).map(Some),
+            None => Ok(Some(Vector::Constant(Value::TypedNull(kind)))),
+        }
     })
 }

@@ -9,6 +9,9 @@ use crate::value::Value;
 use crate::vector::{Builder, Cell, Type, Vector};
 use crate::windows::INFINITE;
 
+/// A longer set is hashed, since it is usually searched once for each table or row.
+const MAX_UNHASHED_SET: usize = 8;
+
 const V: &[super::Parameter] = &[required("v")];
 
 pub(super) const FUNCTIONS: &[Function] = &[
@@ -172,16 +175,16 @@ pub(super) fn convert_column(values: &Vector, rows: usize, kind: Type) -> Result
     if values.kind() == kind {
         return Ok(values.clone());
     }
-    let mut builder = Builder::with_capacity(kind, rows);
+    let mut builder = Builder::new(kind, rows)?;
     for row in 0..rows {
         match values.cell(row) {
             cell if kind == Type::String && values.is_valid(row) => {
-                builder.push(Cell::String(&text::to_string(cell)))
+                builder.push(Cell::String(&text::to_string(cell)))?
             }
             cell => builder.push(
                 convert_cell(cell, kind)
                     .ok_or_else(|| cannot_convert(&values.value(row), kind.name()))?,
-            ),
+            )?,
         }
     }
     Ok(builder.finish())
@@ -204,11 +207,19 @@ fn duration(call: &Call<'_>) -> Result<Value> {
 
 fn contains(call: &Call<'_>) -> Result<Value> {
     let (value, set) = (call.value("value")?, call.array("set")?);
-    call.work(set.len() / 4)?;
-    for member in set
-        .iter()
-        .filter(|member| !member.is_null() && !value.is_null())
+    if let Value::Array(array) = call.value("set")?
+        && set.len() > MAX_UNHASHED_SET
     {
+        call.work(if array.is_unhashed() { set.len() } else { 1 })?;
+        if let Some(is_member) = array.has(value) {
+            return Ok(is_member.into());
+        }
+    }
+    if value.is_null() {
+        return Ok(false.into());
+    }
+    call.work(set.len() / 4)?;
+    for member in set.iter().filter(|member| !member.is_null()) {
         if std::mem::discriminant(member) != std::mem::discriminant(value) {
             // ioBroker finds boolean fields by the beginning of InfluxDB's message.
             return Err(Error::script(format!(

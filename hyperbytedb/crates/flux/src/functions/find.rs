@@ -20,7 +20,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
                 .filter(|table| row < table.rows)
                 .unwrap_or_default();
             call.reserve(
-                table.take(&[]).bytes()
+                table.take(&[])?.overhead_bytes()
                     + table
                         .columns
                         .iter()

@@ -2,8 +2,8 @@
 
 use super::{Function, Literal, TABLES, optional, required};
 use crate::error::Result;
-use crate::stream::{Input, KeyShape, Operation, Tables};
-use crate::table::is_time_or_value;
+use crate::stream::{Input, KeyShape, Operation, PointUse, RowWise, Tables};
+use crate::table::{TIME, VALUE, is_time_or_value};
 use crate::value::{Name, Value};
 use crate::vector::Vector;
 
@@ -41,11 +41,8 @@ pub(crate) enum Grouping {
 
 pub(crate) struct Group(pub Grouping);
 
-impl Group {
-    /// Returns true if the new key has neither `_time` nor `_value`, whatever the old one had.
-    pub fn is_by_tags(&self) -> bool {
-        matches!(&self.0, Grouping::By(columns) if !columns.iter().any(|name| is_time_or_value(name)))
-    }
+fn are_tags(names: &[Name]) -> bool {
+    !names.iter().any(|name| is_time_or_value(name))
 }
 
 impl Operation for Group {
@@ -72,11 +69,29 @@ impl Operation for Group {
         })
     }
 
-    fn key(&self, _: KeyShape) -> KeyShape {
-        if self.is_by_tags() {
-            KeyShape::Tags
-        } else {
-            KeyShape::Any
+    fn row_wise(&self, _: KeyShape) -> Option<RowWise> {
+        let points = match &self.0 {
+            Grouping::By(names) | Grouping::Extend(names) => PointUse::for_columns(names),
+            Grouping::Except(names)
+                if [TIME, VALUE]
+                    .iter()
+                    .all(|name| names.iter().any(|other| &**other == *name)) =>
+            {
+                PointUse::Ignores { keeps_time: true }
+            }
+            Grouping::Except(_) => PointUse::Any,
+        };
+        Some(RowWise {
+            merges: true,
+            points,
+        })
+    }
+
+    fn key(&self, input: KeyShape) -> KeyShape {
+        match &self.0 {
+            Grouping::By(names) if are_tags(names) => KeyShape::Tags,
+            Grouping::Extend(names) if are_tags(names) => input.max(KeyShape::Tags),
+            _ => KeyShape::Any,
         }
     }
 }

@@ -7,10 +7,16 @@ use std::collections::BTreeMap;
 use super::{Call, Function, Literal, optional, piped, required};
 use crate::error::{Error, Result};
 use crate::machine::expected;
-use crate::stream::{Hold, Input, KeyShape, Merger, Operation, Run, Tables};
-use crate::table::{Column, Table, check_rows, concat_vectors};
+use crate::memory::Hold;
+use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::table::{Column, Table, check_rows, common_type, concat_vectors};
 use crate::value::{Name, Value};
-use crate::vector::{Cell, Classes, Row, compare_rows};
+use crate::vector::{Cell, Row, Vector, sorted_rows};
+
+/// The memory of an entry for two tables that have matching rows.
+const PAIR_BYTES: usize = 160;
+/// The matching rows between two checks of the budget.
+const CHECK_PAIRS: usize = 1 << 14;
 
 const METHOD: super::Parameter = optional("method", Literal::String("inner"));
 const WITH_CONDITION: &[super::Parameter] = &[
@@ -53,25 +59,35 @@ pub(super) const FUNCTIONS: &[Function] = &[
     ),
 ];
 
-fn collect(tables: Tables<'_>, held: &mut Hold<'_>) -> Result<Vec<Table>> {
+fn collect(tables: Tables<'_>, held: &mut Hold) -> Result<Vec<Table>> {
     tables
-        .map(|table| table.and_then(|table| held.add(table.bytes()).map(|()| table)))
+        .map(|table| table.and_then(|table| held.add(table.overhead_bytes()).map(|()| table)))
         .collect()
 }
 
-/// The rows of some tables, numbered through, in classes of equal values.
+/// The rows of some tables, numbered through, in the order of the values that they are joined on.
 struct Matches {
-    /// The rows of each class, and whether its values can match. Classes are sorted by their values.
-    classes: Vec<(Vec<Row>, bool)>,
+    key: Vec<Vector>,
+    rows: Vec<Row>,
+    /// The number of the first row of the right side.
+    first_right: usize,
+    _memory: Hold,
+}
+
+/// The rows of each side that have the same values.
+struct Class<'a> {
+    left: &'a [Row],
+    right: &'a [Row],
+    /// False if one of the values is null.
+    can_match: bool,
 }
 
 impl Matches {
     /// Each table comes with the names of its columns to compare.
-    fn new(tables: &[(&Table, &[Name])], run: Run<'_>) -> Result<Self> {
+    fn new(tables: &[(&Table, &[Name])], first_right: usize) -> Result<Self> {
         let rows = tables.iter().map(|(table, _)| table.rows).sum();
         let names = tables.first().map_or(&[][..], |(_, names)| names);
         check_rows(rows)?;
-        run.afford(rows * (8 * names.len() + 48))?;
         let mut key = Vec::new();
         for (place, name) in names.iter().enumerate() {
             let (mut pieces, mut start) = (Vec::new(), 0);
@@ -81,37 +97,47 @@ impl Matches {
             }
             key.push(concat_vectors(name, &pieces, rows, Cell::Null)?);
         }
-        let key: Vec<_> = key.iter().collect();
-        let mut classes = Classes::new(&key, rows, run.budget)?.members();
-        classes.sort_by(|one, other| compare_rows(&key, one[0], other[0], false));
-        let can_match = |rows: &[Row]| key.iter().all(|values| values.is_valid(rows[0] as usize));
+        key.retain(|values| values.constant().is_none_or(Value::is_null));
+        // Sides that are in the order of time are two runs, which the sort merely merges.
+        let rows = sorted_rows(&key.iter().collect::<Vec<_>>(), rows, false)?;
         Ok(Self {
-            classes: classes
-                .into_iter()
-                .map(|rows| (can_match(&rows), rows))
-                .map(|(can, rows)| (rows, can))
-                .collect(),
+            _memory: Hold::with_bytes(size_of_val(&rows[..]))?,
+            key,
+            rows,
+            first_right,
         })
     }
 
-    /// The left rows and the right rows of each class. `first_right` is the number of the first right row.
-    fn sides(&self, first_right: usize) -> impl Iterator<Item = (&[Row], &[Row], bool)> {
-        self.classes.iter().map(move |(rows, can_match)| {
+    fn classes(&self) -> impl Iterator<Item = Class<'_>> {
+        let is_same = |one: &Row, next: &Row| {
+            self.key
+                .iter()
+                .all(|values| values.cell(*one as usize) == values.cell(*next as usize))
+        };
+        self.rows.chunk_by(is_same).map(|rows| {
             let (left, right) =
-                rows.split_at(rows.partition_point(|&row| (row as usize) < first_right));
-            (left, right, *can_match)
+                rows.split_at(rows.partition_point(|&row| (row as usize) < self.first_right));
+            let can_match = self
+                .key
+                .iter()
+                .all(|values| values.is_valid(rows[0] as usize));
+            Class {
+                left,
+                right,
+                can_match,
+            }
         })
     }
 
-    /// Fails unless there is room for all pairs.
-    fn afford_pairs(&self, first_right: usize, columns: usize, run: Run<'_>) -> Result<()> {
-        let pairs = self
-            .sides(first_right)
-            .filter(|side| side.2)
-            .map(|(left, right, _)| left.len() * right.len())
+    /// Reserves the memory for the lists of all matching rows.
+    fn reserve_pairs(&self) -> Result<Hold> {
+        let matching = self.classes().filter(|class| class.can_match);
+        let pairs = matching
+            .map(|class| class.left.len() * class.right.len())
             .sum();
         check_rows(pairs)?;
-        run.afford(pairs * 8 * (1 + columns))
+        // Lists that grow by doubling may have twice the room that they need.
+        Hold::with_bytes(4 * size_of::<Row>() * pairs)
     }
 }
 
@@ -189,58 +215,153 @@ impl Join {
     }
 }
 
-impl Operation for Join {
-    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let run = input.run;
-        let mut held = run.hold();
-        let mut tables = collect(input.tables, &mut held)?;
-        let first_right = tables.iter().map(|table| table.rows).sum();
-        tables.extend(collect(
-            Box::new(input.others.into_iter().flatten()),
-            &mut held,
-        )?);
-        // A table that lacks a column has nulls in it, which match nothing.
-        let can_match =
-            |table: &Table| table.rows > 0 && self.on.iter().all(|name| table.find(name).is_some());
-        let (mut starts, mut usable, mut rows, mut seen, mut usable_left) =
-            (Vec::new(), Vec::new(), 0, 0, 0);
-        for table in &tables {
-            if can_match(table) {
-                starts.push(rows as Row);
-                usable.push((table, &self.on[..]));
-                rows += table.rows;
-                usable_left += if seen < first_right { table.rows } else { 0 };
-            }
-            seen += table.rows;
+/// The tables of each side with their numbers, for one combination of the values that are constant in every table.
+type Partition<'t> = [Vec<(usize, &'t Table)>; 2];
+
+impl Join {
+    /// Divides the tables so that rows can match only within a partition.
+    fn partition<'t>(&self, sides: &'t [Vec<Table>; 2]) -> Result<Vec<Partition<'t>>> {
+        let mut constants = Vec::new();
+        for name in &self.on {
+            let columns = sides
+                .iter()
+                .flatten()
+                .map(|table| Ok((0, 0, &table.column(name)?.values)));
+            let columns = columns.collect::<Result<Vec<_>>>()?;
+            common_type(name, &columns)?;
+            constants.extend(
+                columns
+                    .iter()
+                    .all(|(_, _, values)| values.constant().is_some())
+                    .then_some(name),
+            );
         }
-        let matches = Matches::new(&usable, run)?;
-        matches.afford_pairs(usable_left, 0, run)?;
+        let mut partitions: BTreeMap<Vec<Cell<'_>>, Partition<'_>> = BTreeMap::new();
+        for (side, tables) in sides.iter().enumerate() {
+            for (number, table) in tables.iter().enumerate() {
+                let values = constants
+                    .iter()
+                    .map(|name| Ok(table.column(name)?.values.cell(0)));
+                partitions
+                    .entry(values.collect::<Result<_>>()?)
+                    .or_default()[side]
+                    .push((number, table));
+            }
+        }
+        partitions.retain(|values, sides| {
+            !values.contains(&Cell::Null) && !sides.iter().any(Vec::is_empty)
+        });
+        Ok(partitions.into_values().collect())
+    }
+
+    /// Returns true if two tables of a partition match row for row, as the fields of a series mostly do.
+    fn are_aligned(&self, left: &Table, right: &Table) -> bool {
+        let is_constant = |table: &Table, name| {
+            table
+                .find(name)
+                .is_some_and(|column| column.values.constant().is_some())
+        };
+        let mut varying = self
+            .on
+            .iter()
+            .filter(|name| !is_constant(left, name) || !is_constant(right, name));
+        let (Some(name), None) = (varying.next(), varying.next()) else {
+            return false;
+        };
+        let is_equal = |name: &Name| {
+            let cells =
+                [left, right].map(|table| table.find(name).map(|column| column.values.cell(0)));
+            cells[0] == cells[1] && cells[0] != Some(Cell::Null)
+        };
+        self.on.iter().all(is_equal)
+            && matches!((left.times(name), right.times(name)), (Ok(one), Ok(other)) if one == other && one.is_sorted_by(|time, next| time < next))
+    }
+
+    /// Passes on the joined rows of each pair of tables that has any, with the numbers of the two.
+    fn join_partition(
+        &self,
+        [lefts, rights]: &Partition<'_>,
+        run: Run<'_>,
+        mut emit: impl FnMut([usize; 2], Table) -> Result<()>,
+    ) -> Result<()> {
+        if let ([left], [right]) = (&lefts[..], &rights[..])
+            && self.are_aligned(left.1, right.1)
+        {
+            return emit(
+                [left.0, right.0],
+                self.combine(&[left.1.clone(), right.1.clone()])?,
+            );
+        }
+        let tables: Vec<_> = lefts.iter().chain(rights).collect();
+        let keys: Vec<_> = tables
+            .iter()
+            .map(|(_, table)| (*table, &self.on[..]))
+            .collect();
+        let matches = Matches::new(&keys, lefts.iter().map(|(_, table)| table.rows).sum())?;
+        let mut held = matches.reserve_pairs()?;
+        let starts = tables.iter().scan(0, |end, (_, table)| {
+            Some(std::mem::replace(end, *end + table.rows as Row))
+        });
+        let starts: Vec<Row> = starts.collect();
         let locate = |&row: &Row| {
             let table = starts.partition_point(|&start| start <= row) - 1;
             (table, row - starts[table])
         };
-        let mut pairs: BTreeMap<(usize, usize), [Vec<Row>; 2]> = BTreeMap::new();
-        for (left, right, _) in matches
-            .sides(usable_left)
-            .filter(|(_, right, can_match)| *can_match && !right.is_empty())
-        {
-            for (left_table, left_row) in left.iter().map(locate) {
-                run.check()?;
+        let mut pairs: BTreeMap<[usize; 2], [Vec<Row>; 2]> = BTreeMap::new();
+        let mut unchecked = 0;
+        for class in matches.classes().filter(|class| class.can_match) {
+            for (left_table, left_row) in class.left.iter().map(locate) {
                 let known = pairs.len();
-                for (right_table, right_row) in right.iter().map(locate) {
+                for (right_table, right_row) in class.right.iter().map(locate) {
                     let [left_rows, right_rows] =
-                        pairs.entry((left_table, right_table)).or_default();
+                        pairs.entry([left_table, right_table]).or_default();
                     left_rows.push(left_row);
                     right_rows.push(right_row);
                 }
-                held.add(8 * right.len() + 128 * (pairs.len() - known))?;
+                held.add(PAIR_BYTES * (pairs.len() - known))?;
+                unchecked += class.right.len();
+                if unchecked >= CHECK_PAIRS {
+                    unchecked = 0;
+                    run.check()?;
+                }
             }
         }
+        for (places, [left_rows, right_rows]) in pairs {
+            let [left, right] = places.map(|place| tables[place]);
+            emit(
+                [left.0, right.0],
+                self.combine(&[left.1.take(&left_rows)?, right.1.take(&right_rows)?])?,
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl Operation for Join {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let run = input.run;
+        let mut held = Hold::new();
+        let mut sides = [
+            collect(input.tables, &mut held)?,
+            collect(Box::new(input.others.into_iter().flatten()), &mut held)?,
+        ];
+        // A table that lacks a column has nulls in it, which match nothing.
+        let can_match =
+            |table: &Table| table.rows > 0 && self.on.iter().all(|name| table.find(name).is_some());
+        sides.iter_mut().for_each(|tables| tables.retain(can_match));
+        let mut joined = Vec::new();
+        for partition in self.partition(&sides)? {
+            self.join_partition(&partition, run, |numbers, table| {
+                held.add(table.overhead_bytes())?;
+                joined.push((numbers, table));
+                run.check()
+            })?;
+        }
+        drop((sides, held));
+        joined.sort_by_key(|(numbers, _)| *numbers);
         let mut merger = Merger::new(run);
-        for ((left, right), [left_rows, right_rows]) in pairs {
-            let (left, right) = (usable[left].0, usable[right].0);
-            run.afford(left.bytes_for(left_rows.len()) + right.bytes_for(right_rows.len()))?;
-            merger.push(self.combine(&[left.take(&left_rows), right.take(&right_rows)])?)?;
+        for (_, table) in joined {
+            merger.push(table)?;
         }
         Ok(merger.finish())
     }

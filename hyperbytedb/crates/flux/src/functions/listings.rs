@@ -64,8 +64,8 @@ fn list(
         None => (Vector::Constant(Value::from("")), 1),
         Some(column) if column.in_key => (column.values.clone(), 1),
         Some(Column { values, .. }) => {
-            let rows = choose(values, Classes::new(&[values], table.rows, run.budget)?);
-            (values.take(&rows), rows.len())
+            let rows = choose(values, Classes::of_values(values, table.rows, run.budget)?);
+            (values.take(&rows)?, rows.len())
         }
     };
     Ok(listed(table, vec![Column::new(VALUE, values)], rows))
@@ -129,7 +129,7 @@ impl Operation for ListColumns {
                 .filter(|column| column.in_key || !self.only_key)
                 .map(|column| &*column.name)
                 .collect();
-            let (rows, names) = (names.len(), Vector::from_strings(names));
+            let (rows, names) = (names.len(), Vector::from_strings(names)?);
             Ok(Some(listed(
                 table,
                 vec![Column::new(self.column.clone(), names)],
@@ -160,7 +160,7 @@ fn key_values(table: Table, names: &[Name], run: Run<'_>) -> Result<Table> {
             return Err(Error::script("all of keyColumns must have the same type"));
         }
         found.extend(
-            Classes::new(&[&column.values], table.rows, run.budget)?
+            Classes::of_values(&column.values, table.rows, run.budget)?
                 .firsts
                 .into_iter()
                 .map(|row| (row as usize, place)),
@@ -172,8 +172,8 @@ fn key_values(table: Table, names: &[Name], run: Run<'_>) -> Result<Table> {
         .iter()
         .map(|&(row, place)| -> Cell<'_> { columns[place].values.cell(row) });
     let listing = vec![
-        Column::new("_key", keys),
-        Column::new(VALUE, Vector::from_cells(kind, cells)),
+        Column::new("_key", keys?),
+        Column::new(VALUE, Vector::from_cells(kind, cells)?),
     ];
     Ok(listed(table, listing, found.len()))
 }

@@ -4,6 +4,7 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::{Function, TABLES, required};
 use crate::error::{Error, Result};
+use crate::memory::Hold;
 use crate::storage::FIELD;
 use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
 use crate::table::{Column, GroupKey, TIME, Table, VALUE, check_rows, concat_vectors};
@@ -38,7 +39,7 @@ pub(super) const FUNCTIONS: &[Function] = &[Function::tables(
 /// Values, and the rows of the result that they go to.
 type Placed = (Vector, Vec<Row>);
 
-pub(super) struct Pivot {
+pub(crate) struct Pivot {
     row_key: Vec<Name>,
     column_key: Vec<Name>,
     value: Name,
@@ -51,6 +52,11 @@ impl Pivot {
             column_key: vec![FIELD.into()],
             value: VALUE.into(),
         }
+    }
+
+    /// Returns true if a column of the key stays there.
+    pub fn keeps_key_column(&self, name: &Name) -> bool {
+        *name != self.value && !self.column_key.contains(name)
     }
 
     /// Keeps the columns that the result needs, and gives the table the key of the result.
@@ -66,7 +72,7 @@ impl Pivot {
             .columns
             .retain(|column| column.in_key || named().any(|name| *name == column.name));
         for column in &mut table.columns {
-            column.in_key &= column.name != self.value && !self.column_key.contains(&column.name);
+            column.in_key &= self.keeps_key_column(&column.name);
         }
         Ok(table)
     }
@@ -101,7 +107,7 @@ impl Pivot {
         }
         let rows = tables.iter().map(|table| table.rows).sum();
         check_rows(rows)?;
-        run.afford(rows * (8 * self.row_key.len() + 16))?;
+
         let mut key = Vec::new();
         for name in &self.row_key {
             let (mut pieces, mut start) = (Vec::new(), 0);
@@ -115,7 +121,7 @@ impl Pivot {
         Ok((
             key.iter()
                 .map(|values| values.take(&classes.firsts))
-                .collect(),
+                .collect::<Result<_>>()?,
             classes.firsts.len(),
             Some(classes.of_row),
         ))
@@ -133,7 +139,7 @@ impl Pivot {
         let mut result = Table::new(kept.collect(), rows);
 
         let mut sources: Vec<(String, Vec<Placed>)> = Vec::new();
-        let (mut places, mut held) = (HashMap::new(), run.hold());
+        let (mut places, mut held) = (HashMap::new(), Hold::new());
         let mut start = 0;
         for table in tables {
             let key = self
@@ -142,20 +148,23 @@ impl Pivot {
                 .map(|name| Ok(&table.column(name)?.values))
                 .collect::<Result<Vec<_>>>()?;
             let values = &table.column(&self.value)?.values;
-            for members in Classes::new(&key, table.rows, run.budget)?.members() {
+            for members in Classes::new(&key, table.rows, run.budget)?
+                .members()?
+                .iter()
+            {
                 let name = Self::column_name(&key, members[0] as usize);
                 let place = *places.entry(name.clone()).or_insert(sources.len());
                 if place == sources.len() {
-                    held.add(2 * name.len())?;
+                    held.add(256 + 3 * name.len())?;
                     sources.push((name, Vec::new()));
                 }
+                held.add(size_of::<Placed>() + size_of_val(members))?;
                 let values = if members.len() == table.rows {
                     values.clone()
                 } else {
-                    let taken = values.take(&members);
-                    held.add(taken.bytes())?;
-                    taken
+                    values.take(members)?
                 };
+                held.add(values.constant().map_or(0, |_| values.bytes()))?;
                 let target = |row: Row| {
                     result_rows
                         .as_ref()
@@ -163,11 +172,11 @@ impl Pivot {
                 };
                 sources[place]
                     .1
-                    .push((values, members.into_iter().map(target).collect()));
+                    .push((values, members.iter().copied().map(target).collect()));
             }
             start += table.rows;
         }
-        run.afford(rows.saturating_mul(8 * sources.len()))?;
+
         let kept = result.columns.len();
         for (name, parts) in sources {
             run.check()?;
@@ -201,7 +210,7 @@ fn place_values(name: &str, parts: &[Placed], rows: usize) -> Result<Vector> {
     Ok(if sources.iter().copied().eq(0..count as Row) {
         all
     } else {
-        all.take(&sources)
+        all.take(&sources)?
     })
 }
 
@@ -213,7 +222,7 @@ impl Operation for Pivot {
             || self.column_key != [FIELD.into()]
             || &*self.value != VALUE
         {
-            let mut merger = Merger::new(run);
+            let mut merger = Merger::keeping_apart(run);
             for table in prepared {
                 merger.push(table?)?;
             }
@@ -222,12 +231,12 @@ impl Operation for Pivot {
         // Storage returns the fields of a series together, so only one series is held.
         Ok(Box::new(std::iter::from_fn(move || {
             let merged = prepared.next()?.and_then(|first| {
-                let (key, mut held, mut tables) = (GroupKey::of(&first), run.hold(), vec![first]);
+                let (key, mut held, mut tables) = (GroupKey::of(&first), Hold::new(), vec![first]);
                 while let Some(table) = prepared
                     .next_if(|next| next.as_ref().map_or(true, |next| GroupKey::of(next) == key))
                 {
                     let table = table?;
-                    held.add(table.bytes())?;
+                    held.add(table.overhead_bytes())?;
                     tables.push(table);
                 }
                 self.merge(&tables, run)

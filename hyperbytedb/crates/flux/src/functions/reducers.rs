@@ -8,11 +8,19 @@ use crate::error::{Error, Result};
 use crate::storage::AggregateFunction;
 use crate::stream::{Input, Operation, Run, Tables};
 use crate::table::{Column, TIME, Table};
-use crate::value::Name;
-use crate::vector::{NO_ROW, Row, Type, Vector};
+use crate::value::{Name, Value};
+use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
 
-/// The column in which storage tells how many points a row stands for. It only exists between a scan and its aggregate.
+/// The columns of rows that stand for several points: how many they are, and for a mean, their mean. They only exist on
+/// the way to an aggregate. A row without a weight is a point. Of the other rows, a count or a mean ignores the
+/// aggregated column, which only shows the type.
 pub(crate) const WEIGHT: &str = "\0points";
+pub(crate) const PARTIAL_MEAN: &str = "\0mean";
+
+pub(crate) fn is_partial(column: &str) -> bool {
+    column == WEIGHT || column == PARTIAL_MEAN
+}
+
 /// The rows between two checks of the budget.
 const CHECK_ROWS: usize = 1 << 16;
 
@@ -51,6 +59,16 @@ impl Reducer {
                 | Self::Earliest
                 | Self::Latest
         )
+    }
+
+    /// Returns true if the result can be computed from the results for parts of the rows, in any order.
+    pub fn is_additive(self) -> bool {
+        matches!(self, Self::Count | Self::Sum | Self::Mean)
+    }
+
+    /// Returns true if a row or two of each part of the rows are enough.
+    pub fn can_condense(self) -> bool {
+        self.in_storage().is_some() || self == Self::Spread
     }
 
     pub fn in_storage(self) -> Option<AggregateFunction> {
@@ -109,7 +127,7 @@ impl Ranges<'_> {
     }
 
     fn floats(&self, reduce: impl FnMut(Valid<'_>) -> Option<f64>) -> Result<Vector> {
-        Ok(Vector::from_options(Type::Float, self.map(reduce)?))
+        Ok(Vector::from_options(Type::Float, self.map(reduce)?)?)
     }
 }
 
@@ -118,15 +136,19 @@ fn best(rows: Valid<'_>, beats: impl Fn(usize, usize) -> bool) -> Option<usize> 
     rows.reduce(|best, row| if beats(row, best) { row } else { best })
 }
 
-/// Interpolates between the sorted values around a position.
+/// Interpolates between the sorted values around a position. NaN sorts first.
 fn interpolated(values: &mut [f64], position: impl Fn(f64) -> f64) -> Option<f64> {
+    let order = |one: &f64, other: &f64| {
+        one.partial_cmp(other)
+            .unwrap_or_else(|| other.is_nan().cmp(&one.is_nan()))
+    };
     let last = values.len().checked_sub(1)?;
     let position = position(values.len() as f64).clamp(0.0, last as f64);
-    let (_, &mut below, larger) = values.select_nth_unstable_by(position as usize, f64::total_cmp);
+    let (_, &mut below, larger) = values.select_nth_unstable_by(position as usize, order);
     let above = larger
         .iter()
         .copied()
-        .min_by(f64::total_cmp)
+        .min_by(order)
         .filter(|_| position.fract() > 0.0);
     Some(above.map_or(below, |above| {
         below * (1.0 - position.fract()) + above * position.fract()
@@ -144,7 +166,84 @@ fn stddev(rows: Valid<'_>, values: &[f64], of_sample: bool) -> Option<f64> {
     (count > 0.0).then(|| (squares / (count - f64::from(of_sample))).sqrt())
 }
 
+/// The number of points behind each row.
+fn weights(table: &Table) -> Option<Vec<i64>> {
+    let weights = &table.find(WEIGHT)?.values;
+    let weight = |row| {
+        if let Cell::Int(weight) = weights.cell(row) {
+            weight
+        } else {
+            1
+        }
+    };
+    Some((0..table.rows).map(weight).collect())
+}
+
+/// The numbers that a mean combines: partial means where there are any, and otherwise `values`.
+fn mean_operands(table: &Table, values: &Vector) -> Result<Vector> {
+    let (Some(means), Some(weights)) = (table.find(PARTIAL_MEAN), table.find(WEIGHT)) else {
+        return Ok(values.clone());
+    };
+    if weights.values.nulls(table.rows).is_none() {
+        return Ok(means.values.clone());
+    }
+    let sources = [values, &means.values].map(|source| (source, source.floats(table.rows)));
+    let operand = |row: usize| {
+        let (source, floats) = &sources[usize::from(weights.values.is_valid(row))];
+        source.is_valid(row).then(|| floats[row])
+    };
+    Vector::from_options(Type::Float, (0..table.rows).map(operand))
+}
+
 impl Reduce {
+    /// The columns that the reducer looks at, with these rows or else all.
+    pub fn operands(&self, table: &Table, rows: Option<&[Row]>) -> Result<Table> {
+        let needs_times = matches!(self.reducer, Reducer::Earliest | Reducer::Latest);
+        let is_needed = |name: &Name| {
+            *name == self.column || is_partial(name) || needs_times && &**name == TIME
+        };
+        let columns = table
+            .columns
+            .iter()
+            .filter(|column| is_needed(&column.name));
+        let operands = Table::new(columns.cloned().collect(), table.rows);
+        rows.map_or(Ok(operands.clone()), |rows| operands.take(rows))
+    }
+
+    /// The columns with which one row stands for each range. The reducer must be additive.
+    pub fn partials(
+        &self,
+        table: &Table,
+        ranges: &[Range<usize>],
+        run: Run<'_>,
+    ) -> Result<Vec<Column>> {
+        let result = self.aggregate(table, ranges, run)?;
+        let values = &table.column(&self.column)?.values;
+        let ignored = Column::new(
+            self.column.clone(),
+            Vector::Constant(Value::TypedNull(values.kind())),
+        );
+        Ok(match self.reducer {
+            Reducer::Count => vec![ignored, Column::new(WEIGHT, result.values)],
+            Reducer::Mean => {
+                let (values, weights) = (&mean_operands(table, values)?, weights(table));
+                let weight = |row: usize| weights.as_ref().map_or(1, |weights| weights[row]);
+                let counts = Ranges {
+                    ranges,
+                    values,
+                    run,
+                }
+                .map(|rows| rows.map(weight).sum::<i64>())?;
+                vec![
+                    ignored,
+                    Column::new(PARTIAL_MEAN, result.values),
+                    Column::new(WEIGHT, Vector::new(Type::Int, counts, None)?),
+                ]
+            }
+            _ => vec![result],
+        })
+    }
+
     /// The row of each range, or `NO_ROW`.
     pub fn select(&self, table: &Table, ranges: &[Range<usize>], run: Run<'_>) -> Result<Vec<Row>> {
         let column = table.column(&self.column)?;
@@ -167,6 +266,13 @@ impl Reduce {
                 (place < rows.len()).then(|| rows.select_nth_unstable(place).1.1)
             }),
             _ if !kind.is_number() && kind != Type::Time => return Err(column.unsupported()),
+            // No number beats a NaN and no NaN beats a number, so only a leading one wins.
+            reducer if kind == Type::Float => {
+                let sign = if reducer == Reducer::Min { -1.0 } else { 1.0 };
+                let floats = values.floats(table.rows);
+                ranges
+                    .map(|rows| best(rows, |row, other| sign * floats[row] > sign * floats[other]))
+            }
             reducer => {
                 let flip = if reducer == Reducer::Min { u64::MAX } else { 0 };
                 let ranks = values.ranks(table.rows);
@@ -202,14 +308,13 @@ impl Reduce {
         if !is_supported {
             return Err(column.unsupported());
         }
+        let values = &mean_operands(table, values)?;
         let ranges = Ranges {
             ranges,
             values,
             run,
         };
-        let weights = table
-            .find(WEIGHT)
-            .map(|weights| weights.values.ints(table.rows));
+        let weights = weights(table);
         let result = match (self.reducer, kind) {
             (Reducer::Count, _) => {
                 let count = |rows: Valid<'_>| match &weights {
@@ -235,9 +340,9 @@ impl Reduce {
                 };
                 Vector::from_options(kind, ranges.map(spread)?)
             }
-            _ => self.aggregate_floats(&ranges, &values.floats(table.rows), weights.as_deref())?,
+            _ => self.aggregate_floats(&ranges, &values.floats(table.rows), weights.as_deref()),
         };
-        Ok(Column::new(self.column.clone(), result))
+        Ok(Column::new(self.column.clone(), result?))
     }
 
     fn aggregate_floats(
@@ -247,10 +352,14 @@ impl Reduce {
         weights: Option<&[i64]>,
     ) -> Result<Vector> {
         let mut scratch = Vec::new();
-        let mut quantile = |rows: Valid<'_>, position: &dyn Fn(f64) -> f64| {
+        let mut quantile = |rows: Valid<'_>, skips_nan: bool, position: &dyn Fn(f64) -> f64| {
+            rows.clone().next()?;
             scratch.clear();
-            scratch.extend(rows.map(|row| values[row]).filter(|value| !value.is_nan()));
-            interpolated(&mut scratch, position)
+            scratch.extend(
+                rows.map(|row| values[row])
+                    .filter(|value| !(skips_nan && value.is_nan())),
+            );
+            interpolated(&mut scratch, position).or(Some(f64::NAN))
         };
         match self.reducer {
             Reducer::Mean => ranges.floats(|mut rows| {
@@ -269,15 +378,16 @@ impl Reduce {
                 (count > 0.0).then(|| sum / count)
             }),
             Reducer::Spread => ranges.floats(|rows| {
-                let values = rows.map(|row| values[row]);
-                Some(values.clone().reduce(f64::max)? - values.reduce(f64::min)?)
+                let max = best(rows.clone(), |row, other| values[row] > values[other])?;
+                let min = best(rows, |row, other| values[row] < values[other])?;
+                Some(values[max] - values[min])
             }),
             Reducer::Stddev { of_sample } => ranges.floats(|rows| stddev(rows, values, of_sample)),
             Reducer::Quantile(share) => {
-                ranges.floats(|rows| quantile(rows, &|count| share * count - 0.5))
+                ranges.floats(|rows| quantile(rows, true, &|count| share * count - 0.5))
             }
             Reducer::ExactMean(share) => {
-                ranges.floats(|rows| quantile(rows, &|count| share * (count - 1.0)))
+                ranges.floats(|rows| quantile(rows, false, &|count| share * (count - 1.0)))
             }
             _ => ranges.floats(|rows| rows.map(|row| values[row]).reduce(|sum, value| sum + value)),
         }
@@ -304,7 +414,7 @@ impl Operation for Reduce {
             Ok(Some(if table.rows == 1 && rows == [0] {
                 table
             } else {
-                table.take(&rows)
+                table.take(&rows)?
             }))
         }))
     }

@@ -7,7 +7,7 @@ use super::call::wrong_type;
 use super::{COLUMN, COLUMNS, Call, Function, Literal, TABLES, maybe, optional, required};
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
-use crate::stream::{Bounds, Input, KeyShape, Operation, Tables, each_table};
+use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Tables, each_table};
 use crate::table::{Column, START, STOP, TIME, Table};
 use crate::time::SECOND_NS;
 use crate::value::{Closure, Name, Value};
@@ -41,7 +41,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     Function::tables(
         "sort",
         &[TABLES, COLUMNS, optional("desc", Literal::Bool(false))],
-        "Sorts the rows of each table. Nulls come first.",
+        "Sorts the rows of each table. Nulls come first, and NaN last.",
         |call| {
             call.then(Sort {
                 columns: call.names("columns")?,
@@ -68,11 +68,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         &[TABLES, required("n"), OFFSET],
         "Keeps the last `n` rows of each table.",
         |call| {
-            let (count, offset) = (call.count("n")?, call.count("offset")?);
-            call.then(each_table(move |table, _| {
-                let end = table.rows.saturating_sub(offset);
-                Ok(table.slice(end.saturating_sub(count)..end))
-            }))
+            call.then(Tail {
+                count: call.count("n")?,
+                offset: call.count("offset")?,
+            })
         },
     ),
     Function::tables(
@@ -106,8 +105,8 @@ pub(super) const FUNCTIONS: &[Function] = &[
             let column = call.name("column")?;
             call.then(each_table(move |table, run| {
                 let classes =
-                    Classes::new(&[&table.column(&column)?.values], table.rows, run.budget)?;
-                Ok(table.select(&classes.firsts))
+                    Classes::of_values(&table.column(&column)?.values, table.rows, run.budget)?;
+                table.select(&classes.firsts)
             }))
         },
     ),
@@ -151,7 +150,7 @@ impl Range {
         } else {
             (start, stop)
         };
-        let mut table = table.select(&rows);
+        let mut table = table.select(&rows)?;
         for (name, time) in [(STOP, stop), (START, start)] {
             let column = Column::key(name, Value::Time(time));
             match table.position(name) {
@@ -169,6 +168,14 @@ impl Operation for Range {
         input.rewrite(keeps_keys_apart, |table| self.apply(table).map(Some))
     }
 
+    fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
+        Some(RowWise::rewrite(
+            input == KeyShape::Series,
+            input,
+            PointUse::Any,
+        ))
+    }
+
     fn bounds(&self, input: Option<Bounds>) -> Option<Bounds> {
         let Bounds { start, stop } = self.0;
         Some(input.map_or(self.0, |old| Bounds {
@@ -184,44 +191,57 @@ pub(crate) struct Filter {
 }
 
 impl Operation for Filter {
+    fn row_wise(&self, _: KeyShape) -> Option<RowWise> {
+        let uses = self.condition.lambda.row_uses();
+        let points = if uses.is_whole || self.keeps_empty {
+            PointUse::Any
+        } else {
+            PointUse::for_columns(&uses.members)
+        };
+        Some(RowWise {
+            merges: false,
+            points,
+        })
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let condition = RowFunction::new(&self.condition, input.run);
         Ok(input.map(move |table| {
             let rows = condition.matching_rows(&table)?;
-            Ok((self.keeps_empty || !rows.is_empty()).then(|| table.select(&rows)))
+            (self.keeps_empty || !rows.is_empty())
+                .then(|| table.select(&rows))
+                .transpose()
         }))
     }
 }
 
-struct Sort {
+pub(crate) struct Sort {
     /// A table is sorted by those that it has.
-    columns: Vec<Name>,
-    descending: bool,
+    pub columns: Vec<Name>,
+    pub descending: bool,
 }
 
 impl Operation for Sort {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let run = input.run;
         Ok(input.map(move |table| {
-            run.afford(table.bytes() + 16 * table.rows)?;
             let columns: Vec<&Vector> = self
                 .columns
                 .iter()
                 .filter_map(|name| Some(&table.find(name)?.values))
                 .collect();
-            let order = sorted_rows(&columns, table.rows, self.descending);
+            let order = sorted_rows(&columns, table.rows, self.descending)?;
             Ok(Some(if order.is_sorted() {
                 table
             } else {
-                table.take(&order)
+                table.take(&order)?
             }))
         }))
     }
 }
 
-struct Limit {
-    count: usize,
-    offset: usize,
+pub(crate) struct Limit {
+    pub count: usize,
+    pub offset: usize,
     /// InfluxDB makes one operation of `sort |> limit`, which returns no empty tables.
     drops_empty: bool,
 }
@@ -232,7 +252,23 @@ impl Operation for Limit {
             let start = self.offset.min(table.rows);
             let rows = start..start.saturating_add(self.count).min(table.rows);
             let stays_empty = !self.drops_empty && (self.count == 0 || table.rows == 0);
-            Ok((stays_empty || !rows.is_empty()).then(|| table.slice(rows)))
+            (stays_empty || !rows.is_empty())
+                .then(|| table.slice(rows))
+                .transpose()
+        }))
+    }
+}
+
+pub(crate) struct Tail {
+    pub count: usize,
+    pub offset: usize,
+}
+
+impl Operation for Tail {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        Ok(input.map(|table| {
+            let end = table.rows.saturating_sub(self.offset);
+            table.slice(end.saturating_sub(self.count)..end).map(Some)
         }))
     }
 }
@@ -270,6 +306,6 @@ fn sample(call: &Call<'_>) -> Result<Value> {
             .step_by(step)
             .map(|row| row as Row)
             .collect();
-        Ok(table.select(&rows))
+        table.select(&rows)
     }))
 }

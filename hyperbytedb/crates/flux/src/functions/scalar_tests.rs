@@ -16,6 +16,7 @@ struct NoNode;
 impl Storage for NoNode {
     fn authorize(&self, _: &BucketRef, _: Access) -> Result<()> { unreachable!() }
     fn buckets(&self) -> Result<Vec<Bucket>> { unreachable!() }
+    fn snapshot(&self, _: &Read) -> Result<crate::Snapshot> { unreachable!() }
     fn read(&self, _: &Read) -> Result<SeriesStream<'_>> { unreachable!() }
     fn aggregate(&self, _: &Read, _: &Aggregate) -> Result<Option<SeriesStream<'_>>> { unreachable!() }
     fn tag_keys(&self, _: &Read) -> Result<Vec<String>> { unreachable!() }
@@ -26,6 +27,11 @@ impl Storage for NoNode {
 #[rustfmt::skip]
 impl Budget for NoNode {
     fn check(&self) -> Result<()> { Ok(()) }
+    fn memory(&self) -> std::sync::Arc<dyn crate::MemoryLimit> { std::sync::Arc::new(NoNode) }
+}
+
+#[rustfmt::skip]
+impl crate::MemoryLimit for NoNode {
     fn reserve(&self, _: usize) -> Result<()> { Ok(()) }
     fn release(&self, _: usize) {}
 }

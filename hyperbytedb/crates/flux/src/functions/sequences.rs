@@ -75,7 +75,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
             let columns = call.names("columns")?;
             call.behind(
                 steps,
-                each_table(move |table, _| Ok(cumulative_sum(table, &columns))),
+                each_table(move |table, _| cumulative_sum(table, &columns)),
             )
             .map(Value::Stream)
         },
@@ -86,9 +86,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "Adds up the values so far.",
         |call| {
             let columns = call.names("columns")?;
-            call.then(each_table(move |table, _| {
-                Ok(cumulative_sum(table, &columns))
-            }))
+            call.then(each_table(move |table, _| cumulative_sum(table, &columns)))
         },
     ),
     Function::tables(
@@ -172,7 +170,7 @@ impl Derivative {
             .filter(|&row| row == 0 || times[row] != times[row - 1])
             .map(|row| row as Row)
             .collect();
-        let mut result = table.take(rows.get(1..).unwrap_or_default());
+        let mut result = table.take(rows.get(1..).unwrap_or_default())?;
         let unit = self.unit.approximate_ns() as f64;
         for Column { name, values, .. } in numbers(table, &self.columns)? {
             let floats = values.floats(table.rows);
@@ -189,7 +187,7 @@ impl Derivative {
             let rates = with_previous(values, rows.iter().map(|&row| row as usize))
                 .map(rate)
                 .skip(1);
-            result.set(name, Vector::from_options(Type::Float, rates));
+            result.set(name, Vector::from_options(Type::Float, rates)?);
         }
         Ok(result)
     }
@@ -220,10 +218,9 @@ impl Difference {
         let difference = |pair: Option<(usize, Option<usize>)>| match pair? {
             (_, None) => (self.keeps_first && self.initial_zero).then_some(zero),
             (row, Some(previous)) => match subtract(values[row], values[previous]) {
-                change if self.non_negative && change < zero => {
-                    Some(values[row]).filter(|&value| self.initial_zero && value >= zero)
-                }
-                change => Some(change),
+                change if change >= zero || !self.non_negative => Some(change),
+                // A change of NaN counts as a decrease.
+                _ => Some(values[row]).filter(|&value| self.initial_zero && value >= zero),
             },
         };
         with_previous(column, 0..values.len())
@@ -233,7 +230,7 @@ impl Difference {
     }
 
     fn apply(self, table: Table, names: &[Name]) -> Result<Table> {
-        let mut result = table.slice(usize::from(!self.keeps_first).min(table.rows)..table.rows);
+        let mut result = table.slice(usize::from(!self.keeps_first).min(table.rows)..table.rows)?;
         for Column { name, values, .. } in numbers(&table, names)? {
             let changes = match values.kind() {
                 Type::Float => Vector::from_options(
@@ -245,7 +242,7 @@ impl Difference {
                     self.differences(values, &values.ints(table.rows), i64::wrapping_sub),
                 ),
             };
-            result.set(name, changes);
+            result.set(name, changes?);
         }
         Ok(result)
     }
@@ -265,7 +262,7 @@ fn running<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T)
 }
 
 /// Leaves columns alone that are no numbers.
-fn cumulative_sum(mut table: Table, names: &[Name]) -> Table {
+fn cumulative_sum(mut table: Table, names: &[Name]) -> Result<Table> {
     for Column { values, .. } in table
         .columns
         .iter_mut()
@@ -276,16 +273,54 @@ fn cumulative_sum(mut table: Table, names: &[Name]) -> Table {
                 Type::Float,
                 running(values, &values.floats(table.rows), |sum, value| sum + value),
                 None,
-            ),
+            )?,
             kind @ (Type::Int | Type::UInt) => Vector::new(
                 kind,
                 running(values, &values.ints(table.rows), i64::wrapping_add),
                 None,
-            ),
+            )?,
             _ => continue,
         };
     }
-    table
+    Ok(table)
+}
+
+/// The sum of the last few values, in constant time for each.
+///
+/// It never subtracts the value that leaves, which would keep the damage of a huge value or a NaN for ever. Instead it
+/// adds the beginning of the current block of values to the end of the previous block.
+pub(super) struct MovingSum {
+    length: usize,
+    block: Vec<f64>,
+    block_sum: f64,
+    /// The sums of the previous block from each place to its end.
+    previous_sums: Vec<f64>,
+}
+
+impl MovingSum {
+    pub fn new(length: usize) -> Self {
+        Self {
+            length,
+            block: Vec::new(),
+            block_sum: 0.0,
+            previous_sums: Vec::new(),
+        }
+    }
+
+    /// Adds a value, and returns the sum that ends with it.
+    pub fn push(&mut self, value: f64) -> f64 {
+        if self.block.len() == self.length {
+            for place in (1..self.length).rev() {
+                self.block[place - 1] += self.block[place];
+            }
+            std::mem::swap(&mut self.block, &mut self.previous_sums);
+            self.block.clear();
+            self.block_sum = 0.0;
+        }
+        self.block.push(value);
+        self.block_sum += value;
+        self.block_sum + self.previous_sums.get(self.block.len()).unwrap_or(&0.0)
+    }
 }
 
 struct MovingAverage(usize);
@@ -296,24 +331,31 @@ impl MovingAverage {
         table.column(VALUE)?;
         let column = &numbers(table, &[VALUE.into()])?[0].values;
         let values = column.floats(table.rows);
-        let (mut sum, mut count) = (0.0, 0);
+        let mut sum = MovingSum::new(self.0);
+        let mut count = 0;
         let means = (0..table.rows).map(|row| {
-            if let Some(old) = row.checked_sub(self.0).filter(|&old| column.is_valid(old)) {
-                count -= 1;
-                sum = if count == 0 { 0.0 } else { sum - values[old] };
-            }
-            if column.is_valid(row) {
-                (sum, count) = (sum + values[row], count + 1);
-            }
+            count += i32::from(column.is_valid(row));
+            count -= i32::from(
+                row.checked_sub(self.0)
+                    .is_some_and(|old| column.is_valid(old)),
+            );
+            let sum = sum.push(if column.is_valid(row) {
+                values[row]
+            } else {
+                0.0
+            });
             (count > 0).then(|| sum / f64::from(count))
         });
         let first = self.0.min(table.rows).saturating_sub(1);
-        let mut result = table.slice(first..table.rows);
+        let mut result = table.slice(first..table.rows)?;
         result.set(
             &VALUE.into(),
-            Vector::from_options(Type::Float, means.skip(first)),
+            Vector::from_options(Type::Float, means.skip(first))?,
         );
-        let empty = (1..self.0).contains(&table.rows).then(|| result.take(&[]));
+        let empty = (1..self.0)
+            .contains(&table.rows)
+            .then(|| result.take(&[]))
+            .transpose()?;
         Ok(empty.into_iter().chain([result]).collect())
     }
 }
@@ -340,8 +382,8 @@ fn elapsed(call: &Call<'_>) -> Result<Value> {
         let gaps = times
             .windows(2)
             .map(|pair| pair[1].saturating_sub(pair[0]) / unit);
-        let mut result = table.slice(table.rows.min(1)..table.rows);
-        result.set(&name, Vector::new(Type::Int, gaps.collect(), None));
+        let mut result = table.slice(table.rows.min(1)..table.rows)?;
+        result.set(&name, Vector::new(Type::Int, gaps.collect(), None)?);
         Ok(result)
     }))
 }
@@ -393,11 +435,11 @@ impl Interpolate {
         }
         let rows = new_times.len();
         counter.add(rows - table.rows);
-        let times = Column::new(TIME, Vector::new(Type::Time, new_times, None));
+        let times = Column::new(TIME, Vector::new(Type::Time, new_times, None)?);
         Ok(table.into_aggregate(
             vec![
                 times,
-                Column::new(VALUE, Vector::new(Type::Float, new_values, None)),
+                Column::new(VALUE, Vector::new(Type::Float, new_values, None)?),
             ],
             rows,
         ))

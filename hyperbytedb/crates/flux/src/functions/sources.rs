@@ -4,7 +4,7 @@ use super::{Call, Function, Literal, TABLES, maybe, optional, piped, required};
 use crate::error::{Error, Result};
 use crate::machine::{expected, table_of_records};
 use crate::storage::{Bucket, BucketRef};
-use crate::stream::{Input, KeyShape, Merger, Operation, Tables};
+use crate::stream::{Input, KeyShape, Merger, Operation, PointUse, RowWise, Tables};
 use crate::table::{Column, Table};
 use crate::value::{Name, Value};
 use crate::vector::{Type, Vector};
@@ -95,21 +95,21 @@ impl Operation for Buckets {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let buckets = input.run.storage.buckets()?;
         let texts = |name: &str, text: fn(&Bucket) -> &str| {
-            Column::new(name, Vector::from_strings(buckets.iter().map(text)))
+            Vector::from_strings(buckets.iter().map(text)).map(|values| Column::new(name, values))
         };
         let periods = buckets
             .iter()
             .map(|bucket| bucket.retention_period_ns)
             .collect();
         let columns = vec![
-            texts("name", |bucket| &bucket.name),
-            texts("id", |bucket| &bucket.id),
+            texts("name", |bucket| &bucket.name)?,
+            texts("id", |bucket| &bucket.id)?,
             Column {
                 in_key: true,
-                ..texts("organizationID", |bucket| &bucket.organization_id)
+                ..texts("organizationID", |bucket| &bucket.organization_id)?
             },
-            texts("retentionPolicy", |bucket| &bucket.retention_policy),
-            Column::new("retentionPeriod", Vector::new(Type::Int, periods, None)),
+            texts("retentionPolicy", |bucket| &bucket.retention_policy)?,
+            Column::new("retentionPeriod", Vector::new(Type::Int, periods, None)?),
         ];
         let mut merger = Merger::new(input.run);
         merger.add(Table::new(columns, buckets.len()))?;
@@ -163,7 +163,7 @@ fn array_from(call: &Call<'_>) -> Result<Value> {
         .map(Value::Stream)
 }
 
-struct Union;
+pub(crate) struct Union;
 
 impl Operation for Union {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
@@ -172,6 +172,13 @@ impl Operation for Union {
             merger.push(table?)?;
         }
         Ok(merger.finish())
+    }
+
+    fn row_wise(&self, _: KeyShape) -> Option<RowWise> {
+        Some(RowWise {
+            merges: true,
+            points: PointUse::Ignores { keeps_time: true },
+        })
     }
 
     fn key(&self, _: KeyShape) -> KeyShape {

@@ -56,7 +56,7 @@ fn track(call: &Call<'_>, clock: Option<(Name, i64)>) -> Result<Value> {
                 };
             }
         }
-        table.set(&name, Vector::new(Type::Int, lengths, None));
+        table.set(&name, Vector::new(Type::Int, lengths, None)?);
         Ok(table)
     }))
 }

@@ -31,13 +31,18 @@ pub(super) const FUNCTIONS: &[Function] = &[
             maybe("tagColumns"),
             maybe("fieldFn"),
         ],
-        "Writes `_value` as the field `_field`, with the other string columns as tags. Nulls are skipped.",
+        "Writes `_value` as the field `_field`, with the other string columns as tags. Rows without a value or a time are skipped.",
         |call| {
+            let fields = call.optional("fieldFn", |call, name| call.closure(name, &["r"]))?;
             let layout = Layout {
                 time: call.name("timeColumn")?,
                 measurement: call.name("measurementColumn")?,
                 tags: call.optional("tagColumns", Call::names)?,
-                fields: call.optional("fieldFn", |call, name| call.closure(name, &["r"]))?,
+                field_sources: fields
+                    .iter()
+                    .flat_map(|closure| closure.lambda.row_uses().members)
+                    .collect(),
+                fields,
             };
             add(call, Some(layout))
         },
@@ -74,6 +79,8 @@ struct Layout {
     measurement: Name,
     tags: Option<Vec<Name>>,
     fields: Option<Arc<Closure>>,
+    /// The columns that `fields` reads, which are no tags by default.
+    field_sources: Vec<Name>,
 }
 
 pub(crate) struct To {
@@ -94,14 +101,6 @@ struct Parts<'a> {
 
 impl Layout {
     fn parts<'a>(&'a self, table: &'a Table, run: Run<'_>) -> Result<Parts<'a>> {
-        let is_read_for_field = |name: &Name| {
-            let lambda = self.fields.as_ref().map(|closure| &closure.lambda);
-            lambda.is_some_and(|lambda| {
-                lambda.result.contains(&mut |expr| {
-                    expr.local_member().is_some_and(|member| member.1 == name)
-                })
-            })
-        };
         let is_tag = |column: &&Column| match &self.tags {
             Some(names) => names.contains(&column.name),
             None => {
@@ -109,7 +108,7 @@ impl Layout {
                     [FIELD, VALUE, MEASUREMENT, &self.measurement].contains(&&*column.name);
                 column.values.kind() == Type::String
                     && !is_reserved
-                    && !is_read_for_field(&column.name)
+                    && !self.field_sources.contains(&column.name)
             }
         };
         let (fields, field_names) = match &self.fields {
@@ -157,6 +156,22 @@ fn pivoted_parts(table: &Table) -> Result<Parts<'_>> {
     })
 }
 
+/// The rows that have a time. The others are neither written nor passed on.
+fn with_times(table: Table, column: &str) -> Result<Table> {
+    match table
+        .find(column)
+        .and_then(|times| times.values.nulls(table.rows))
+    {
+        Some(nulls) => table.take(
+            &nulls
+                .valid_indices()
+                .map(|row| row as Row)
+                .collect::<Vec<_>>(),
+        ),
+        None => Ok(table),
+    }
+}
+
 /// Storage holds neither nulls nor floats that are not finite.
 fn is_stored(values: &Vector, row: Row) -> bool {
     match values.cell(row as usize) {
@@ -201,7 +216,7 @@ impl Parts<'_> {
                 let name = self
                     .field_names
                     .map_or(Ok(field.name.clone()), |names| name(names, "_field"))?;
-                fields.push((name, field.values.take(&stored).to_arrow(rows.len())));
+                fields.push((name, field.values.take(&stored)?.to_arrow(rows.len())));
             }
         }
         let times = Int64Array::from_iter_values(rows.iter().map(|&row| times[row as usize]));
@@ -234,7 +249,7 @@ impl Batch<'_> {
                 tag.name
             )));
         }
-        let times = table.times(parts.time)?;
+        let times = table.typed_column(parts.time, Type::Time)?.ints(table.rows);
         let series: Vec<_> = parts
             .tags
             .iter()
@@ -242,7 +257,11 @@ impl Batch<'_> {
             .chain([parts.measurement])
             .chain(parts.field_names)
             .collect();
-        for mut rows in Classes::new(&series, table.rows, self.run.budget)?.members() {
+        for rows in Classes::new(&series, table.rows, self.run.budget)?
+            .members()?
+            .iter()
+        {
+            let mut rows = rows.to_vec();
             rows.retain(|&row| {
                 parts
                     .fields
@@ -301,6 +320,8 @@ impl Operation for To {
         };
         let mut next = move || -> Result<Option<Table>> {
             let table = tables.next().transpose()?;
+            let time = self.layout.as_ref().map_or(TIME, |layout| &layout.time);
+            let table = table.map(|table| with_times(table, time)).transpose()?;
             match (&table, &self.layout) {
                 (None, _) => batch.write()?,
                 (Some(table), _) if table.rows == 0 => {}

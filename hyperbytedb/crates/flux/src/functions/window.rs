@@ -10,12 +10,13 @@ use super::{
 };
 use crate::error::{Error, Result};
 use crate::machine::expected;
-use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, Run, Stream, Tables};
+
+use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, Stream, Tables};
 use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value};
 use crate::time::Duration;
 use crate::value::{Name, Value};
-use crate::vector::{NO_ROW, Type, Vector};
-use crate::windows::{Assignment, Counter, Grid};
+use crate::vector::{NO_ROW, Type};
+use crate::windows::{Counter, Grid, WindowRules};
 
 const PERIOD: Parameter = optional("period", Literal::Duration(0));
 const OFFSET: Parameter = optional("offset", Literal::Duration(0));
@@ -193,26 +194,8 @@ fn rate(call: &Call<'_>) -> Result<Value> {
     })
 }
 
-fn known(bounds: Option<Bounds>) -> Result<Bounds> {
+pub(super) fn known(bounds: Option<Bounds>) -> Result<Bounds> {
     bounds.ok_or_else(|| Error::script("windows need a range; call range() first"))
-}
-
-/// Assigns the rows of a table to windows; see [`Grid::assign`] for `modes`.
-fn assign(
-    table: &Table,
-    column: &str,
-    grid: &Grid,
-    bounds: Bounds,
-    modes: (bool, bool),
-    counter: &mut Counter<'_>,
-) -> Result<Assignment> {
-    let times = table.typed_column(column, Type::Time)?;
-    grid.assign(
-        (&times.ints(table.rows), times.nulls(table.rows).as_ref()),
-        bounds,
-        modes,
-        counter,
-    )
 }
 
 pub(crate) struct Windowing {
@@ -237,35 +220,36 @@ impl Windowing {
         mut table: Table,
         bounds: Bounds,
         counter: &mut Counter<'_>,
-        run: Run<'a>,
     ) -> Result<Tables<'a>> {
-        let Assignment { order, windows } = assign(
-            &table,
-            &self.time_column,
-            &self.grid,
-            bounds,
-            (self.creates_empty, true),
-            counter,
-        )?;
+        let rules = WindowRules {
+            keeps_empty: self.creates_empty,
+            as_tables: true,
+        };
+        let times = table.typed_column(&self.time_column, Type::Time)?;
+        let mut assignment = self
+            .grid
+            .assign(times, table.rows, bounds, rules, counter)?;
         table.absent_key.clear();
-        let mut held = run.hold();
-        held.add(table.bytes() + size_of_val(&windows[..]))?;
-        Ok(Box::new(windows.into_iter().map(move |window| {
-            let _held = &held;
-            let mut part = match &order {
-                Some(order) => table.take(&order[window.rows]),
-                None => table.slice(window.rows),
+        let (mut order, mut windows) = (None, Vec::new().into_iter());
+        let mut next = move || -> Result<Option<Table>> {
+            if windows.len() == 0
+                && let Some(batch) = assignment.next_batch()?
+            {
+                (order, windows) = (batch.order, batch.windows.into_iter());
+            }
+            let Some(window) = windows.next() else {
+                return Ok(None);
             };
-            part.put(Column::key(
-                self.bounds[0].clone(),
-                Value::Time(window.start),
-            ));
-            part.put(Column::key(
-                self.bounds[1].clone(),
-                Value::Time(window.stop),
-            ));
-            Ok(part)
-        })))
+            let mut part = match &order {
+                Some(order) => table.take(&order[window.rows])?,
+                None => table.slice(window.rows)?,
+            };
+            for (name, time) in self.bounds.iter().zip([window.start, window.stop]) {
+                part.put(Column::key(name.clone(), Value::Time(time)));
+            }
+            Ok(Some(part))
+        };
+        Ok(Box::new(std::iter::from_fn(move || next().transpose())))
     }
 }
 
@@ -274,7 +258,7 @@ impl Operation for Windowing {
         let (run, bounds) = (input.run, known(input.bounds)?);
         let mut counter = Counter::new(run);
         let parts = input.tables.flat_map(move |table| {
-            let parts = table.and_then(|table| self.tables(table, bounds, &mut counter, run));
+            let parts = table.and_then(|table| self.tables(table, bounds, &mut counter));
             parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
         });
         if input.key == KeyShape::Series && self.has_usual_bounds() {
@@ -303,106 +287,10 @@ impl Operation for FillEmpty {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         Ok(input.map(|table| {
             Ok(Some(if table.rows == 0 {
-                table.take(&[NO_ROW])
+                table.take(&[NO_ROW])?
             } else {
                 table
             }))
         }))
-    }
-}
-
-/// `aggregateWindow` with a built-in function, without a table for each window.
-pub(crate) struct AggregateWindow {
-    pub grid: Grid,
-    pub creates_empty: bool,
-    pub reduce: Reduce,
-    pub stamps_start: bool,
-}
-
-impl AggregateWindow {
-    fn apply(
-        &self,
-        mut table: Table,
-        bounds: Bounds,
-        counter: &mut Counter<'_>,
-        run: Run<'_>,
-    ) -> Result<Option<Table>> {
-        // InfluxDB has an operation of its own for these three, which treats the edges of the range differently.
-        let as_tables = !matches!(
-            self.reduce.reducer,
-            Reducer::Count | Reducer::Sum | Reducer::Mean
-        );
-        let Assignment { order, windows } = assign(
-            &table,
-            TIME,
-            &self.grid,
-            bounds,
-            (self.creates_empty, as_tables),
-            counter,
-        )?;
-        if as_tables {
-            table.absent_key.clear();
-            if windows.is_empty() {
-                return Ok(None);
-            }
-        }
-        if let Some(order) = order {
-            run.afford(table.bytes_for(order.len()))?;
-            table = table.take(&order);
-        }
-        run.afford(table.bytes_for(windows.len()))?;
-        let mut stamps: Vec<_> = windows
-            .iter()
-            .map(|window| {
-                if self.stamps_start {
-                    window.start
-                } else {
-                    window.stop
-                }
-            })
-            .collect();
-        let ranges: Vec<_> = windows.into_iter().map(|window| window.rows).collect();
-        if !self.reduce.reducer.is_selector() {
-            let values = self.reduce.aggregate(&table, &ranges, run)?;
-            let times = Column::new(TIME, Vector::new(Type::Time, stamps, None));
-            return Ok(Some(
-                table.into_aggregate(vec![values, times], ranges.len()),
-            ));
-        }
-        let mut rows = self.reduce.select(&table, &ranges, run)?;
-        if !self.creates_empty && !self.reduce.always_has_row() {
-            (rows, stamps) = rows
-                .into_iter()
-                .zip(stamps)
-                .filter(|&(row, _)| row != NO_ROW)
-                .unzip();
-        }
-        let mut table = table.take(&rows);
-        table.put(Column::new(TIME, Vector::new(Type::Time, stamps, None)));
-        Ok((table.rows > 0).then_some(table))
-    }
-}
-
-impl Operation for AggregateWindow {
-    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (run, bounds, key) = (input.run, known(input.bounds)?, input.key);
-        let whole = [(START, bounds.start), (STOP, bounds.stop)]
-            .map(|(name, time)| Column::key(name, Value::Time(time)));
-        // Tables that differ only in their range share their windows.
-        let tables = input.rewrite(key == KeyShape::Series, move |mut table| {
-            whole.iter().for_each(|column| table.put(column.clone()));
-            Ok(Some(table))
-        })?;
-        let mut counter = Counter::new(run);
-        let input = Input {
-            run,
-            tables,
-            others: Vec::new(),
-            key,
-            bounds: Some(bounds),
-        };
-        input.rewrite(true, move |table| {
-            self.apply(table, bounds, &mut counter, run)
-        })
     }
 }

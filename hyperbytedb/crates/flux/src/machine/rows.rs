@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::{Machine, expected, operators};
 use crate::error::{Error, ErrorKind, Result};
+use crate::memory::Hold;
 use crate::program::{Expr, Kind, Lambda};
 use crate::stream::Run;
 use crate::table::{Column, Table, concat};
@@ -103,8 +104,8 @@ impl<'a> RowFunction<'a> {
             let chunk = start..rows.min(start + CHUNK_ROWS);
             let tables: Vec<_> = sources
                 .iter()
-                .map(|(_, table)| table.slice(chunk.clone()))
-                .collect();
+                .map(|(_, table)| table.view(chunk.clone()))
+                .collect::<Result<_>>()?;
             let sources: Vec<_> = sources.iter().map(|(name, _)| *name).zip(&tables).collect();
             visit(start, chunk.len(), &sources)?;
         }
@@ -147,20 +148,17 @@ impl<'a> RowFunction<'a> {
     /// The table of the records that the function returns. It has no key, and no column for a member without a type.
     pub fn records(&self, sources: &Sources<'_>) -> Result<Table> {
         let mut chunks = Vec::new();
-        let mut held = self.run.hold();
+        let mut held = Hold::new();
         Self::for_each_chunk(sources, |_, rows, sources| {
             let chunk = match self.call_together(sources, rows)? {
                 Some(record) => Table::new(Self::columns(&record)?, rows),
                 None => {
                     let mut builder = RecordsBuilder::default();
-                    self.call_one_by_one(sources, rows, |row, record| {
-                        builder.push(row, &record)?;
-                        self.run.afford(builder.bytes())
-                    })?;
-                    builder.finish(rows)
+                    self.call_one_by_one(sources, rows, |row, record| builder.push(row, &record))?;
+                    builder.finish(rows)?
                 }
             };
-            held.add(chunk.bytes())?;
+            held.add(chunk.overhead_bytes())?;
             chunks.push(chunk);
             Ok(())
         })?;
@@ -285,36 +283,31 @@ impl RecordsBuilder {
             let Some(kind) = member_type(name, value)? else {
                 continue;
             };
-            let builder = self.columns[place]
-                .1
-                .get_or_insert_with(|| Builder::new(kind));
+            let builder = match &mut self.columns[place].1 {
+                Some(builder) => builder,
+                unset => unset.insert(Builder::new(kind, 0)?),
+            };
             if builder.kind() != kind {
                 let (one, other) = (builder.kind().name(), kind.name());
                 return Err(Error::script(format!(
                     "the column {name:?} would be both of type {one} and {other}"
                 )));
             }
-            builder.repeat(Cell::Null, row - builder.rows());
-            builder.push(value.cell().unwrap_or(Cell::Null));
+            builder.repeat(Cell::Null, row - builder.rows())?;
+            builder.push(value.cell().unwrap_or(Cell::Null))?;
         }
         Ok(())
     }
 
-    fn bytes(&self) -> usize {
-        self.columns
-            .iter()
-            .flat_map(|(_, builder)| builder)
-            .map(Builder::bytes)
-            .sum()
-    }
-
-    fn finish(self, rows: usize) -> Table {
-        let columns = self.columns.into_iter().filter_map(|(name, builder)| {
-            let mut builder = builder?;
-            builder.repeat(Cell::Null, rows - builder.rows());
-            Some(Column::new(name, builder.finish()))
-        });
-        Table::new(columns.collect(), rows)
+    fn finish(self, rows: usize) -> Result<Table> {
+        let mut columns = Vec::new();
+        for (name, builder) in self.columns {
+            if let Some(mut builder) = builder {
+                builder.repeat(Cell::Null, rows - builder.rows())?;
+                columns.push(Column::new(name, builder.finish()));
+            }
+        }
+        Ok(Table::new(columns, rows))
     }
 }
 
@@ -332,6 +325,6 @@ pub(crate) fn table_of_records(records: &[Value]) -> Result<Table> {
         Some((name, _)) => Err(Error::script(format!(
             "the column {name:?} has only nulls, so its type is unknown"
         ))),
-        None => Ok(builder.finish(records.len())),
+        None => builder.finish(records.len()),
     }
 }

@@ -38,7 +38,8 @@ impl Machine<'_> {
         self.rows.get().unwrap_or(0)
     }
 
-    fn new_vector(&self, vector: Vector) -> Result<Value> {
+    fn new_vector(&self, vector: Result<Vector>) -> Result<Value> {
+        let vector = vector?;
         self.reserve(vector.bytes())?;
         Ok(vector.into())
     }
@@ -87,14 +88,17 @@ impl Machine<'_> {
             let (Some(kind), Some(cell)) = (result.column_type(), result.cell()) else {
                 return Err(needs_single_rows());
             };
-            let builder = builder.get_or_insert_with(|| Builder::with_capacity(kind, rows));
+            let builder = match &mut builder {
+                Some(builder) => builder,
+                unset => unset.insert(Builder::new(kind, rows)?),
+            };
             if builder.kind() != kind {
                 return Err(needs_single_rows());
             }
-            builder.push(cell);
+            builder.push(cell)?;
         }
         self.spent.set(spent);
-        self.new_vector(builder.ok_or_else(needs_single_rows)?.finish())
+        self.new_vector(builder.map(Builder::finish).ok_or_else(needs_single_rows))
     }
 
     pub(super) fn binary(
@@ -163,7 +167,9 @@ impl Machine<'_> {
         let rows = self.row_count();
         let nulls = operand.nulls(rows);
         self.new_vector(match (operator, operand.kind()) {
-            (UnaryOperator::Exists, _) if nulls.is_none() => Vector::Constant(Value::Bool(true)),
+            (UnaryOperator::Exists, _) if nulls.is_none() => {
+                Ok(Vector::Constant(Value::Bool(true)))
+            }
             (UnaryOperator::Exists, _) => {
                 Vector::from_bools((0..rows).map(|row| Some(operand.is_valid(row))))
             }

@@ -6,6 +6,7 @@ use flux_syntax::{BinaryOperator, LogicalOperator, UnaryOperator};
 
 use crate::machine::{Frame, Machine, comparison};
 use crate::program::{Expr, Kind, Lambda};
+use crate::scan::TagTest;
 use crate::storage::{Comparison, FieldValue, Predicate, TextTest};
 use crate::table::{VALUE, is_bound, is_time_or_value};
 use crate::value::{Callable, Closure, Name, Value};
@@ -66,31 +67,69 @@ pub(super) fn split(
             left.push(conjunct.clone());
         }
     }
-    let rest = (!left.is_empty()).then(|| {
-        let result = Expr {
-            span: lambda.result.span,
-            kind: Kind::Logical {
-                operator: LogicalOperator::And,
-                operands: left,
-            },
-        };
-        let lambda = Lambda {
-            parameters: lambda.parameters.clone(),
-            captures: Vec::new(),
-            statements: Vec::new(),
-            result,
-        };
-        Arc::new(Closure {
-            lambda: Arc::new(lambda),
-            captured: condition.captured.clone(),
-            depth: condition.depth,
-        })
-    });
+    let rest = (!left.is_empty()).then(|| conjunction(condition, left));
     (!taken.is_empty()).then(|| Split {
         predicate: Predicate::all(taken),
         is_beyond_influxdb,
         rest,
     })
+}
+
+/// The function with only some operands of its `and`. It must have no statements.
+fn conjunction(condition: &Closure, operands: Vec<Expr>) -> Arc<Closure> {
+    let lambda = &condition.lambda;
+    let result = Expr {
+        span: lambda.result.span,
+        kind: Kind::Logical {
+            operator: LogicalOperator::And,
+            operands,
+        },
+    };
+    let lambda = Lambda {
+        parameters: lambda.parameters.clone(),
+        captures: Vec::new(),
+        statements: Vec::new(),
+        result,
+    };
+    Arc::new(Closure {
+        lambda: Arc::new(lambda),
+        captured: condition.captured.clone(),
+        depth: condition.depth,
+    })
+}
+
+/// The leading parts of a condition that read nothing but tags.
+pub(super) fn tag_tests(condition: &Arc<Closure>, machine: &Machine<'_>) -> Vec<TagTest> {
+    let lambda = &condition.lambda;
+    let parts = if lambda.statements.is_empty() {
+        lambda.result.conjuncts()
+    } else {
+        vec![&lambda.result]
+    };
+    let is_whole = parts.len() == 1;
+    let tests = parts
+        .into_iter()
+        .take(super::MAX_TAG_TESTS)
+        .map_while(|part| {
+            let uses = lambda.row_uses_with([part]);
+            machine
+                .work(uses.members.len() + condition.captured.len() / 2)
+                .ok()?;
+            let mut tags = uses.members;
+            tags.sort_unstable();
+            tags.dedup();
+            let is_tag = |name: &Name| !is_time_or_value(name) && !is_bound(name);
+            (!uses.is_whole && tags.iter().all(is_tag)).then(|| TagTest {
+                condition: if is_whole {
+                    condition.clone()
+                } else {
+                    conjunction(condition, vec![part.clone()])
+                },
+                tags,
+                may_gain_columns: false,
+            })
+        });
+    tests.filter(|test| !test.tags.is_empty()).collect()
 }
 
 struct Translator<'a> {

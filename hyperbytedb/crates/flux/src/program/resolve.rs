@@ -10,7 +10,7 @@ use crate::error::{Error, Result};
 use crate::functions::{self, Function};
 use crate::limits::Limits;
 use crate::pattern::Pattern;
-use crate::value::{Callable, Name, Value};
+use crate::value::{Array, Callable, Name, Value};
 
 /// The variables of the script, or of one function.
 #[derive(Default)]
@@ -294,7 +294,7 @@ impl<'a> Resolver<'a> {
                 });
                 Kind::Interpolation(parts.collect::<Result<_>>()?)
             }
-            ExprKind::Array(elements) => Kind::Array(self.all(elements)?),
+            ExprKind::Array(elements) => array(self.all(elements)?),
             ExprKind::Dictionary(entries) => Kind::Dictionary(self.pairs(entries)?),
             ExprKind::Record { base, properties } => self.record(base.as_deref(), properties)?,
             ExprKind::Function(function) => Kind::Function(Arc::new(self.lambda(function)?)),
@@ -445,6 +445,18 @@ impl<'a> Resolver<'a> {
             arguments: arguments.collect::<Result<_>>()?,
         })
     }
+}
+
+/// An array of literals is built once, however often its function is called.
+fn array(elements: Vec<Expr>) -> Kind {
+    let literal = |element: &Expr| match &element.kind {
+        Kind::Constant(value) if value.cell().is_some() => Some(value.clone()),
+        _ => None,
+    };
+    let literals: Option<Vec<_>> = elements.iter().map(literal).collect();
+    literals.map_or(Kind::Array(elements), |values| {
+        Kind::Constant(Value::Array(Array::new(values)))
+    })
 }
 
 /// What may have been meant by an undefined name.

@@ -1,10 +1,14 @@
 //! The conditions that storage can test. They have two values: a missing tag counts as the empty string.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::{FIELD, MEASUREMENT};
 use crate::pattern::Pattern;
+
+/// In a longer chain, the comparisons of a tag become a set.
+const MAX_SINGLE_COMPARISONS: usize = 4;
 
 /// A condition on a point.
 #[derive(Debug, Clone, PartialEq)]
@@ -31,6 +35,10 @@ pub enum TextTest {
     NotEqual(Arc<str>),
     Matches(Arc<Pattern>),
     NotMatches(Arc<Pattern>),
+    /// Sorted.
+    OneOf(Arc<[Arc<str>]>),
+    /// Sorted.
+    NoneOf(Arc<[Arc<str>]>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +77,10 @@ impl TextTest {
             Self::NotEqual(other) => text != &**other,
             Self::Matches(pattern) => pattern.regex().is_match(text),
             Self::NotMatches(pattern) => !pattern.regex().is_match(text),
+            Self::OneOf(texts) | Self::NoneOf(texts) => {
+                texts.binary_search_by(|other| (**other).cmp(text)).is_ok()
+                    == matches!(self, Self::OneOf(_))
+            }
         }
     }
 }
@@ -117,16 +129,93 @@ impl Predicate {
             match operand {
                 Self::Constant(value) if value == is_and => {}
                 Self::Constant(value) => return Self::Constant(value),
+                // Taking over the list keeps a chain linear that grows by one operand at a time.
+                Self::And(inner) if is_and && kept.is_empty() => kept = inner,
+                Self::Or(inner) if !is_and && kept.is_empty() => kept = inner,
                 Self::And(inner) if is_and => kept.extend(inner),
                 Self::Or(inner) if !is_and => kept.extend(inner),
                 other => kept.push(other),
             }
+        }
+        if kept.len() > MAX_SINGLE_COMPARISONS {
+            kept = Self::gather_sets(kept, is_and);
         }
         match kept.len() {
             0 | 1 => kept.pop().unwrap_or(Self::Constant(is_and)),
             _ if is_and => Self::And(kept),
             _ => Self::Or(kept),
         }
+    }
+
+    /// Makes one test of the many values that a dashboard's variable compares a tag with.
+    fn gather_sets(operands: Vec<Self>, is_and: bool) -> Vec<Self> {
+        let (mut sets, mut others) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for operand in operands {
+            match (operand, is_and) {
+                (
+                    Self::Tag {
+                        key,
+                        test: TextTest::Equal(text),
+                    },
+                    false,
+                )
+                | (
+                    Self::Tag {
+                        key,
+                        test: TextTest::NotEqual(text),
+                    },
+                    true,
+                ) => {
+                    sets.entry(key).or_default().push(text);
+                }
+                (other, _) => others.push(other),
+            }
+        }
+        others.extend(sets.into_iter().map(|(key, mut texts)| {
+            texts.sort_unstable();
+            let test = if is_and {
+                TextTest::NoneOf
+            } else {
+                TextTest::OneOf
+            };
+            Self::Tag {
+                key,
+                test: test(texts.into()),
+            }
+        }));
+        others
+    }
+
+    /// The number of tests.
+    #[must_use]
+    pub fn size(&self) -> usize {
+        match self {
+            Self::And(operands) | Self::Or(operands) => operands.iter().map(Self::size).sum(),
+            _ => 1,
+        }
+    }
+
+    /// Returns true if the predicate tests a tag, or `_measurement` or `_field`, whose key passes `is_wanted`.
+    pub fn tests_key(&self, is_wanted: &impl Fn(&str) -> bool) -> bool {
+        match self {
+            Self::And(operands) | Self::Or(operands) => {
+                operands.iter().any(|one| one.tests_key(is_wanted))
+            }
+            Self::Tag { key, .. } => is_wanted(key),
+            _ => false,
+        }
+    }
+
+    /// Splits a conjunction into what is the same for all fields of a series, and the rest.
+    #[must_use]
+    pub fn split_by_fields(self) -> (Self, Self) {
+        let operands = match self {
+            Self::And(operands) => operands,
+            single => vec![single],
+        };
+        let is_about_field = |one: &Self| one.tests_values() || one.tests_key(&|key| key == FIELD);
+        let (rest, tags): (Vec<_>, Vec<_>) = operands.into_iter().partition(is_about_field);
+        (Self::all(tags), Self::all(rest))
     }
 
     /// Replaces the tests for which `decide` returns something, and simplifies the rest.

@@ -5,8 +5,9 @@ use std::rc::Rc;
 
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
-use super::{Hold, Input, KeyShape, Run, Stream, Tables, joint_bounds};
+use super::{Input, Run, Snapshots, Stream, Tables, joint_bounds};
 use crate::error::Result;
+use crate::memory::{Hold, check_room};
 use crate::scan::Scan;
 use crate::table::Table;
 
@@ -40,19 +41,24 @@ pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
 }
 
 /// A stream with several users. It runs once, and its tables stay until the last user is done.
-struct Shared<'a> {
+struct Shared {
     users_left: usize,
-    tables: Option<Rc<(Vec<Table>, Hold<'a>)>>,
+    tables: Option<Rc<(Vec<Table>, Hold)>>,
 }
 
 #[derive(Clone)]
 pub(crate) struct Executor<'a> {
     run: Run<'a>,
-    shared: Rc<RefCell<HashMap<usize, Shared<'a>>>>,
+    shared: Rc<RefCell<HashMap<usize, Shared>>>,
+    snapshots: Rc<Snapshots>,
 }
 
 impl<'a> Executor<'a> {
     pub fn new(roots: &[Stream], run: Run<'a>) -> Self {
+        Self::with_snapshots(roots, run, Rc::new(Snapshots::new(roots)))
+    }
+
+    pub fn with_snapshots(roots: &[Stream], run: Run<'a>, snapshots: Rc<Snapshots>) -> Self {
         let shared = count_uses(roots).into_iter().filter(|&(_, uses)| uses > 1);
         let shared = shared.map(|(id, users_left)| {
             (
@@ -66,7 +72,13 @@ impl<'a> Executor<'a> {
         Self {
             run,
             shared: Rc::new(RefCell::new(shared.collect())),
+            snapshots,
         }
+    }
+
+    /// Frees what only the roots up to this one need.
+    pub fn finish_result(&self, result: usize) {
+        self.snapshots.finish_result(result);
     }
 
     /// The tables of a stream. Nothing happens until the first one is wanted.
@@ -88,7 +100,7 @@ impl<'a> Executor<'a> {
             };
             let table = tables.next().transpose()?;
             match &table {
-                Some(table) => executor.run.afford(table.bytes())?,
+                Some(table) => check_room(table.overhead_bytes())?,
                 None => *tables = Box::new(std::iter::empty()),
             }
             executor.run.check()?;
@@ -109,12 +121,12 @@ impl<'a> Executor<'a> {
             .map(|shared| shared.tables.clone());
         let tables = match cached {
             Some(Some(tables)) => tables,
-            // Storage can be read again, which needs no memory.
+            // A snapshot can be read again, which needs no memory.
             Some(None) if stream.operation::<Scan>().is_none() => {
-                let (mut tables, mut held) = (Vec::new(), self.run.hold());
+                let (mut tables, mut held) = (Vec::new(), Hold::new());
                 for table in self.lazily(stream, Self::open_operation) {
                     let table = table?;
-                    held.add(table.bytes())?;
+                    held.add(table.overhead_bytes())?;
                     tables.push(table);
                 }
                 Rc::new((tables, held))
@@ -138,11 +150,9 @@ impl<'a> Executor<'a> {
                 .next()
                 .unwrap_or_else(|| Box::new(std::iter::empty())),
             others: inputs.collect(),
-            key: stream
-                .inputs
-                .first()
-                .map_or(KeyShape::Any, |input| input.key),
+            key: stream.input_key(),
             bounds: joint_bounds(&stream.inputs),
+            snapshots: self.snapshots.clone(),
         })
     }
 }

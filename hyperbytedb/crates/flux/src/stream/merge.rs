@@ -2,54 +2,116 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::{Hold, Run, Tables};
+use super::{Condense, Run, Tables};
 use crate::error::Result;
+use crate::memory::Hold;
 use crate::table::{GroupKey, Table, concat};
 use crate::vector::Cell;
 
+/// Merging tables early is not worth it unless it frees this much.
+const MIN_FOLD_BYTES: usize = 4096;
+/// The memory of a key apart from its values and tables.
+const GROUP_BYTES: usize = 192;
+
+/// Makes one table of several with the same key. It must not matter whether it gets them all at once.
+pub(crate) type Concat = fn(Vec<Table>, Run<'_>) -> Result<Table>;
+
+pub(crate) fn concat_with_nulls(tables: Vec<Table>, run: Run<'_>) -> Result<Table> {
+    concat(tables, Cell::Null, run)
+}
+
+/// The tables of one key, in the order of their arrival.
+#[derive(Default)]
+struct Group {
+    tables: Vec<Table>,
+    /// What the merger has reserved for them.
+    held_bytes: usize,
+    /// The memory that merging them now would free at most, and the memory that would stay.
+    loose_bytes: usize,
+    firm_bytes: usize,
+}
+
 pub(crate) struct Merger<'a> {
     run: Run<'a>,
-    held: Hold<'a>,
-    places: HashMap<GroupKey, usize>,
-    /// The tables of each key in the order of their arrival, and their bytes.
-    groups: Vec<(Vec<Table>, usize)>,
+    held: Hold,
+    /// By the key, and then by the keys that the tables had before, last first.
+    groups: HashMap<(GroupKey, Vec<GroupKey>), Group>,
+    /// `None` keeps the tables apart until the end.
+    concat: Option<Concat>,
+    condense: Option<&'a Condense>,
 }
 
 impl<'a> Merger<'a> {
     pub fn new(run: Run<'a>) -> Self {
+        Self::with_concat(run, concat_with_nulls, None)
+    }
+
+    /// With `condense`, only what the next operation needs of the rows is kept.
+    pub fn with_concat(run: Run<'a>, concat: Concat, condense: Option<&'a Condense>) -> Self {
+        Self {
+            concat: Some(concat),
+            condense,
+            ..Self::keeping_apart(run)
+        }
+    }
+
+    /// A merger for [`Merger::finish_with`].
+    pub fn keeping_apart(run: Run<'a>) -> Self {
         Self {
             run,
-            held: run.hold(),
-            places: HashMap::new(),
-            groups: Vec::new(),
+            held: Hold::new(),
+            groups: HashMap::new(),
+            concat: None,
+            condense: None,
         }
     }
 
     /// Adds a table whose key columns need not be constant.
     pub fn add(&mut self, table: Table) -> Result<()> {
         let budget = self.run.budget;
-        table.split(budget, |part| self.push(part).map(drop))
+        table.split(budget, |part| self.push(part))
     }
 
-    /// Adds a table, and returns the number of its key. Keys are numbered by their first appearance.
-    pub fn push(&mut self, table: Table) -> Result<usize> {
+    pub fn push(&mut self, table: Table) -> Result<()> {
+        self.push_after(table, Vec::new())
+    }
+
+    /// Adds a table whose rows are ordered among those of its key by `earlier_keys`, and only then by their arrival.
+    pub fn push_after(&mut self, mut table: Table, earlier_keys: Vec<GroupKey>) -> Result<()> {
         self.run.check()?;
-        let key = GroupKey::of(&table);
-        let bytes = table.bytes() + key.bytes();
-        self.held.add(bytes)?;
-        let place = *self.places.entry(key).or_insert(self.groups.len());
-        if place == self.groups.len() {
-            self.groups.push((Vec::with_capacity(1), 0));
+        if let Some(condense) = self.condense {
+            table = condense.apply(table, self.run)?;
         }
-        self.groups[place].0.push(table);
-        self.groups[place].1 += bytes;
-        Ok(place)
+        let key = GroupKey::of(&table);
+        let key_bytes: usize = earlier_keys.iter().chain([&key]).map(GroupKey::bytes).sum();
+        let group = self.groups.entry((key, earlier_keys)).or_default();
+        if group.tables.is_empty() {
+            self.held.add(GROUP_BYTES + key_bytes)?;
+            group.tables.reserve_exact(1);
+        }
+        group.push(table, self.condense.is_some(), &mut self.held)?;
+
+        // Waiting until half of the memory can be freed keeps the copying linear.
+        let is_due =
+            group.tables.len() > 1 && group.loose_bytes >= group.firm_bytes.max(MIN_FOLD_BYTES);
+        if let Some(concat) = self.concat.filter(|_| is_due) {
+            let Group {
+                tables, held_bytes, ..
+            } = std::mem::take(group);
+            let mut folded = concat(tables, self.run)?;
+            if let Some(condense) = self.condense {
+                folded = condense.apply(folded, self.run)?;
+            }
+            self.held.release(held_bytes);
+            group.push(folded, false, &mut self.held)?;
+        }
+        Ok(())
     }
 
     /// The merged tables, sorted by key.
     pub fn finish(self) -> Tables<'a> {
-        let run = self.run;
-        self.finish_with(move |tables| concat(tables, Cell::Null, run))
+        let (run, concat) = (self.run, self.concat.unwrap_or(concat_with_nulls));
+        self.finish_with(move |tables| concat(tables, run))
     }
 
     /// Like [`Merger::finish`], with another way to make one table of those with the same key.
@@ -58,18 +120,46 @@ impl<'a> Merger<'a> {
         mut merge: impl FnMut(Vec<Table>) -> Result<Table> + 'a,
     ) -> Tables<'a> {
         let Self {
-            mut held,
-            mut groups,
-            places,
-            ..
+            mut held, groups, ..
         } = self;
-        let mut places: Vec<_> = places.into_iter().collect();
-        places.sort_unstable();
-        Box::new(places.into_iter().map(move |(_, place)| {
-            let (tables, bytes) = std::mem::take(&mut groups[place]);
-            let merged = merge(tables);
-            held.release(bytes);
-            merged
+        let mut groups: Vec<_> = groups.into_iter().collect();
+        groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+        let mut groups = groups.into_iter().peekable();
+        Box::new(std::iter::from_fn(move || {
+            let ((key, _), mut group) = groups.next()?;
+            while let Some((_, next)) = groups.next_if(|((other, _), _)| *other == key) {
+                group.tables.extend(next.tables);
+                group.held_bytes += next.held_bytes;
+            }
+            let merged = merge(group.tables);
+            held.release(group.held_bytes);
+            Some(merged)
         }))
+    }
+}
+
+impl Group {
+    /// `is_loose` tells whether merging may also free the table's columns.
+    fn push(&mut self, table: Table, is_loose: bool, held: &mut Hold) -> Result<()> {
+        let overhead = table.overhead_bytes();
+        held.add(overhead)?;
+        self.held_bytes += overhead;
+        let varying = table
+            .columns
+            .iter()
+            .filter(|column| column.values.constant().is_none());
+        let values: usize = varying.map(|column| column.values.bytes()).sum();
+        // The first table's overhead remains, and so do the rows of constant columns.
+        let loose = if self.tables.is_empty() {
+            0
+        } else if is_loose {
+            overhead + values
+        } else {
+            overhead.saturating_sub(8 * table.rows)
+        };
+        self.loose_bytes += loose;
+        self.firm_bytes += overhead + values - loose;
+        self.tables.push(table);
+        Ok(())
     }
 }

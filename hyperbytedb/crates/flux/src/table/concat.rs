@@ -6,7 +6,7 @@ use super::{Column, Table};
 use crate::error::{Error, Result};
 use crate::stream::Run;
 use crate::value::{Name, Value};
-use crate::vector::{Builder, Cell, Type, Vector};
+use crate::vector::{Builder, Cell, Row, Type, Vector};
 
 /// Fails if a table cannot have so many rows.
 pub(crate) fn check_rows(rows: usize) -> Result<()> {
@@ -22,6 +22,20 @@ pub(crate) fn check_rows(rows: usize) -> Result<()> {
 /// Some rows of a column: the first row, the number of rows and the values.
 pub(crate) type Piece<'a> = (usize, usize, &'a Vector);
 
+/// The type of the pieces of a column, if there are any.
+pub(crate) fn common_type(name: &str, pieces: &[Piece<'_>]) -> Result<Option<Type>> {
+    let mut kinds = pieces.iter().map(|(_, _, values)| values.kind());
+    let first = kinds.next();
+    match first.zip(kinds.find(|&kind| Some(kind) != first)) {
+        Some((one, other)) => Err(Error::script(format!(
+            "the column {name:?} would be both of type {} and {}; convert it first, such as with toFloat()",
+            one.name(),
+            other.name()
+        ))),
+        None => Ok(first),
+    }
+}
+
 /// Builds a column from pieces in ascending order. The rows between them get `gap` if it has the column's type, and
 /// otherwise null.
 pub(crate) fn concat_vectors(
@@ -30,16 +44,9 @@ pub(crate) fn concat_vectors(
     rows: usize,
     gap: Cell<'_>,
 ) -> Result<Vector> {
-    let Some(&(_, _, first)) = pieces.first() else {
+    let (Some(&(_, _, first)), Some(kind)) = (pieces.first(), common_type(name, pieces)?) else {
         return Ok(Vector::Constant(Value::TypedNull(Type::String)));
     };
-    let kind = first.kind();
-    if let Some((_, _, other)) = pieces.iter().find(|(_, _, values)| values.kind() != kind) {
-        let (one, other) = (kind.name(), other.kind().name());
-        return Err(Error::script(format!(
-            "the column {name:?} would be both of type {one} and {other}; convert it first, such as with toFloat()"
-        )));
-    }
     let is_like_first =
         |(_, _, values): &Piece<'_>| values.constant().is_some() && values.cell(0) == first.cell(0);
     let covered: usize = pieces.iter().map(|(_, rows, _)| rows).sum();
@@ -51,12 +58,12 @@ pub(crate) fn concat_vectors(
     } else {
         Cell::Null
     };
-    let mut builder = Builder::with_capacity(kind, rows);
+    let mut builder = Builder::new(kind, rows)?;
     for &(start, length, values) in pieces {
-        builder.repeat(gap, start - builder.rows());
-        builder.extend(values, length);
+        builder.repeat(gap, start - builder.rows())?;
+        builder.extend(values, length)?;
     }
-    builder.repeat(gap, rows - builder.rows());
+    builder.repeat(gap, rows - builder.rows())?;
     Ok(builder.finish())
 }
 
@@ -67,7 +74,7 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: Run<'_>) -> Res
     }
     let mut places: HashMap<&Name, usize> = HashMap::new();
     let mut sources: Vec<(&Column, Vec<Piece<'_>>)> = Vec::new();
-    let mut rows = 0;
+    let (mut rows, mut seams) = (0, Vec::new());
     for table in &tables {
         for (index, column) in table.columns.iter().enumerate() {
             let place = match sources.get(index) {
@@ -79,18 +86,23 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: Run<'_>) -> Res
             }
             sources[place].1.push((rows, table.rows, &column.values));
         }
+        seams.extend((rows > 0 && table.rows > 0).then_some(rows as Row));
+        seams.extend(
+            table
+                .seams
+                .iter()
+                .map(|seam| seam.wrapping_add(rows as Row)),
+        );
         rows += table.rows;
     }
     check_rows(rows)?;
-    let mut held = run.hold();
+
     let mut columns = Vec::with_capacity(sources.len());
     for (first, pieces) in sources {
         run.check()?;
-        if !first.in_key {
-            run.afford(8 * rows)?;
-        }
+
         let values = concat_vectors(&first.name, &pieces, rows, gap)?;
-        held.add(values.bytes())?;
+
         columns.push(Column {
             name: first.name.clone(),
             in_key: first.in_key,
@@ -101,5 +113,6 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: Run<'_>) -> Res
         columns,
         rows,
         absent_key: tables[0].absent_key.clone(),
+        seams,
     })
 }

@@ -6,28 +6,49 @@ use arrow_array::Array;
 use arrow_array::builder::{ArrayBuilder, LargeStringBuilder};
 use arrow_buffer::NullBufferBuilder;
 
-use super::{Cell, Type, Vector, Words};
+use super::{Cell, Strings, Type, Vector, WORDS_BYTES};
+use crate::error::Result;
+use crate::memory::Hold;
 
 pub(crate) struct Builder {
     kind: Type,
     words: Vec<u64>,
     nulls: NullBufferBuilder,
-    strings: Option<LargeStringBuilder>,
+    memory: Hold,
+    strings: Option<(LargeStringBuilder, Hold)>,
+}
+
+/// Makes a hold cover `bytes`. It grows by an eighth at least, so that most rows cost only a comparison.
+#[inline]
+fn cover(memory: &mut Hold, bytes: usize) -> Result<()> {
+    match bytes.checked_sub(memory.bytes()) {
+        Some(missing @ 1..) => memory.add(missing.max(memory.bytes() / 8)),
+        _ => Ok(()),
+    }
+}
+
+fn append(strings: &mut (LargeStringBuilder, Hold), text: &str) -> Result<()> {
+    let (all, memory) = strings;
+    cover(
+        memory,
+        8 * all.len() + all.values_slice().len() + text.len(),
+    )?;
+    all.append_value(text);
+    Ok(())
 }
 
 impl Builder {
-    pub fn new(kind: Type) -> Self {
-        Self::with_capacity(kind, 0)
-    }
-
-    pub fn with_capacity(kind: Type, rows: usize) -> Self {
-        let strings = (kind == Type::String).then(|| LargeStringBuilder::with_capacity(0, 0));
-        Self {
+    /// Begins with room for `rows` rows.
+    pub fn new(kind: Type, rows: usize) -> Result<Self> {
+        let strings =
+            (kind == Type::String).then(|| (LargeStringBuilder::with_capacity(0, 0), Hold::new()));
+        Ok(Self {
+            memory: Hold::with_bytes(WORDS_BYTES + 8 * rows)?,
             kind,
             words: Vec::with_capacity(rows),
             nulls: NullBufferBuilder::new(rows),
             strings,
-        }
+        })
     }
 
     pub fn kind(&self) -> Type {
@@ -39,58 +60,72 @@ impl Builder {
     }
 
     pub fn bytes(&self) -> usize {
-        8 * self.words.len()
+        self.memory.bytes()
             + self
                 .strings
                 .as_ref()
-                .map_or(0, |all| 8 * all.len() + all.values_slice().len())
+                .map_or(0, |(_, memory)| memory.bytes())
     }
 
     #[inline]
-    fn word(&mut self, cell: Cell<'_>) -> u64 {
+    fn grow(&mut self, rows: usize) -> Result<()> {
+        cover(
+            &mut self.memory,
+            WORDS_BYTES + 8 * (self.words.len() + rows),
+        )
+    }
+
+    #[inline]
+    fn word(&mut self, cell: Cell<'_>) -> Result<u64> {
         let (Cell::String(text), Some(strings)) = (cell, &mut self.strings) else {
-            return cell.word();
+            return Ok(cell.word());
         };
         // A run of equal strings is stored once.
-        let last_start = strings
+        let all = &strings.0;
+        let last_start = all
             .len()
             .checked_sub(1)
-            .map(|last| strings.offsets_slice()[last] as usize);
-        if last_start.is_none_or(|start| &strings.values_slice()[start..] != text.as_bytes()) {
-            strings.append_value(text);
+            .map(|last| all.offsets_slice()[last] as usize);
+        if last_start.is_none_or(|start| &all.values_slice()[start..] != text.as_bytes()) {
+            append(strings, text)?;
         }
-        strings.len() as u64 - 1
+        Ok(strings.0.len() as u64 - 1)
     }
 
     /// The cell must be null or of the builder's type.
     #[inline]
-    pub fn push(&mut self, cell: Cell<'_>) {
-        let word = self.word(cell);
+    pub fn push(&mut self, cell: Cell<'_>) -> Result<()> {
+        self.grow(1)?;
+        let word = self.word(cell)?;
         self.words.push(word);
         self.nulls.append(!matches!(cell, Cell::Null));
+        Ok(())
     }
 
-    pub fn repeat(&mut self, cell: Cell<'_>, rows: usize) {
+    pub fn repeat(&mut self, cell: Cell<'_>, rows: usize) -> Result<()> {
         if rows == 0 {
-            return;
+            return Ok(());
         }
-        let word = self.word(cell);
+        self.grow(rows)?;
+        let word = self.word(cell)?;
         self.words.resize(self.words.len() + rows, word);
         match cell {
             Cell::Null => self.nulls.append_n_nulls(rows),
             _ => self.nulls.append_n_non_nulls(rows),
         }
+        Ok(())
     }
 
     /// Appends all rows of a column of the builder's type.
-    pub fn extend(&mut self, vector: &Vector, rows: usize) {
+    pub fn extend(&mut self, vector: &Vector, rows: usize) -> Result<()> {
         let Vector::Varying(source) = vector else {
             return self.repeat(vector.cell(0), rows);
         };
+        self.grow(rows)?;
         let mut first_string = 0;
         if let (Some(strings), Some(added)) = (&mut self.strings, &source.strings) {
-            first_string = strings.len() as u64;
-            (0..added.len()).for_each(|index| strings.append_value(added.value(index)));
+            first_string = strings.0.len() as u64;
+            (0..added.len()).try_for_each(|index| append(strings, added.value(index)))?;
         }
         self.words.extend(
             source
@@ -102,14 +137,23 @@ impl Builder {
             Some(nulls) => self.nulls.append_buffer(nulls),
             None => self.nulls.append_n_non_nulls(rows),
         }
+        Ok(())
     }
 
     pub fn finish(mut self) -> Vector {
-        Vector::Varying(Words {
-            kind: self.kind,
-            words: self.words.into(),
-            nulls: self.nulls.finish().filter(|nulls| nulls.null_count() > 0),
-            strings: self.strings.map(|mut strings| Arc::new(strings.finish())),
-        })
+        self.words.shrink_to_fit();
+        let strings = self.strings.map(|(mut all, memory)| {
+            Arc::new(Strings {
+                array: all.finish(),
+                _memory: memory,
+            })
+        });
+        Vector::from_parts(
+            self.kind,
+            self.words.into(),
+            self.nulls.finish(),
+            strings,
+            self.memory,
+        )
     }
 }

@@ -1,12 +1,15 @@
 //! Finds equal rows, and orders rows.
 
 use std::cmp::Ordering;
+use std::collections::BinaryHeap;
 use std::hash::{BuildHasher, Hash, Hasher};
+use std::ops::Range;
 
 use hashbrown::HashTable;
 
-use super::{Cell, Row, Vector};
+use super::{Cell, Row, Type, Vector};
 use crate::error::Result;
+use crate::memory::{Hold, check_room};
 use crate::storage::Budget;
 
 /// The rows between two checks of the budget, unless their strings are long.
@@ -18,6 +21,7 @@ pub(crate) struct Classes {
     pub of_row: Vec<Row>,
     /// The first row of each class.
     pub firsts: Vec<Row>,
+    _memory: Hold,
 }
 
 impl Classes {
@@ -39,6 +43,7 @@ impl Classes {
                 .iter()
                 .all(|column| column.cell(left) == column.cell(right))
         };
+        let mut memory = Hold::with_bytes(rows * size_of::<Row>())?;
         let mut known: HashTable<Row> = HashTable::new();
         let mut of_row: Vec<Row> = Vec::with_capacity(rows);
         let mut firsts: Vec<Row> = Vec::new();
@@ -66,33 +71,90 @@ impl Classes {
                 }
             };
             if class as usize == firsts.len() {
+                if firsts.len() == firsts.capacity() {
+                    // The list and the hash table double.
+                    memory.add(16 * firsts.len())?;
+                }
                 firsts.push(row as Row);
             }
             of_row.push(class);
         }
-        Ok(Self { of_row, firsts })
+        Ok(Self {
+            of_row,
+            firsts,
+            _memory: memory,
+        })
+    }
+
+    /// The classes of one column for the functions that list its values. For them, no NaN equals another one.
+    pub fn of_values(values: &Vector, rows: usize, budget: &dyn Budget) -> Result<Self> {
+        let is_nan =
+            |row: usize| matches!(values.cell(row), Cell::Float(number) if number.is_nan());
+        if values.kind() != Type::Float || !(0..rows).any(is_nan) {
+            return Self::new(&[values], rows, budget);
+        }
+        let marks = (0..rows).map(|row| is_nan(row).then_some(row as u64));
+        Self::new(
+            &[values, &Vector::from_options(Type::UInt, marks)?],
+            rows,
+            budget,
+        )
     }
 
     /// The rows of each class, ascending.
-    pub fn members(&self) -> Vec<Vec<Row>> {
-        let mut members = vec![Vec::new(); self.firsts.len()];
-        for (row, &class) in self.of_row.iter().enumerate() {
-            members[class as usize].push(row as Row);
+    pub fn members(&self) -> Result<Members> {
+        let memory = Hold::with_bytes(size_of::<Row>() * (self.of_row.len() + self.firsts.len()))?;
+        let mut ends = vec![0; self.firsts.len()];
+        self.of_row
+            .iter()
+            .for_each(|&class| ends[class as usize] += 1);
+        let mut start = 0;
+        for end in &mut ends {
+            start += std::mem::replace(end, start);
         }
-        members
+        let mut rows = vec![0; self.of_row.len()];
+        for (row, &class) in (0..).zip(&self.of_row) {
+            rows[ends[class as usize] as usize] = row;
+            ends[class as usize] += 1;
+        }
+        Ok(Members {
+            rows,
+            ends,
+            _memory: memory,
+        })
     }
 }
 
-/// Compares two rows. Nulls come first in both directions.
-pub(crate) fn compare_rows(
-    columns: &[&Vector],
-    left: Row,
-    right: Row,
-    descending: bool,
-) -> Ordering {
+/// Rows in some classes.
+pub(crate) struct Members {
+    /// Class after class.
+    pub rows: Vec<Row>,
+    ends: Vec<Row>,
+    _memory: Hold,
+}
+
+impl Members {
+    /// The places of each class in [`Members::rows`].
+    pub fn ranges(&self) -> impl Iterator<Item = Range<usize>> {
+        let starts = std::iter::once(&0).chain(&self.ends);
+        starts
+            .zip(&self.ends)
+            .map(|(&start, &end)| start as usize..end as usize)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &[Row]> {
+        self.ranges().map(|range| &self.rows[range])
+    }
+}
+
+/// Compares two rows. In both directions, nulls come first and NaN comes last.
+fn compare_rows(columns: &[&Vector], left: Row, right: Row, descending: bool) -> Ordering {
     let orders = columns.iter().map(|column| {
         match (column.cell(left as usize), column.cell(right as usize)) {
             (left @ Cell::Null, right) | (left, right @ Cell::Null) => left.cmp(&right),
+            (Cell::Float(left), Cell::Float(right)) if left.is_nan() || right.is_nan() => {
+                left.is_nan().cmp(&right.is_nan())
+            }
             (left, right) if descending => right.cmp(&left),
             (left, right) => left.cmp(&right),
         }
@@ -104,27 +166,19 @@ pub(crate) fn compare_rows(
 }
 
 /// The rows in the order of [`compare_rows`]. Equal rows keep their order.
-pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) -> Vec<Row> {
+pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) -> Result<Vec<Row>> {
     let columns: Vec<_> = columns
         .iter()
         .filter(|column| column.constant().is_none())
         .map(|column| column.without_strings())
-        .collect();
+        .collect::<Result<_>>()?;
+    check_room(rows * if columns.len() == 1 { 32 } else { 8 })?;
     let columns: Vec<_> = columns.iter().collect();
     let mut order: Vec<Row> = (0..rows as Row).collect();
     match columns[..] {
         [] => {}
         [column] => {
-            let flip = if descending { u64::MAX } else { 0 };
-            let ranked = column
-                .ranks(rows)
-                .into_iter()
-                .zip(0..)
-                .map(|(rank, row): (u64, Row)| {
-                    let is_valid = column.is_valid(row as usize);
-                    (is_valid, if is_valid { rank ^ flip } else { 0 }, row)
-                });
-            let mut ranked: Vec<_> = ranked.collect();
+            let mut ranked: Vec<_> = ranked_rows(column, rows, descending).collect();
             // The stable sort merges the sorted runs that a table of several series consists of.
             ranked.sort();
             order
@@ -134,5 +188,63 @@ pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) ->
         }
         _ => order.sort_by(|&left, &right| compare_rows(&columns, left, right, descending)),
     }
-    order
+    Ok(order)
+}
+
+/// The first `count` rows of [`sorted_rows`], in any order.
+pub(crate) fn first_sorted_rows(
+    columns: &[&Vector],
+    rows: usize,
+    descending: bool,
+    count: usize,
+) -> Result<Vec<Row>> {
+    let varying: Vec<_> = columns
+        .iter()
+        .copied()
+        .filter(|column| column.constant().is_none())
+        .collect();
+    match varying[..] {
+        _ if count == 0 || count >= rows || varying.is_empty() => {
+            Ok((0..rows.min(count) as Row).collect())
+        }
+        [column] if column.kind() != Type::String => {
+            check_room(8 * rows + 32 * count)?;
+            let mut ranked = ranked_rows(column, rows, descending);
+            let mut best: BinaryHeap<_> = ranked.by_ref().take(count).collect();
+            for entry in ranked {
+                if let Some(mut worst) = best.peek_mut().filter(|worst| entry < **worst) {
+                    *worst = entry;
+                }
+            }
+            Ok(best.into_iter().map(|(_, _, row)| row).collect())
+        }
+        _ => Ok(sorted_rows(&varying, rows, descending)?[..count].to_vec()),
+    }
+}
+
+/// For each row of a column without strings, something that sorts like it, and that ends in its number.
+fn ranked_rows(
+    column: &Vector,
+    rows: usize,
+    descending: bool,
+) -> impl Iterator<Item = (bool, u64, Row)> {
+    let flip = if descending { u64::MAX } else { 0 };
+    // NaN has the rank 0.
+    let shift = u64::from(column.kind() == Type::Float && !descending);
+    column
+        .ranks(rows)
+        .into_iter()
+        .zip(0..)
+        .map(move |(rank, row): (u64, Row)| {
+            let is_valid = column.is_valid(row as usize);
+            (
+                is_valid,
+                if is_valid {
+                    rank.wrapping_sub(shift) ^ flip
+                } else {
+                    0
+                },
+                row,
+            )
+        })
 }

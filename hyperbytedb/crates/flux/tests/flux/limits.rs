@@ -172,24 +172,39 @@ fn longest_pipeline_runs_on_a_small_stack() {
 }
 
 #[test]
-fn windows_count_against_the_limit_over_all_tables() {
-    let script = format!(
-        "{READ} |> filter(fn: (r) => r._field == \"load1\") |> aggregateWindow(every: 1m, fn: mean)"
-    );
-    let run = |max_windows| {
+fn only_empty_and_overlapping_windows_count_unless_the_limit_is_configured() {
+    let run = |arguments: &str, max_windows, counts_all_windows| {
+        let script = format!(
+            "{READ} |> filter(fn: (r) => r._field == \"load1\") |> aggregateWindow({arguments}, fn: mean)"
+        );
         let options = Options {
             limits: Limits {
                 max_windows,
+                counts_all_windows,
                 ..Limits::default()
             },
             ..Options::new(NOW_NS)
         };
-        Memory::with_corpus()
-            .answer(&script, &options)
-            .map(|tables| tables.len())
+        let tables = Memory::with_corpus().answer(&script, &options)?;
+        Ok::<_, String>(tables.iter().map(|table| table.rows.len()).sum::<usize>())
     };
-    assert_eq!(run(180), Ok(3));
-    assert!(run(179).unwrap_err().contains("more than 179 windows"));
+    assert_eq!(run("every: 1m", 180, true), Ok(180));
+    assert!(
+        run("every: 1m", 179, true)
+            .unwrap_err()
+            .contains("more than 179 windows")
+    );
+    let with_points = run("every: 1m, createEmpty: false", 1, false).unwrap();
+    assert_eq!(run("every: 1m", 180 - with_points, false), Ok(180));
+    assert!(run("every: 1m", 179 - with_points, false).is_err());
+    assert!(
+        run(
+            "every: 1m, period: 2m, createEmpty: false",
+            with_points,
+            false
+        )
+        .is_err()
+    );
 }
 
 /// 50 series with two fields of 1,000 points.
@@ -205,7 +220,7 @@ fn larger() -> Memory {
 }
 
 #[test]
-fn only_operations_that_merge_tables_need_memory_for_all_of_them() {
+fn only_answers_that_need_all_rows_need_memory_for_them() {
     let mut storage = larger();
     storage.max_bytes = Some(200_000);
     let run = |tail: &str| {
@@ -220,13 +235,20 @@ fn only_operations_that_merge_tables_need_memory_for_all_of_them() {
         r#"pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value")"#,
         "group() |> aggregateWindow(every: 1m, fn: mean)",
         "derivative() |> aggregateWindow(every: 1m, fn: median)",
+        "group()",
+        r#"map(fn: (r) => ({r with host: "all"}))"#,
+        r#"keep(columns: ["_time", "_value"]) |> map(fn: (r) => ({r with _value: r._value * 2.0})) |> aggregateWindow(every: 10s, fn: mean)"#,
+        r#"derivative() |> group(columns: ["_field"]) |> filter(fn: (r) => r._value < 5.0) |> top(n: 3)"#,
+        r#"pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value") |> group() |> aggregateWindow(every: 10s, fn: max, column: "a")"#,
+        r#"truncateTimeColumn(unit: 1s) |> group(columns: ["_time"]) |> sum()"#,
+        r#"group() |> map(fn: (r) => ({r with _value: r._value % 5.0})) |> distinct()"#,
     ] {
         assert!(run(streaming).is_ok(), "{streaming}");
     }
     for merging in [
-        r#"map(fn: (r) => ({r with host: "all"}))"#,
+        r#"map(fn: (r) => ({r with host: "all"})) |> median()"#,
         r#"pivot(rowKey: ["_time"], columnKey: ["host"], valueColumn: "_value")"#,
-        "group()",
+        "group() |> cumulativeSum()",
     ] {
         assert_eq!(
             run(merging).unwrap_err().to_string(),

@@ -6,7 +6,10 @@
 mod corpus;
 mod limits;
 mod memory;
+mod numbers;
 mod output;
 mod random;
 mod rules;
+mod shortcuts;
 mod storage_calls;
+mod writes;

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
@@ -107,6 +108,7 @@ impl Stored {
 /// The measurement, the tags and the field.
 type Key = (Arc<str>, Tags, Arc<str>);
 type ByTime = BTreeMap<i64, Stored>;
+type Buckets = BTreeMap<(String, Key), ByTime>;
 type Rows = Vec<(i64, Stored)>;
 
 fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -> Series {
@@ -172,10 +174,10 @@ pub type Request = (&'static str, Option<Read>, Option<Aggregate>);
 
 #[derive(Default)]
 pub struct Memory {
-    points: RefCell<BTreeMap<(String, Key), ByTime>>,
+    points: RefCell<Buckets>,
     pub calls: RefCell<Vec<Request>>,
     pub max_bytes: Option<usize>,
-    held_bytes: Cell<usize>,
+    held_bytes: Arc<AtomicUsize>,
     /// The script is cancelled after so many checks.
     pub max_checks: Option<usize>,
     checks: Cell<usize>,
@@ -236,7 +238,7 @@ impl Memory {
                 Ok(())
             });
         assert_eq!(
-            self.held_bytes.get(),
+            self.held_bytes.load(Ordering::Relaxed),
             0,
             "memory was not released by {script}"
         );
@@ -263,7 +265,11 @@ impl Memory {
 
     fn matching(&self, read: &Read, is_in_range: impl Fn(i64) -> bool) -> Result<Vec<(Key, Rows)>> {
         self.authorize(&read.bucket, Access::Read)?;
-        let (points, name) = (self.points.borrow(), read.bucket.to_string());
+        let (present, name) = (self.points.borrow(), read.bucket.to_string());
+        let points: &Buckets = read
+            .snapshot
+            .as_ref()
+            .map_or(&present, |any| any.downcast_ref().unwrap());
         let found = points
             .iter()
             .filter(|((bucket, _), _)| *bucket == name)
@@ -319,6 +325,8 @@ fn reduce(function: AggregateFunction, rows: &[(i64, Stored)]) -> (i64, Stored) 
         ),
         AggregateFunction::Min => best(Stored::lt).unwrap().clone(),
         AggregateFunction::Max => best(Stored::gt).unwrap().clone(),
+        AggregateFunction::Any => rows[rows.len() / 2].clone(),
+        AggregateFunction::Head(_) | AggregateFunction::Tail(_) => unreachable!(),
         AggregateFunction::First => rows[0].clone(),
         AggregateFunction::Last => rows[rows.len() - 1].clone(),
     }
@@ -345,23 +353,51 @@ impl Storage for Memory {
         Ok(vec![bucket("corpus"), bucket("scratch")])
     }
 
+    fn snapshot(&self, read: &Read) -> Result<flux::Snapshot> {
+        let series = self.in_range(read)?.into_iter();
+        let series =
+            series.map(|(key, rows)| ((read.bucket.to_string(), key), rows.into_iter().collect()));
+        Ok(Arc::new(series.collect::<Buckets>()))
+    }
+
+    /// Like a node, this looks at a measurement only when the one before it has been consumed.
     fn read(&self, read: &Read) -> Result<SeriesStream<'_>> {
         self.calls
             .borrow_mut()
             .push(("read", Some(read.clone()), None));
-        Ok(Box::new(self.in_range(read)?.into_iter().map(
-            |(key, rows)| Ok(series(key, rows[0].1.field_type(), &rows)),
-        )))
+        let mut measurements: Vec<_> = self
+            .in_range(read)?
+            .into_iter()
+            .map(|(key, _)| key.0)
+            .collect();
+        measurements.dedup();
+        let read = read.clone();
+        let found = measurements.into_iter().flat_map(move |name| {
+            let test = flux::TextTest::Equal(name);
+            let one = Predicate::Tag {
+                key: flux::MEASUREMENT.into(),
+                test,
+            };
+            let predicate = Predicate::all([one, read.predicate.clone()]);
+            self.in_range(&Read {
+                predicate,
+                ..read.clone()
+            })
+            .unwrap()
+        });
+        Ok(Box::new(found.map(|(key, rows)| {
+            Ok(series(key, rows[0].1.field_type(), &rows))
+        })))
     }
 
     fn aggregate(&self, read: &Read, aggregate: &Aggregate) -> Result<Option<SeriesStream<'_>>> {
-        use AggregateFunction::{Count, First, Last};
+        use AggregateFunction::{Head, Max, Mean, Min, Sum, Tail};
         self.calls
             .borrow_mut()
             .push(("aggregate", Some(read.clone()), Some(aggregate.clone())));
         let mut groups: BTreeMap<Key, Rows> = BTreeMap::new();
         for ((measurement, tags, field), rows) in self.in_range(read)? {
-            if rows[0].1.float().is_none() && !matches!(aggregate.function, Count | First | Last) {
+            if rows[0].1.float().is_none() && matches!(aggregate.function, Sum | Mean | Min | Max) {
                 return Ok(None);
             }
             let tags = tags.iter().filter(|(key, _)| {
@@ -385,6 +421,15 @@ impl Storage for Memory {
         };
         let reduced = groups.into_iter().map(|(key, mut rows)| {
             rows.sort_by_key(|row| row.0);
+            if let Head(count) | Tail(count) = aggregate.function {
+                let skipped = if aggregate.function == Head(count) {
+                    0
+                } else {
+                    rows.len().saturating_sub(count)
+                };
+                let kept: Rows = rows.iter().skip(skipped).take(count).cloned().collect();
+                return Ok(series(key, rows[0].1.field_type(), &kept));
+            }
             let windows = || rows.chunk_by(|one, other| start(one.0) == start(other.0));
             let results = windows().map(|rows| {
                 let (time, value) = reduce(aggregate.function, rows);
@@ -465,16 +510,29 @@ impl Budget for Memory {
         }
     }
 
+    fn memory(&self) -> Arc<dyn flux::MemoryLimit> {
+        Arc::new(Limit {
+            held_bytes: self.held_bytes.clone(),
+            max_bytes: self.max_bytes.unwrap_or(256 << 20),
+        })
+    }
+}
+
+struct Limit {
+    held_bytes: Arc<AtomicUsize>,
+    max_bytes: usize,
+}
+
+impl flux::MemoryLimit for Limit {
     fn reserve(&self, bytes: usize) -> Result<()> {
-        self.held_bytes.set(self.held_bytes.get() + bytes);
-        if self.held_bytes.get() > self.max_bytes.unwrap_or(256 << 20) {
-            Err(Error::node("out of memory"))
-        } else {
-            Ok(())
+        if self.held_bytes.load(Ordering::Relaxed) + bytes > self.max_bytes {
+            return Err(Error::node("out of memory"));
         }
+        self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Ok(())
     }
 
     fn release(&self, bytes: usize) {
-        self.held_bytes.set(self.held_bytes.get() - bytes);
+        assert!(self.held_bytes.fetch_sub(bytes, Ordering::Relaxed) >= bytes);
     }
 }

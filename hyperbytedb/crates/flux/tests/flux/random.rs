@@ -15,14 +15,14 @@ const VALUES: &str = r#"0;1;-1;2;9223372036854775807;-9223372036854775807 - 1;0.
     (r) => r._value > 1;(r) => ({r with host: r._value});(key) => true;(column) => "a";(l, r) => l;(l, r) => l._time == r._time;
     (r, accumulator) => accumulator;(left, right) => left;mean;last;count;distinct;data;[data, other];{data, other};other"#;
 
-struct Random(u64);
+pub struct Random(u64);
 
 impl Random {
-    fn new() -> Self {
+    pub fn new() -> Self {
         Self(std::env::var("TEST_SEED").map_or(1, |seed| seed.parse().unwrap()))
     }
 
-    fn below(&mut self, end: usize) -> usize {
+    pub fn below(&mut self, end: usize) -> usize {
         self.0 = self
             .0
             .wrapping_mul(6_364_136_223_846_793_005)
@@ -31,7 +31,7 @@ impl Random {
     }
 
     /// One of the parts between semicolons.
-    fn pick<'a>(&mut self, choices: &'a str) -> &'a str {
+    pub fn pick<'a>(&mut self, choices: &'a str) -> &'a str {
         let choices: Vec<_> = choices.split(';').collect();
         choices[self.below(choices.len())].trim()
     }

@@ -127,3 +127,51 @@ fn function_of_a_row_may_use_the_plus_sign() {
         array.from(rows: [{a: 2}, {a: -2}]) |> map(fn: (r) => ({a: if r.a > 0 then +1 else -1}))"#;
     assert_eq!(rows(script), ["1", "-1"]);
 }
+
+#[test]
+fn only_the_first_comma_of_an_array_or_of_parameters_is_needed() {
+    let script = r#"import "array"
+import "dict"
+f = (a, b c=4 d=5) => a + b + c + d
+array.from(rows: [{n: 1}, {n: f(a: 1, b: 2)} {n: dict.get(dict: ["a": 1, "b": 2 "c": 3], key: "c", default: 0)}])"#;
+    assert_eq!(rows(script), ["1", "12", "3"]);
+    for wrong in [
+        "[1 2]",
+        "(a b) => a",
+        "{a: 1, b: 2 c: 3}",
+        "f(a: 1, b: 2 c: 3)",
+    ] {
+        assert!(flux_syntax::parse(wrong).is_err(), "{wrong}");
+    }
+}
+
+#[test]
+fn integral_continues_from_one_series_of_a_group_into_the_next() {
+    let line = |(series, second, value): (&str, i64, i64)| {
+        format!("m,s={series} v={value} {}\n", second * 1_000_000_000)
+    };
+    let points = [("a", 0, 1), ("a", 40, 1), ("b", 30, 3), ("b", 60, 3)];
+    let storage = Memory::with_points(&points.map(line).concat());
+    let run = |steps: &str| {
+        let script = format!(
+            r#"from(bucket: "corpus") |> range(start: 0, stop: 100) |> {steps} |> integral() |> keep(columns: ["_value"])"#
+        );
+        storage
+            .answer(&script, &Options::new(NOW_NS))
+            .map(|tables| tables[0].rows.concat())
+    };
+    for steps in [
+        "group()",
+        "group() |> map(fn: (r) => ({r with _value: r._value * 1.0})) |> filter(fn: (r) => r._value > 0)",
+        r#"drop(columns: ["s"])"#,
+        "group() |> window(every: 1h)",
+    ] {
+        // 40 forwards at 1, 10 back at 2, and 30 forwards at 3.
+        assert_eq!(run(steps).unwrap(), ["110"], "{steps}");
+    }
+    assert!(
+        run("group() |> sort(desc: true)")
+            .unwrap_err()
+            .contains("out of order")
+    );
+}

@@ -16,7 +16,7 @@ fn calls(script: &str) -> Vec<crate::memory::Request> {
 
 #[test]
 fn dashboard_aggregates_go_to_storage() {
-    use AggregateFunction::{Count, First, Last, Max, Mean};
+    use AggregateFunction::{Any, Count, Head, Last, Max, Mean, Tail};
     let hourly = Some(FixedWindow {
         every_ns: HOUR_NS,
         offset_ns: 0,
@@ -50,7 +50,44 @@ fn dashboard_aggregates_go_to_storage() {
         ),
         (
             r#"keep(columns: ["host"]) |> distinct(column: "host")"#,
-            First,
+            Any,
+            None,
+            Some(vec!["host".into()]),
+        ),
+        (
+            r#"keep(columns: ["_time", "_value", "region"]) |> toFloat() |> aggregateWindow(every: 1h, fn: mean)"#,
+            Mean,
+            hourly,
+            Some(vec!["region".into()]),
+        ),
+        (
+            r#"set(key: "_field", value: "Load") |> drop(columns: ["_start"]) |> last()"#,
+            Last,
+            None,
+            None,
+        ),
+        (
+            r#"map(fn: (r) => ({_time: r._time, _value: r._value, name: r.host + "!"})) |> aggregateWindow(every: 1h, fn: max)"#,
+            Max,
+            hourly,
+            None,
+        ),
+        (
+            r#"filter(fn: (r) => contains(value: r.host, set: ["alpha"])) |> group(columns: ["_field"]) |> count()"#,
+            Count,
+            None,
+            Some(vec![]),
+        ),
+        (
+            "aggregateWindow(every: 1h, fn: (column, tables=<-) => tables |> max() |> map(fn: (r) => ({r with _value: r._value / 2.0})))",
+            Max,
+            hourly,
+            None,
+        ),
+        ("limit(n: 2, offset: 1)", Head(3), None, None),
+        (
+            r#"group(columns: ["_field"]) |> sort(columns: ["_time"], desc: true) |> limit(n: 5)"#,
+            Tail(5),
             None,
             None,
         ),
@@ -67,6 +104,31 @@ fn dashboard_aggregates_go_to_storage() {
             (aggregate.function, aggregate.window, &aggregate.group_by),
             (function, window, &group_by),
             "{tail}"
+        );
+    }
+}
+
+#[test]
+fn function_of_tags_narrows_the_read_also_behind_pivot_and_keep() {
+    for steps in [
+        "",
+        r#"|> pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value")"#,
+        r#"|> keep(columns: ["host", "_time"])"#,
+    ] {
+        let script = format!(
+            "import \"strings\"\n{CPU} {steps} |> filter(fn: (r) => strings.hasPrefix(v: r.host, prefix: \"al\"))"
+        );
+        let [("index", ..), ("read", Some(read), _)] = &calls(&script)[..] else {
+            panic!("{steps}")
+        };
+        let matches = |host| {
+            read.predicate
+                .for_measurement("cpu")
+                .with_tags(|_| Some(host))
+        };
+        assert_eq!(
+            ["alpha", "beta"].map(matches),
+            [true, false].map(Predicate::Constant)
         );
     }
 }

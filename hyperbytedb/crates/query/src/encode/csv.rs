@@ -144,22 +144,6 @@ fn write_value(column: &Column, row: usize, out: &mut Vec<u8>) {
 }
 
 /// Appends a field, quoted if necessary.
-pub fn write_field(text: &str, out: &mut Vec<u8>) {
-    let needs_quotes = text == "\\."
-        || text.starts_with(char::is_whitespace)
-        || text
-            .bytes()
-            .any(|b| matches!(b, b',' | b'"' | b'\r' | b'\n'));
-    if !needs_quotes {
-        out.extend_from_slice(text.as_bytes());
-        return;
-    }
-    out.push(b'"');
-    for byte in text.bytes() {
-        if byte == b'"' {
-            out.push(b'"');
-        }
-        out.push(byte);
-    }
-    out.push(b'"');
+fn write_field(text: &str, out: &mut Vec<u8>) {
+    out.extend_from_slice(points::csv::quote(text, ',').as_bytes());
 }

@@ -15,6 +15,7 @@ mod page_filter;
 mod pieces;
 mod ranges;
 mod rows;
+mod samples;
 mod series;
 mod slots;
 mod statistics;
@@ -29,10 +30,11 @@ use std::sync::Arc;
 use storage::Engine;
 
 use self::units::ScanUnits;
+use super::open::{Snapshot, ViewSource};
 use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader};
+use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan};
 
 pub use series::{SeriesPoints, SeriesScan, SeriesStream};
 pub use table_scan::{
@@ -41,8 +43,9 @@ pub use table_scan::{
 };
 
 /// Reads files and memory directly.
+#[derive(Clone)]
 pub struct DirectReader {
-    engine: Arc<Engine>,
+    views: ViewSource,
     max_threads: usize,
 }
 
@@ -52,15 +55,38 @@ impl DirectReader {
     pub fn new(engine: Arc<Engine>, max_threads: usize) -> Self {
         let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
         Self {
-            engine,
+            views: ViewSource {
+                engine,
+                snapshot: None,
+            },
             max_threads: if max_threads == 0 { cores } else { max_threads },
         }
     }
 
+    /// Keeps some tables as they are now, for [`DirectReader::at`].
+    ///
+    /// # Errors
+    /// When a policy does not exist, a table is known to lack points, or the statement must stop.
+    pub fn snapshot(
+        &self,
+        tables: Vec<TableName>,
+        time: TimeSpan,
+        context: &QueryContext,
+    ) -> Result<Snapshot, QueryError> {
+        self.views.snapshot(tables, time, context)
+    }
+
+    /// A reader of the tables of a snapshot, or else of the present ones.
+    #[must_use]
+    pub fn at(&self, snapshot: Option<Snapshot>) -> Self {
+        let mut reader = self.clone();
+        reader.views.snapshot = snapshot;
+        reader
+    }
+
     /// Opens a scan; `None` if the measurement does not exist.
     fn open(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanUnits>, QueryError> {
-        let budget = &context.scan_budget;
-        ScanUnits::open(&self.engine, scan, None, self.max_threads, budget)
+        ScanUnits::open(&self.views, scan, None, self.max_threads, context)
     }
 }
 
@@ -77,7 +103,7 @@ impl ScanReader for DirectReader {
             let plan = base_plan(&units.view);
             stats.record_scan(plan.files, plan.series);
         }
-        ranges::read(&self.engine, scan, &units, self.max_threads, context)
+        ranges::read(&self.views, scan, &units, self.max_threads, context)
     }
 
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError> {

@@ -1,11 +1,58 @@
 //! Opens a scan: selects series in the series index, before any row is read.
 
-use storage::{Engine, ReadView};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use storage::{Engine, ReadView, TableName, TimeSpan};
 
 use super::cost::{FILE_OPEN_COST, SERIES_PER_COST_UNIT};
+use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{Condition, Predicate, Scan};
 use crate::scan_budget::ScanBudget;
+
+/// The views of some tables at one moment.
+#[derive(Clone)]
+pub struct Snapshot(Arc<BTreeMap<TableName, ReadView>>);
+
+/// Where scans get their views.
+#[derive(Clone)]
+pub struct ViewSource {
+    pub engine: Arc<Engine>,
+    /// If set, tables are read as they are in it, and other tables do not exist.
+    pub snapshot: Option<Snapshot>,
+}
+
+impl ViewSource {
+    fn view(
+        &self,
+        table: &TableName,
+        time: TimeSpan,
+        budget: &ScanBudget,
+    ) -> Result<Option<ReadView>, QueryError> {
+        Ok(match &self.snapshot {
+            Some(Snapshot(views)) => views.get(table).map(|view| view.within(time)),
+            None if budget.reads_expired() => self.engine.read_view_with_expired(table, time)?,
+            None => self.engine.read_view(table, time)?,
+        })
+    }
+
+    pub fn snapshot(
+        &self,
+        tables: Vec<TableName>,
+        time: TimeSpan,
+        context: &QueryContext,
+    ) -> Result<Snapshot, QueryError> {
+        let mut views = BTreeMap::new();
+        for table in tables {
+            context.check()?;
+            if let Some(view) = self.view(&table, time, &context.scan_budget)? {
+                views.insert(table, view);
+            }
+        }
+        Ok(Snapshot(Arc::new(views)))
+    }
+}
 
 /// Opens the view of a measurement and narrows it to the series that match the filter. The flag is true if no row needs
 /// to be filtered after that. `None` if the measurement does not exist.
@@ -14,40 +61,31 @@ use crate::scan_budget::ScanBudget;
 /// When the database or the policy does not exist, the measurement was renamed during the statement, or there are too
 /// many series and files for a request that runs inline.
 pub fn open_view(
-    engine: &Engine,
+    views: &ViewSource,
     scan: &Scan,
-    budget: &ScanBudget,
+    context: &QueryContext,
 ) -> Result<Option<(ReadView, bool)>, QueryError> {
-    let view = if budget.reads_expired() {
-        engine.read_view_with_expired(&scan.table, scan.time)?
-    } else {
-        engine.read_view(&scan.table, scan.time)?
-    };
+    let budget = &context.scan_budget;
+    let view = views.view(&scan.table, scan.time, budget)?;
     if let Some(start) = budget.start() {
-        engine.with_schema(|schema| schema.check_not_renamed(&scan.table, start))?;
+        views
+            .engine
+            .with_schema(|schema| schema.check_not_renamed(&scan.table, start))?;
     }
-    if let Some(view) = &view {
-        if view.has_evicted_files() {
-            // Other requests must not wait for remote files, so an inline request fails here.
-            budget.check(u64::MAX)?;
-        }
-        let series = view.table.series_count() as u64;
-        budget.check(series / SERIES_PER_COST_UNIT + view.files.len() as u64 * FILE_OPEN_COST)?;
+    let Some(mut view) = view else {
+        return Ok(None);
+    };
+    if view.has_evicted_files() {
+        // Other requests must not wait for remote files, so an inline request fails here.
+        budget.check(u64::MAX)?;
     }
-    Ok(view.map(|mut view| {
-        let fully_filtered = select_series(&mut view, scan.filter.as_ref());
-        (view, fully_filtered)
-    }))
-}
-
-/// Narrows the view to the series that match the filter. Returns true if no row needs to be filtered after that.
-fn select_series(view: &mut ReadView, filter: Option<&Predicate>) -> bool {
-    let Some(Predicate { condition, .. }) = filter else {
-        return true;
+    let series = view.table.series_count() as u64;
+    budget.check(series / SERIES_PER_COST_UNIT + view.files.len() as u64 * FILE_OPEN_COST)?;
+    let Some(Predicate { condition, .. }) = &scan.filter else {
+        return Ok(Some((view, true)));
     };
     if let Some(filter) = condition.series_filter() {
-        let selected = view.table.select(&filter);
-        view.select(selected);
+        view.select(context.select_series(&view.table, &filter)?);
     }
-    matches!(condition, Condition::Tags(_))
+    Ok(Some((view, matches!(condition, Condition::Tags(_)))))
 }

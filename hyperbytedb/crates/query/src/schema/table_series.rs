@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use storage::{
-    Engine, IndexBudget, SeriesFilter, SeriesId, SeriesSet, Table, TagListing, tag_pairs,
+    Engine, IndexBudget, SeriesFilter, SeriesId, SeriesSet, SeriesSource, Table, TagListing,
+    tag_pairs,
 };
 
 use crate::error::QueryError;
@@ -12,8 +13,9 @@ use crate::schema::{SeriesSelection, TagPair};
 /// The steps of an [`IndexBudget`] that it takes to add one row to a result.
 pub const ROW_STEPS: u64 = 16;
 
-/// The number of series whose tags are read each time the lock is taken.
-const SERIES_PER_LOCK: usize = 1024;
+/// The least number of values that are copied when the lock is first taken, and the factor by which that grows.
+const FIRST_VALUES_PER_LOCK: usize = 16;
+const GROWTH_FACTOR: usize = 8;
 
 /// A subset of a table's series, or all of them if `series` is `None`.
 pub struct TableSeries<'a> {
@@ -45,13 +47,13 @@ impl<'a> TableSeries<'a> {
         let series = if view.is_none() && matches!(filter, SeriesFilter::Const(true)) {
             None
         } else {
-            let (candidates, costly_filter) = table.with_series(|index| match listing {
-                Some(_) => index.select_cheaply(filter, budget),
-                None => (index.select_within(filter, budget), None),
-            });
+            let (candidates, costly_filter) = match listing {
+                Some(_) => table.select_cheaply(filter, budget),
+                None => (table.select_within(filter, budget), None),
+            };
             let test = |mut series| {
                 if let Some(filter) = &costly_filter {
-                    series = table.with_series(|index| index.retain(series, filter, budget));
+                    series = table.retain(series, filter, budget);
                 }
                 match &view {
                     Some(view) => view.series_with_points_within(&series, budget),
@@ -87,16 +89,54 @@ impl<'a> TableSeries<'a> {
     }
 
     /// Calls `visit` for each value of a tag, in order, until it returns false, which is not expected before
-    /// `expected_visits` values. The table stays locked during the calls.
+    /// `expected_visits` values. It may be slow, so it gets copies, without the table's lock.
     pub fn visit_values(
         &self,
         key: &str,
         expected_visits: usize,
         visit: &mut dyn FnMut(&str) -> bool,
     ) {
+        let (mut max_len, mut last) = (expected_visits.max(FIRST_VALUES_PER_LOCK), None::<String>);
+        loop {
+            let (mut text, mut ends) = (String::new(), Vec::new());
+            self.visit_values_under_lock(key, max_len, &mut |value| {
+                if last.as_deref().is_none_or(|last| value > last) {
+                    text.push_str(value);
+                    ends.push(text.len());
+                }
+                ends.len() < max_len
+            });
+            let (mut start, mut value) = (0, "");
+            for &end in &ends {
+                (value, start) = (&text[start..end], end);
+                if !self.budget.spend(1) || !visit(value) {
+                    return;
+                }
+            }
+            if ends.len() < max_len {
+                return;
+            }
+            (max_len, last) = (
+                max_len.saturating_mul(GROWTH_FACTOR),
+                Some(value.to_owned()),
+            );
+        }
+    }
+
+    fn visit_values_under_lock(
+        &self,
+        key: &str,
+        expected_visits: usize,
+        visit: &mut dyn FnMut(&str) -> bool,
+    ) {
         self.table.with_series(|index| {
-            let series = self.series.as_ref();
-            index.visit_values(key, series, expected_visits, self.budget, visit);
+            index.visit_values(
+                key,
+                self.series.as_ref(),
+                expected_visits,
+                self.budget,
+                visit,
+            );
         });
     }
 
@@ -106,7 +146,7 @@ impl<'a> TableSeries<'a> {
             return self.table.tag_value_count(key);
         }
         let mut count = 0;
-        self.visit_values(key, usize::MAX, &mut |_| {
+        self.visit_values_under_lock(key, usize::MAX, &mut |_| {
             count += 1;
             true
         });
@@ -150,23 +190,8 @@ impl<'a> TableSeries<'a> {
 
     /// Calls `visit` for the first `limit` series, until it returns false.
     pub fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
-        for chunk in self.first_ids(limit).chunks(SERIES_PER_LOCK) {
-            // Copies the keys into one buffer, so that the lock is not held during the visits.
-            let (mut keys, mut ends) = (Vec::new(), Vec::with_capacity(chunk.len()));
-            self.table.with_series(|series| {
-                for id in chunk {
-                    keys.extend_from_slice(series.key(*id));
-                    ends.push(keys.len());
-                }
-            });
-            let mut start = 0;
-            for end in ends {
-                let tags: Vec<TagPair<'_>> = tag_pairs(&keys[start..end]).collect();
-                if !visit(&tags) {
-                    return;
-                }
-                start = end;
-            }
-        }
+        self.table.visit_keys(self.first_ids(limit), |_, key| {
+            visit(&tag_pairs(key).collect::<Vec<_>>())
+        });
     }
 }

@@ -257,6 +257,7 @@ fn compile(
     options.speed_ups = speed_ups;
     if context.max_buckets > 0 {
         options.limits.max_windows = context.max_buckets;
+        options.limits.counts_all_windows = true;
     }
     Ok(flux::compile(script.text(), &options)?)
 }

@@ -191,7 +191,9 @@ impl RunningQueries {
 
     /// Executes `SHOW QUERIES`.
     pub fn show(&self, identity: &Identity) -> Vec<SeriesChunk> {
-        const COLUMNS: [&str; 6] = ["qid", "query", "database", "duration", "status", "user"];
+        const COLUMNS: [&str; 7] = [
+            "qid", "query", "database", "duration", "status", "user", "token",
+        ];
         let mut table = TableBuilder::new("", &COLUMNS);
         for (id, entry) in &self.0.lock().running {
             let Some(text) = entry.visible_text(identity) else {
@@ -204,6 +206,13 @@ impl RunningQueries {
                 text_cell(format_elapsed(entry.started.elapsed())),
                 text_cell(entry.killed.map_or("running", |_| "killed")),
                 text_cell(entry.user.name().unwrap_or_default()),
+                text_cell(
+                    entry
+                        .user
+                        .token_id()
+                        .map(|id| id.to_string())
+                        .unwrap_or_default(),
+                ),
             ]);
         }
         vec![table.finish()]

@@ -21,6 +21,7 @@ use crate::ddl::index_cleanup::{
 };
 use crate::ddl::{ChangeContext, save_database};
 use crate::error::Result;
+use crate::series::select::SeriesSource;
 use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
@@ -55,7 +56,7 @@ pub(crate) fn delete(
     let mut matches: Vec<(Arc<Table>, MatchedSeries)> = tables
         .into_iter()
         .map(|table| {
-            let matched = MatchedSeries::new(tombstone.filter(), &table.read().series);
+            let matched = MatchedSeries::new(tombstone.filter(), table.as_ref());
             (table, matched)
         })
         .collect();
@@ -258,7 +259,7 @@ fn clean_up_after_delete(
         if tombstone.tombstone.is_replacement() {
             free_emptied_columns(state, table)?;
         }
-        let matched = table.read().series.select(tombstone.filter());
+        let matched = table.select(tombstone.filter());
         if hides_all {
             remove_unwritten_series(state, table, watch, &matched)?;
         } else {

@@ -178,7 +178,7 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
         .inventory
         .last_tombstone
         .store(loader.max_tombstone_seq, Ordering::Relaxed);
-    *state.schema.write() = loader.schema;
+    state.schema.replace(loader.schema);
     Ok(loader.garbage)
 }
 

@@ -5,6 +5,7 @@
 //! One step takes about 20 ns.
 
 use std::cell::Cell;
+use std::fmt;
 
 use crate::series::tag_index::{SeriesRef, SeriesSet};
 
@@ -14,6 +15,8 @@ pub(crate) const VALUE_STEPS: u64 = 2;
 pub(crate) const REGEX_STEPS: u64 = 4;
 /// The steps to read the key of one series and to sort or test it.
 pub(crate) const KEY_STEPS: u64 = 12;
+/// The steps between two questions whether a search must stop.
+const CHECK_STEPS: u64 = 256;
 /// The number of series in a sparse set that are merged or copied in one step.
 const SPARSE_SERIES_PER_STEP: u64 = 16;
 /// The number of ids in the range of a dense set that are merged or copied in one step.
@@ -25,11 +28,23 @@ const SPARSE_RATIO: u64 = 16;
 ///
 /// Once it is exhausted, searches stop early and their results are incomplete. Whoever sets a limit must check
 /// [`IndexBudget::is_exhausted`] before using a result.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct IndexBudget {
     /// `None` for no limit.
     remaining: Cell<Option<u64>>,
     is_exhausted: Cell<bool>,
+    /// Exhausts the budget by returning true.
+    must_stop: Option<Box<dyn Fn() -> bool>>,
+    /// The steps since `must_stop` was last asked.
+    unchecked_steps: Cell<u64>,
+}
+
+impl fmt::Debug for IndexBudget {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("IndexBudget")
+            .field("remaining", &self.remaining)
+            .finish_non_exhaustive()
+    }
 }
 
 impl IndexBudget {
@@ -38,7 +53,16 @@ impl IndexBudget {
     pub fn new(max_steps: Option<u64>) -> Self {
         Self {
             remaining: Cell::new(max_steps),
-            is_exhausted: Cell::new(false),
+            ..Self::default()
+        }
+    }
+
+    /// Also ends searches once `must_stop` returns true. It is called every few microseconds, maybe under a table's lock.
+    #[must_use]
+    pub fn with_stop(self, must_stop: impl Fn() -> bool + 'static) -> Self {
+        Self {
+            must_stop: Some(Box::new(must_stop)),
+            ..self
         }
     }
 
@@ -63,6 +87,15 @@ impl IndexBudget {
     #[inline]
     #[must_use]
     pub fn spend(&self, steps: u64) -> bool {
+        let unchecked = self.unchecked_steps.get().saturating_add(steps);
+        self.unchecked_steps.set(if unchecked < CHECK_STEPS {
+            unchecked
+        } else {
+            0
+        });
+        if unchecked >= CHECK_STEPS && self.must_stop.as_ref().is_some_and(|stop| stop()) {
+            self.is_exhausted.set(true);
+        }
         let is_allowed = self.require(steps);
         let left = self.remaining.get();
         self.remaining

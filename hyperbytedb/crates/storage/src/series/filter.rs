@@ -29,11 +29,11 @@ pub enum SeriesFilter {
     Or(Vec<SeriesFilter>),
 }
 
-/// A regular expression, and the tag values that it can match.
+/// A regular expression and the tag values that it can match, or just a list of values.
 ///
 /// Copies share the expression, because each new copy of a [`Regex`] builds its automaton again.
 #[derive(Debug, Clone)]
-pub struct ValuePattern(Arc<(Regex, PatternScope)>);
+pub struct ValuePattern(Arc<(Option<Regex>, PatternScope)>);
 
 /// The values that a pattern can match.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,7 +55,15 @@ impl ValuePattern {
     #[must_use]
     pub fn new(regex: Regex) -> Self {
         let scope = anchored_scope(regex.as_str()).unwrap_or(PatternScope::Any);
-        Self(Arc::new((regex, scope)))
+        Self(Arc::new((Some(regex), scope)))
+    }
+
+    /// Matches exactly these values.
+    #[must_use]
+    pub fn one_of(mut values: Vec<String>) -> Self {
+        values.sort_unstable();
+        values.dedup();
+        Self(Arc::new((None, PatternScope::Values(values))))
     }
 
     fn scope(&self) -> &PatternScope {
@@ -69,7 +77,7 @@ impl ValuePattern {
                 let position = values.binary_search_by(|listed| listed.as_str().cmp(value));
                 position.is_ok()
             }
-            (regex, _) => regex.is_match(value),
+            (regex, _) => regex.as_ref().is_some_and(|regex| regex.is_match(value)),
         }
     }
 
@@ -78,21 +86,27 @@ impl ValuePattern {
         *self.scope() != PatternScope::Any
     }
 
-    /// The values of a tag that may match, with their series.
+    /// The values of a tag from `first` on that may match, sorted, with their series.
     pub(super) fn candidates<'a>(
         &'a self,
         values: &'a TagValues,
+        first: &'a str,
     ) -> Box<dyn Iterator<Item = (&'a str, &'a Postings)> + 'a> {
         match self.scope() {
-            PatternScope::Values(listed) => Box::new(
-                listed
-                    .iter()
-                    .filter_map(|value| Some((value.as_str(), values.get(value)?))),
-            ),
-            PatternScope::Prefixes(prefixes) => {
-                Box::new(prefixes.iter().flat_map(|text| values.with_prefix(text)))
+            PatternScope::Values(listed) => {
+                let rest = listed[listed.partition_point(|value| value.as_str() < first)..].iter();
+                Box::new(rest.filter_map(|value| Some((value.as_str(), values.get(value)?))))
             }
-            PatternScope::Any => Box::new(values.iter()),
+            PatternScope::Prefixes(prefixes) => {
+                let is_passed =
+                    |prefix: &String| prefix.as_str() < first && !first.starts_with(prefix);
+                let rest = prefixes[prefixes.partition_point(is_passed)..].iter();
+                Box::new(rest.flat_map(move |prefix| {
+                    let values = values.starting_at(first.max(prefix));
+                    values.take_while(move |(value, _)| value.starts_with(prefix))
+                }))
+            }
+            PatternScope::Any => Box::new(values.starting_at(first)),
         }
     }
 }
@@ -202,6 +216,7 @@ mod tests {
     use proptest::test_runner::RngSeed;
 
     use super::*;
+    use crate::series::select::SeriesSource;
     use crate::series::{SeriesIndex, encode_key};
 
     fn strings(list: &[&str]) -> Vec<String> {
@@ -240,7 +255,7 @@ mod tests {
         ] {
             let pattern = ValuePattern::new(Regex::new(&text).unwrap());
             let values = index.tag_index().values("host").unwrap();
-            assert_eq!(pattern.candidates(values).count(), count);
+            assert_eq!(pattern.candidates(values, "").count(), count);
             let key = "host".into();
             let filter = SeriesFilter::Match { key, pattern };
             assert_eq!(index.select(&filter).len(), count as u64);

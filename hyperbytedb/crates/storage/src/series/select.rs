@@ -1,142 +1,252 @@
 //! Selects series by conditions on their tags.
+//!
+//! A condition can be long and its patterns slow, and every write waits for a table's lock. So a search takes the lock
+//! only to look up one value or to copy a slice of values or keys, and tests those without it. The index may change in
+//! between. The result leaves out the series that were created or dropped meanwhile.
+
+use std::ops::Range;
 
 use roaring::MultiOps;
 
-use crate::series::SeriesIndex;
 use crate::series::budget::{IndexBudget, KEY_STEPS, REGEX_STEPS, set_steps};
 use crate::series::filter::{SeriesFilter, ValuePattern};
-use crate::series::tag_index::{SeriesRef, SeriesSet, collect_series};
+use crate::series::tag_index::{Postings, SeriesRef, SeriesSet, collect_series};
+use crate::series::{SeriesId, SeriesIndex};
 
 /// Up to this number of series, testing each one is faster than scanning the values of a tag.
 const MAX_SERIES_TO_TEST: u64 = if cfg!(test) { 4 } else { 256 };
 /// A condition that must test more tag values than this is costly.
 const MAX_CHEAP_VALUES: u64 = if cfg!(test) { 4 } else { 4096 };
+/// The values or keys that are copied each time the lock is taken.
+const SLICE_LEN: usize = if cfg!(test) { 3 } else { 1024 };
 
-impl SeriesIndex {
+/// An index, or a table that has one under its lock.
+pub trait SeriesSource: Sized {
+    /// Calls `f` with the series, which cannot change meanwhile. `f` must be quick, and must not call other methods of
+    /// the table.
+    fn with_index<R>(&self, f: impl FnOnce(&SeriesIndex) -> R) -> R;
+
     /// The live series that match a filter.
     #[must_use]
-    pub fn select(&self, filter: &SeriesFilter) -> SeriesSet {
+    fn select(&self, filter: &SeriesFilter) -> SeriesSet {
         self.select_within(filter, &IndexBudget::unlimited())
     }
 
-    /// Like [`SeriesIndex::select`], but within a budget.
+    /// Like [`SeriesSource::select`], but within a budget.
     #[must_use]
-    pub fn select_within(&self, filter: &SeriesFilter, budget: &IndexBudget) -> SeriesSet {
-        if budget.is_exhausted() {
+    fn select_within(&self, filter: &SeriesFilter, budget: &IndexBudget) -> SeriesSet {
+        Search::run(self, budget, |search| search.select(filter))
+    }
+
+    /// Applies only the parts of a filter that need not test many tag values. Returns the series that match those, and
+    /// the rest of the filter, if any, which [`SeriesSource::retain`] can apply to some or all of them.
+    #[must_use]
+    fn select_cheaply(
+        &self,
+        filter: &SeriesFilter,
+        budget: &IndexBudget,
+    ) -> (SeriesSet, Option<SeriesFilter>) {
+        let mut costly = Vec::new();
+        let matched = Search::run(self, budget, |search| {
+            let (mut parts, mut cheap) = (vec![filter], Vec::new());
+            while let Some(part) = parts.pop() {
+                if let SeriesFilter::And(inner) = part {
+                    parts.extend(inner);
+                } else if search.tests_more_values_than(part, MAX_CHEAP_VALUES) {
+                    costly.push(part.clone());
+                } else {
+                    cheap.push(part);
+                }
+            }
+            search.select_matching_all(cheap)
+        });
+        (
+            matched,
+            (!costly.is_empty()).then_some(SeriesFilter::And(costly)),
+        )
+    }
+
+    /// The series of a set that are live and match a filter.
+    #[must_use]
+    fn retain(&self, series: SeriesSet, filter: &SeriesFilter, budget: &IndexBudget) -> SeriesSet {
+        Search::run(self, budget, |search| search.retain(series, filter))
+    }
+
+    /// Calls `visit` with the key of each series, without the lock. Stops and returns false as soon as `visit` does.
+    fn visit_keys(
+        &self,
+        series: impl IntoIterator<Item = SeriesId>,
+        mut visit: impl FnMut(SeriesId, &[u8]) -> bool,
+    ) -> bool {
+        let mut series = series.into_iter().peekable();
+        let (mut keys, mut places) = (Vec::new(), Vec::new());
+        while series.peek().is_some() {
+            keys.clear();
+            self.with_index(|index| {
+                for id in series.by_ref().take(SLICE_LEN) {
+                    let start = keys.len();
+                    keys.extend_from_slice(index.key(id));
+                    places.push((id, start..keys.len()));
+                }
+            });
+            if !places.drain(..).all(|(id, place)| visit(id, &keys[place])) {
+                return false;
+            }
+        }
+        true
+    }
+}
+
+impl SeriesSource for SeriesIndex {
+    fn with_index<R>(&self, f: impl FnOnce(&SeriesIndex) -> R) -> R {
+        f(self)
+    }
+}
+
+/// Copies of some consecutive values of a tag.
+#[derive(Default)]
+struct ValueSlice {
+    text: String,
+    ids: Vec<SeriesId>,
+    /// The place of each value in `text`, and of its series in `ids`. A value with many series has none there.
+    places: Vec<(Range<usize>, Range<usize>)>,
+}
+
+impl ValueSlice {
+    /// Replaces the contents. Returns the first value that did not fit.
+    fn fill<'a>(
+        &mut self,
+        mut values: impl Iterator<Item = (&'a str, &'a Postings)>,
+    ) -> Option<String> {
+        self.text.clear();
+        self.ids.clear();
+        self.places.clear();
+        for (value, postings) in values.by_ref().take(SLICE_LEN) {
+            let (text_start, ids_start) = (self.text.len(), self.ids.len());
+            self.text.push_str(value);
+            if let SeriesRef::List(list) = postings.series() {
+                self.ids.extend_from_slice(list);
+            }
+            self.places
+                .push((text_start..self.text.len(), ids_start..self.ids.len()));
+        }
+        values.next().map(|(value, _)| value.to_owned())
+    }
+}
+
+struct Search<'a, S> {
+    source: &'a S,
+    budget: &'a IndexBudget,
+}
+
+impl<'a, S: SeriesSource> Search<'a, S> {
+    fn run(
+        source: &'a S,
+        budget: &'a IndexBudget,
+        search: impl FnOnce(&Self) -> SeriesSet,
+    ) -> SeriesSet {
+        let (issued_ids, drop_count) =
+            source.with_index(|index| (index.issued_ids(), index.drop_count()));
+        let mut matched = search(&Self { source, budget });
+        matched.remove_range(issued_ids as SeriesId..);
+        source.with_index(|index| {
+            if index.drop_count() != drop_count {
+                matched &= index.live();
+            }
+        });
+        matched
+    }
+
+    fn live(&self) -> SeriesSet {
+        self.source.with_index(|index| index.live().clone())
+    }
+
+    fn select(&self, filter: &SeriesFilter) -> SeriesSet {
+        if self.budget.is_exhausted() {
             return SeriesSet::new();
         }
         let matched = match filter {
-            SeriesFilter::Const(true) => self.live().clone(),
+            SeriesFilter::Const(true) => self.live(),
             SeriesFilter::Const(false) => SeriesSet::new(),
             SeriesFilter::Equal { key, value } => self.select_equal(key, value),
-            SeriesFilter::Match { key, pattern } => self.select_matching(key, pattern, budget),
-            SeriesFilter::EqualKeys(left, right) => self.select_equal_keys(left, right, budget),
-            SeriesFilter::Not(inner) => self.live() - self.select_within(inner, budget),
-            SeriesFilter::And(parts) => self.select_matching_all(parts.iter().collect(), budget),
+            SeriesFilter::Match { key, pattern } => self.select_matching(key, pattern),
+            SeriesFilter::EqualKeys(left, right) => self.select_equal_keys(left, right),
+            SeriesFilter::Not(inner) => self.live() - self.select(inner),
+            SeriesFilter::And(parts) => self.select_matching_all(parts.iter().collect()),
             SeriesFilter::Or(parts) => {
                 let mut matched = SeriesSet::new();
                 for part in parts {
-                    matched |= self.select_within(part, budget);
+                    matched |= self.select(part);
                 }
                 matched
             }
         };
-        if budget.spend(set_steps(&matched)) {
+        if self.budget.spend(set_steps(&matched)) {
             matched
         } else {
             SeriesSet::new()
         }
     }
 
-    /// Applies only the parts of a filter that need not test many tag values. Returns the series that match those, and
-    /// the rest of the filter, if any, which [`SeriesIndex::retain`] can apply to some or all of them.
-    #[must_use]
-    pub fn select_cheaply(
-        &self,
-        filter: &SeriesFilter,
-        budget: &IndexBudget,
-    ) -> (SeriesSet, Option<SeriesFilter>) {
-        let (mut cheap, mut costly) = (Vec::new(), Vec::new());
-        let mut parts = vec![filter];
-        while let Some(part) = parts.pop() {
-            if let SeriesFilter::And(inner) = part {
-                parts.extend(inner);
-            } else if self.tests_more_values_than(part, MAX_CHEAP_VALUES, budget) {
-                costly.push(part.clone());
-            } else {
-                cheap.push(part);
-            }
-        }
-        let rest = (!costly.is_empty()).then_some(SeriesFilter::And(costly));
-        (self.select_matching_all(cheap, budget), rest)
-    }
-
-    /// The series of a set that are live and match a filter.
-    #[must_use]
-    pub fn retain(
-        &self,
-        series: SeriesSet,
-        filter: &SeriesFilter,
-        budget: &IndexBudget,
-    ) -> SeriesSet {
+    fn retain(&self, mut series: SeriesSet, filter: &SeriesFilter) -> SeriesSet {
         let key_steps = series.len() * KEY_STEPS;
         if series.len() > MAX_SERIES_TO_TEST
-            && !self.tests_more_values_than(filter, key_steps / REGEX_STEPS, budget)
+            && !self.tests_more_values_than(filter, key_steps / REGEX_STEPS)
         {
-            return series & self.select_within(filter, budget);
+            return series & self.select(filter);
         }
-        if !budget.spend(key_steps) {
-            return SeriesSet::new();
+        let mut matched = SeriesSet::new();
+        if self.budget.require(key_steps) {
+            self.source.with_index(|index| series &= index.live());
+            self.source.visit_keys(series, |id, key| {
+                matched.extend(filter.matches_key(key).then_some(id));
+                self.budget.spend(KEY_STEPS)
+            });
         }
-        let ids = series.into_iter();
-        ids.filter(|id| self.is_live(*id) && filter.matches_key(self.key(*id)))
-            .collect()
+        matched
     }
 
     /// Returns true if a comparison in a filter must test more than `limit` tag values.
-    fn tests_more_values_than(
-        &self,
-        filter: &SeriesFilter,
-        limit: u64,
-        budget: &IndexBudget,
-    ) -> bool {
-        let large_tag = |key| {
-            let values = self.tag_index().values(key);
-            values.filter(|values| values.len() as u64 > limit)
-        };
-        let is_costly = |part| self.tests_more_values_than(part, limit, budget);
+    fn tests_more_values_than(&self, filter: &SeriesFilter, limit: u64) -> bool {
+        let is_costly = |part| self.tests_more_values_than(part, limit);
         match filter {
             SeriesFilter::Const(_) | SeriesFilter::Equal { .. } => false,
-            SeriesFilter::EqualKeys(key, _) => large_tag(key).is_some(),
-            SeriesFilter::Match { key, pattern } => large_tag(key).is_some_and(|values| {
-                let mut candidates = pattern.candidates(values).take_while(|_| budget.spend(1));
-                !pattern.is_anchored() || candidates.nth(limit as usize).is_some()
+            SeriesFilter::EqualKeys(key, _) => self
+                .source
+                .with_index(|index| index.value_count(key) as u64 > limit),
+            SeriesFilter::Match { key, pattern } => self.source.with_index(|index| {
+                let values = index.tag_index().values(key);
+                values
+                    .filter(|values| values.len() as u64 > limit)
+                    .is_some_and(|values| {
+                        let mut candidates = pattern
+                            .candidates(values, "")
+                            .take_while(|_| self.budget.spend(1));
+                        !pattern.is_anchored() || candidates.nth(limit as usize).is_some()
+                    })
             }),
             SeriesFilter::Not(inner) => is_costly(inner),
             SeriesFilter::And(parts) | SeriesFilter::Or(parts) => parts.iter().any(is_costly),
         }
     }
 
-    fn select_matching_all(
-        &self,
-        mut parts: Vec<&SeriesFilter>,
-        budget: &IndexBudget,
-    ) -> SeriesSet {
-        parts.sort_by_key(|part| part.cost());
+    fn select_matching_all(&self, mut parts: Vec<&SeriesFilter>) -> SeriesSet {
+        parts.sort_by_cached_key(|part| part.cost());
         let Some((first, others)) = parts.split_first() else {
-            return self.select_within(&SeriesFilter::Const(true), budget);
+            return self.select(&SeriesFilter::Const(true));
         };
-        let matched = self.select_within(first, budget);
-        let others = others.iter();
-        others.fold(matched, |matched, part| self.retain(matched, part, budget))
+        others.iter().fold(self.select(first), |matched, part| {
+            self.retain(matched, part)
+        })
     }
 
     /// The series that lack a tag.
     fn select_without_tag(&self, key: &str) -> SeriesSet {
-        match self.tag_index().values(key) {
-            None => self.live().clone(),
-            Some(values) => self.live() - values.series(),
-        }
+        self.source
+            .with_index(|index| match index.tag_index().values(key) {
+                None => index.live().clone(),
+                Some(values) => index.live() - values.series(),
+            })
     }
 
     fn select_equal(&self, key: &str, value: &str) -> SeriesSet {
@@ -145,73 +255,81 @@ impl SeriesIndex {
         } else {
             SeriesSet::new()
         };
-        if let Some(values) = self.tag_index().values(key)
-            && let Some(postings) = values.get(value)
-        {
-            postings.add_to(&mut matched);
-        }
+        self.source.with_index(|index| {
+            if let Some(postings) = index
+                .tag_index()
+                .values(key)
+                .and_then(|values| values.get(value))
+            {
+                postings.add_to(&mut matched);
+            }
+        });
         matched
     }
 
-    fn select_matching(
+    /// Calls `visit` for the values of a tag that `pattern` may match, or for all, until the budget is exhausted. It also
+    /// gets the series of the value, or none if they are many, and returns its steps.
+    fn visit_values(
         &self,
         key: &str,
-        pattern: &ValuePattern,
-        budget: &IndexBudget,
-    ) -> SeriesSet {
-        let without_tag = if pattern.is_match("") {
-            self.select_without_tag(key)
-        } else {
-            SeriesSet::new()
-        };
-        let Some(values) = self.tag_index().values(key) else {
-            return without_tag;
-        };
-        if !pattern.is_anchored() && !budget.require(values.len() as u64 * REGEX_STEPS) {
+        pattern: Option<&ValuePattern>,
+        mut visit: impl FnMut(&str, &[SeriesId]) -> u64,
+    ) {
+        let (mut slice, mut next) = (ValueSlice::default(), Some(String::new()));
+        while let Some(first) = next {
+            slice.places.clear();
+            next = self.source.with_index(|index| {
+                let values = index.tag_index().values(key)?;
+                match pattern {
+                    Some(pattern) => slice.fill(pattern.candidates(values, &first)),
+                    None => slice.fill(values.starting_at(&first)),
+                }
+            });
+            for (text, ids) in &slice.places {
+                if !self
+                    .budget
+                    .spend(visit(&slice.text[text.clone()], &slice.ids[ids.clone()]))
+                {
+                    return;
+                }
+            }
+        }
+    }
+
+    fn select_matching(&self, key: &str, pattern: &ValuePattern) -> SeriesSet {
+        let value_count = self.source.with_index(|index| index.value_count(key));
+        if !pattern.is_anchored() && !self.budget.require(value_count as u64 * REGEX_STEPS) {
             return SeriesSet::new();
         }
         // Merging the values one by one would copy the growing result each time.
         let (mut ids, mut sets) = (Vec::new(), Vec::new());
-        for (value, postings) in pattern.candidates(values) {
-            let steps = match pattern.is_match(value).then(|| postings.series()) {
-                Some(SeriesRef::List(list)) => {
-                    ids.extend_from_slice(list);
-                    list.len() as u64 / 2
-                }
-                Some(SeriesRef::Set(set)) => {
-                    sets.push(set);
-                    set_steps(set)
-                }
-                None => 0,
-            };
-            if !budget.spend(REGEX_STEPS + steps) {
-                return SeriesSet::new();
+        sets.extend(pattern.is_match("").then(|| self.select_without_tag(key)));
+        self.visit_values(key, Some(pattern), |value, series| {
+            if !pattern.is_match(value) {
+                return REGEX_STEPS;
             }
-        }
-        sets.union() | collect_series(ids) | without_tag
+            ids.extend_from_slice(series);
+            let many = series.is_empty().then(|| self.select_equal(key, value));
+            let steps = many.as_ref().map_or(series.len() as u64 / 2, set_steps);
+            sets.extend(many);
+            REGEX_STEPS + steps
+        });
+        sets.union() | collect_series(ids)
     }
 
-    fn select_equal_keys(&self, left: &str, right: &str, budget: &IndexBudget) -> SeriesSet {
+    fn select_equal_keys(&self, left: &str, right: &str) -> SeriesSet {
         if left == right {
-            return self.live().clone();
+            return self.live();
         }
         let mut matched = self.select_without_tag(left) & self.select_without_tag(right);
-        let (Some(left), Some(right)) = (
-            self.tag_index().values(left),
-            self.tag_index().values(right),
-        ) else {
-            return matched;
-        };
-        if !budget.spend(left.len() as u64 * KEY_STEPS + set_steps(left.series())) {
-            return matched;
-        }
-        for (value, postings) in left.iter() {
-            if let Some(other) = right.get(value) {
-                let mut series = SeriesSet::new();
-                postings.add_to(&mut series);
-                matched |= other.intersection(&series);
+        self.visit_values(left, None, |value, _| {
+            let on_right = self.select_equal(right, value);
+            let steps = KEY_STEPS + set_steps(&on_right);
+            if !on_right.is_empty() {
+                matched |= on_right & self.select_equal(left, value);
             }
-        }
+            steps
+        });
         matched
     }
 }

@@ -176,15 +176,14 @@ impl TagValues {
             .map(|(value, series)| (value.as_str(), series))
     }
 
-    /// The values that begin with `prefix`, sorted, with their series.
-    pub fn with_prefix<'a>(
+    /// The values from `first` on, sorted, with their series.
+    pub fn starting_at<'a>(
         &'a self,
-        prefix: &'a str,
-    ) -> impl Iterator<Item = (&'a str, &'a Postings)> {
+        first: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a Postings)> + use<'a> {
         self.values
-            .range::<str, _>((Bound::Included(prefix), Bound::Unbounded))
+            .range::<str, _>((Bound::Included(first), Bound::Unbounded))
             .map(|(value, series)| (value.as_str(), series))
-            .take_while(move |(value, _)| value.starts_with(prefix))
     }
 }
 
@@ -320,6 +319,12 @@ mod tests {
         let actual: Vec<&str> = values.iter().map(|(value, _)| value).collect();
         assert!(actual.is_sorted() && actual.len() == 6, "{actual:?}");
         assert_eq!(values.get(&long).map(Postings::len), Some(2));
-        assert_eq!(values.with_prefix("aa").count(), 2);
+        assert_eq!(
+            values
+                .starting_at("aa")
+                .filter(|(value, _)| value.starts_with("aa"))
+                .count(),
+            2
+        );
     }
 }

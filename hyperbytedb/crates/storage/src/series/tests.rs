@@ -9,6 +9,7 @@ use regex::Regex;
 
 use crate::series::budget::IndexBudget;
 use crate::series::filter::{SeriesFilter, ValuePattern};
+use crate::series::select::SeriesSource;
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{KEYS_READ, SeriesId, SeriesIndex, encode_key};

@@ -11,6 +11,8 @@
 //! A key or value that has no witness is ruled out only after all its series have failed. Samples are costlier per series
 //! than one test of all candidates, so the search gives up before it costs as much as that.
 
+use std::time::{Duration, Instant};
+
 use crate::series::budget::{IndexBudget, OverlapTest, VALUE_STEPS};
 use crate::series::tag_index::{SeriesRef, SeriesSet, collect_series};
 use crate::series::{SeriesId, SeriesIndex};
@@ -21,6 +23,9 @@ const SAMPLE_GROWTH: usize = 4;
 const SAMPLE_STEPS: u64 = 128;
 /// The steps that the search may take for each candidate, if the table has many more series than candidates.
 const MAX_STEPS_PER_CANDIDATE: u64 = 16;
+
+/// The search gives up if one sample takes longer.
+const MAX_SAMPLE_TIME: Duration = Duration::from_millis(100);
 
 /// The tags that a statement lists.
 #[derive(Clone, Copy)]
@@ -121,7 +126,12 @@ impl<'a> WitnessSearch<'a> {
         let witnesses = OverlapTest::new(&self.witnesses);
         let (mut witnessed, mut sampled) = (0, 0);
         let mut sample = Vec::new();
-        for group in groups {
+        let started = Instant::now();
+        for (turn, group) in groups.enumerate() {
+            // The statement's filter of values runs under the table's lock here, and may be very long.
+            if turn % 64 == 63 && started.elapsed() > MAX_SAMPLE_TIME {
+                return None;
+            }
             // The more rounds have failed, the fewer of the sampled groups are expected to get a witness.
             if witnessed + sampled / self.sample_len >= count {
                 break;

@@ -9,7 +9,7 @@ use crate::catalog::database::shard_group;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::series::budget::IndexBudget;
-use crate::series::filter::SeriesFilter;
+use crate::series::select::SeriesSource;
 use crate::series::tag_index::SeriesSet;
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{SeriesId, SeriesIndex};
@@ -17,6 +17,12 @@ use crate::table::Table;
 
 /// The maximum number of shard groups listed for one contiguous time span of a file; most files cover about a day.
 const MAX_GROUPS_PER_SPAN: usize = 10_000;
+
+impl SeriesSource for Table {
+    fn with_index<R>(&self, f: impl FnOnce(&SeriesIndex) -> R) -> R {
+        self.with_series(f)
+    }
+}
 
 impl Table {
     /// Calls `f` with the series, which cannot change meanwhile. `f` must not call other methods of the table.
@@ -28,12 +34,6 @@ impl Table {
     #[must_use]
     pub fn series_count(&self) -> usize {
         self.read().series.len()
-    }
-
-    /// The series that match a condition on tags.
-    #[must_use]
-    pub fn select(&self, filter: &SeriesFilter) -> SeriesSet {
-        self.read().series.select(filter)
     }
 
     /// All series.

@@ -7,6 +7,7 @@ mod buckets;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use self::buckets::BucketIndex;
@@ -18,6 +19,7 @@ use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User}
 use crate::error::{MigrationError, Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
+use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 
 /// How long the time of a rename is remembered. It must be longer than any statement runs.
 const RENAME_RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -42,9 +44,46 @@ pub struct Schema {
     renamed_at: HashMap<Arc<TableName>, Instant>,
     /// The size of `renamed_at` when old entries were last removed.
     len_after_prune: usize,
+    generation: u64,
+}
+
+/// The lock of the schema, which counts its changes.
+#[derive(Default)]
+pub(crate) struct SchemaLock(RwLock<Schema>);
+
+impl SchemaLock {
+    pub fn read(&self) -> RwLockReadGuard<'_, Schema> {
+        self.0.read()
+    }
+
+    pub fn try_read_for(&self, timeout: Duration) -> Option<RwLockReadGuard<'_, Schema>> {
+        self.0.try_read_for(timeout)
+    }
+
+    pub fn replace(&self, schema: Schema) {
+        let mut current = self.write();
+        *current = Schema {
+            generation: current.generation,
+            ..schema
+        };
+    }
+
+    pub fn write(&self) -> RwLockWriteGuard<'_, Schema> {
+        static GENERATIONS: AtomicU64 = AtomicU64::new(1);
+        let mut schema = self.0.write();
+        schema.generation = GENERATIONS.fetch_add(1, Ordering::Relaxed);
+        schema
+    }
 }
 
 impl Schema {
+    /// A number that stays the same only while the schema does, so that what is derived from it can be kept. `None` for
+    /// a schema outside an engine.
+    #[must_use]
+    pub fn generation(&self) -> Option<u64> {
+        Some(self.generation).filter(|generation| *generation > 0)
+    }
+
     /// # Errors
     /// When there is no such database.
     pub fn database(&self, name: &str) -> Result<&Database> {

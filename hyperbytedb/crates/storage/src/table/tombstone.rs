@@ -42,6 +42,7 @@ use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 use crate::rows::merge::TombstoneFilter;
 use crate::series::filter::SeriesFilter;
+use crate::series::select::SeriesSource;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
@@ -218,11 +219,23 @@ pub struct MatchedSeries {
 const MAX_SERIES_TO_TEST: usize = 1024;
 
 impl MatchedSeries {
+    /// Searches a table without holding its lock for long.
     #[must_use]
-    pub fn new(filter: &SeriesFilter, index: &SeriesIndex) -> Self {
-        let mut matched = Self::default();
-        matched.extend(filter, index);
-        matched
+    pub fn new(filter: &SeriesFilter, table: &impl SeriesSource) -> Self {
+        let checked_ids = table.with_index(SeriesIndex::issued_ids);
+        let mut series = table.select(filter);
+        // Dropped series are no longer in the tag index, but may still have rows in memory.
+        table.visit_keys(
+            table.with_index(|index| index.dropped().clone()),
+            |id, key| {
+                series.extend(filter.matches_key(key).then_some(id));
+                true
+            },
+        );
+        Self {
+            series,
+            checked_ids,
+        }
     }
 
     /// Returns true if any of the matched series is live.
@@ -234,17 +247,13 @@ impl MatchedSeries {
     /// Checks the series created since the last call.
     pub fn extend(&mut self, filter: &SeriesFilter, index: &SeriesIndex) {
         let new_ids = self.checked_ids as SeriesId..index.issued_ids() as SeriesId;
-        let is_match = |id: &SeriesId| filter.matches_key(index.key(*id));
         if new_ids.len() > MAX_SERIES_TO_TEST {
-            let mut matched = index.select(filter);
+            let mut matched = Self::new(filter, index).series;
             matched.remove_range(..new_ids.start);
             self.series |= matched;
-            // Dropped series are no longer in the tag index, but may still have rows in memory.
-            let dropped = index.dropped().iter();
-            self.series
-                .extend(dropped.filter(|id| *id >= new_ids.start && is_match(id)));
         } else {
-            self.series.extend(new_ids.filter(is_match));
+            self.series
+                .extend(new_ids.filter(|id| filter.matches_key(index.key(*id))));
         }
         self.checked_ids = index.issued_ids();
     }

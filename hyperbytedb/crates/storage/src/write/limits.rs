@@ -180,7 +180,7 @@ struct BatchAdditions {
     /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
     series_count: Option<usize>,
     keys: HashSet<(String, Vec<u8>)>,
-    /// By measurement and tag key.
+    /// The values that are not stored yet, by measurement and tag key.
     values: BTreeMap<(String, String), HashSet<String>>,
 }
 
@@ -212,7 +212,11 @@ impl BatchAdditions {
             }
             *series_count += 1;
         }
-        for (tag, value) in &tags.0 {
+        let is_new = |(tag, value): &&(String, String)| {
+            let stored = inner.series.tag_index().values(tag);
+            stored.is_none_or(|values| values.get(value).is_none())
+        };
+        for (tag, value) in tags.0.iter().filter(is_new) {
             let values = self.values.entry((measurement.to_string(), tag.clone()));
             values.or_default().insert(value.clone());
         }
@@ -238,10 +242,8 @@ impl BatchAdditions {
             if exists {
                 return None;
             }
-            let is_new = |value: &&String| stored.is_none_or(|values| values.get(value).is_none());
-            let count = stored.map_or(0, |values| values.len())
-                + added.map_or(0, |values| values.iter().filter(is_new).count());
-            (count >= limit).then(|| {
+            let count = stored.map_or(0, |values| values.len()) + added.map_or(0, HashSet::len);
+(count >= limit).then(|| {
                 format!(
                     "max-values-per-tag limit exceeded ({count}/{limit}): measurement={measurement:?} tag={tag:?} value={value:?}"
                 )

@@ -7,6 +7,7 @@ use crate::common::{
     ManualMonotonicClock, Value, batch, delete, float, host_predicate, open, table, visible_values,
     visible_values_between, write, write_from,
 };
+use storage::SeriesSource;
 use storage::{Engine, EngineConfig, Environment, StorageError, TimeSpan, Version, WriteOrigin};
 
 const HOUR: i64 = 3_600_000_000_000;

@@ -298,3 +298,13 @@ fn resaved_header_is_plain_if_tags_are_named_and_gets_a_note_if_the_role_of_name
         );
     }
 }
+
+#[test]
+fn line_ends_within_a_string_are_converted_only_in_annotated_csv() {
+    let flux = String::from(
+        "_measurement,_time,_field,_value\r\nm,2026-01-01T00:00:00Z,v,\"a\r\n\r\nb\"\r\n",
+    );
+    assert!(convert(&flux).contains("v=\"a\n\nb\""));
+    let influxql = format!("name,tags,time,v\nm,,{NOON},\"a\r\nb\nc\"\n");
+    assert!(convert(&influxql).contains("v=\"a\r\nb\nc\""));
+}

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use flux_syntax::BinaryOperator;
 
-use super::{Matches, collect};
+use super::{Class, Matches, collect};
 use crate::error::{Error, Result};
 use crate::functions::Call;
 use crate::machine::RowFunction;
+use crate::memory::Hold;
 use crate::program::{Expr, Kind};
-use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::stream::{Input, KeyShape, Merger, Operation, Tables};
 use crate::table::{Column, GroupKey, TIME, Table};
 use crate::value::{Closure, Name, Value};
 use crate::vector::{NO_ROW, Row};
@@ -86,14 +87,14 @@ pub(super) fn on_condition(call: &Call<'_>, keeps_left: bool) -> Result<Value> {
 }
 
 /// Stands in for the missing partner of `other`: its key, and the remaining columns of `like`, without rows.
-fn stand_in(other: &Table, like: &Table) -> Table {
-    let mut table = like.take(&[]);
+fn stand_in(other: &Table, like: &Table) -> Result<Table> {
+    let mut table = like.take(&[])?;
     table
         .columns
         .iter_mut()
         .for_each(|column| column.in_key = false);
     table.put_all(other.key_columns().cloned());
-    table
+    Ok(table)
 }
 
 impl JoinTables {
@@ -102,17 +103,22 @@ impl JoinTables {
         left: &Table,
         right: &Table,
         function: &RowFunction<'_>,
-        run: Run<'_>,
     ) -> Result<Option<Table>> {
         let sides = [(left, &self.on[0][..]), (right, &self.on[1][..])];
         let sides: Vec<_> = sides
             .into_iter()
             .filter(|(table, _)| table.rows > 0)
             .collect();
-        let matches = Matches::new(&sides, run)?;
-        matches.afford_pairs(left.rows, left.columns.len() + right.columns.len(), run)?;
+        let matches = Matches::new(&sides, left.rows)?;
+        let mut held = matches.reserve_pairs()?;
+        held.add(4 * size_of::<Row>() * (left.rows + right.rows))?;
         let mut pairs: (Vec<Row>, Vec<Row>) = Default::default();
-        for (lefts, rights, can_match) in matches.sides(left.rows) {
+        for Class {
+            left: lefts,
+            right: rights,
+            can_match,
+        } in matches.classes()
+        {
             let rights = rights.iter().map(|row| row - left.rows as Row);
             if can_match && !lefts.is_empty() && rights.len() > 0 {
                 pairs.extend(
@@ -138,8 +144,8 @@ impl JoinTables {
             return Ok(None);
         }
         let mut joined = function.records(&[
-            (self.parameters[0], &left.take(&pairs.0)),
-            (self.parameters[1], &right.take(&pairs.1)),
+            (self.parameters[0], &left.take(&pairs.0)?),
+            (self.parameters[1], &right.take(&pairs.1)?),
         ])?;
         let places = joined.places();
         for key in left.key_columns() {
@@ -164,7 +170,7 @@ impl JoinTables {
 impl Operation for JoinTables {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let mut held = run.hold();
+        let mut held = Hold::new();
         let sides = [
             collect(input.tables, &mut held)?,
             collect(Box::new(input.others.into_iter().flatten()), &mut held)?,
@@ -190,12 +196,12 @@ impl Operation for JoinTables {
         let mut merger = Merger::new(run);
         for pair in pairs.into_values() {
             let joined = match pair {
-                [Some(left), Some(right)] => self.join(left, right, &function, run)?,
+                [Some(left), Some(right)] => self.join(left, right, &function)?,
                 [Some(left), None] if self.keeps[0] => {
-                    self.join(left, &stand_in(left, first_right), &function, run)?
+                    self.join(left, &stand_in(left, first_right)?, &function)?
                 }
                 [None, Some(right)] if self.keeps[1] => {
-                    self.join(&stand_in(right, first_left), right, &function, run)?
+                    self.join(&stand_in(right, first_left)?, right, &function)?
                 }
                 _ => None,
             };

@@ -128,7 +128,7 @@ fn same_cell(kind: &str, wanted: &str, got: &str) -> bool {
 }
 
 impl Table {
-    fn key(&self) -> Vec<(&str, &str, &str)> {
+    pub fn key(&self) -> Vec<(&str, &str, &str)> {
         let key = self
             .columns
             .iter()

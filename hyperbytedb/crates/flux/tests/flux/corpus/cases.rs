@@ -89,6 +89,25 @@ impl Case {
     /// What is wrong with an answer. A listed difference must differ.
     pub fn problem(&self, got: &Answer) -> Option<String> {
         let is_listed = DIFFERENCES.iter().any(|(_, ids)| ids.contains(&&*self.id));
+        // Otherwise a case of a wrong call would pass for as long as its function is missing.
+        if let (Err(recorded), Err(error)) = (&self.answer, got)
+            && [
+                "is unknown or not supported",
+                "is not supported:",
+                "there is no package",
+            ]
+            .iter()
+            .any(|words| error.contains(words))
+            && ![
+                "undefined identifier",
+                "invalid import path",
+                "is missing label",
+            ]
+            .iter()
+            .any(|words| recorded.contains(words))
+        {
+            return Some(format!("{}: {error}, expected: {recorded}", self.id));
+        }
         let problem = match answer::difference(&self.answer, got) {
             None if is_listed => "listed as a difference, but the same".to_string(),
             Some(difference) if !is_listed || got.is_err() => difference,

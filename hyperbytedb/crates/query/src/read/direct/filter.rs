@@ -6,9 +6,10 @@ use std::sync::Arc;
 use arrow_array::builder::StringBuilder;
 use arrow_array::{ArrayRef, NullArray, StringArray};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
-use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter};
+use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet, SeriesSource};
 
 use super::page_filter::PageFilter;
+use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::compare_with_number;
 use crate::read::field::field_array;
@@ -23,6 +24,7 @@ const SPARSE_MATCH_RATIO: usize = 4;
 pub struct RowFilter {
     terms: Vec<FilterTerm>,
     pages: Option<PageFilter>,
+    context: QueryContext,
 }
 
 struct FilterTerm {
@@ -33,7 +35,7 @@ struct FilterTerm {
 
 impl RowFilter {
     #[must_use]
-    pub fn new(condition: &Condition, layout: &ColumnLayout) -> Self {
+    pub fn new(condition: &Condition, layout: &ColumnLayout, context: &QueryContext) -> Self {
         let terms = match condition {
             Condition::All(terms) => terms.as_slice(),
             term => std::slice::from_ref(term),
@@ -45,6 +47,7 @@ impl RowFilter {
         Self {
             terms: terms.map(|term| FilterTerm::new(term, layout)).collect(),
             pages: PageFilter::new(condition, layout),
+            context: context.clone(),
         }
     }
 
@@ -60,11 +63,22 @@ impl RowFilter {
     }
 
     /// The rows that match.
-    #[must_use]
-    pub fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
-        let mut masks = self.terms.iter().map(|term| term.mask(rows, view, layout));
-        let first = masks.next().unwrap_or(BooleanBuffer::new_set(rows.len()));
-        masks.fold(first, |combined, mask| &combined & &mask)
+    ///
+    /// # Errors
+    /// When the statement must stop.
+    pub fn mask(
+        &self,
+        rows: &Rows,
+        view: &ReadView,
+        layout: &ColumnLayout,
+    ) -> Result<BooleanBuffer, QueryError> {
+        let rows = TestedRows {
+            rows,
+            view,
+            layout,
+            context: &self.context,
+        };
+        rows.join(self.terms.iter().map(|term| &term.condition), true)
     }
 
     /// Reads the matching rows of a file. Each column is read when a term needs it, and only for the rows that still
@@ -107,7 +121,13 @@ impl RowFilter {
                 }
             };
             if let Some(term) = term {
-                let mask = term.mask(&current, view, layout);
+                let tested = TestedRows {
+                    rows: &current,
+                    view,
+                    layout,
+                    context: &self.context,
+                };
+                let mask = tested.mask(&term.condition)?;
                 let mask = match match_mask.take() {
                     Some(match_mask) => &match_mask & &mask,
                     None => mask,
@@ -156,57 +176,82 @@ impl FilterTerm {
             columns,
         }
     }
-
-    fn mask(&self, rows: &Rows, view: &ReadView, layout: &ColumnLayout) -> BooleanBuffer {
-        condition_mask(&self.condition, rows, view, layout)
-    }
 }
 
-fn condition_mask(
-    condition: &Condition,
-    rows: &Rows,
-    view: &ReadView,
-    layout: &ColumnLayout,
-) -> BooleanBuffer {
-    let mask = |part| condition_mask(part, rows, view, layout);
-    let values = |field: &FieldRef| {
-        let index = layout.field_index(&field.name, field.field_type);
-        let array = index.and_then(|index| field_array(&layout.fields[index], rows).ok());
-        array.unwrap_or_else(|| Arc::new(NullArray::new(rows.len())))
-    };
-    match condition {
-        Condition::Tags(filter) => series_mask(filter, rows, view),
-        Condition::Field(comparison) => compare_with_number(&values(&comparison.field), comparison),
-        Condition::Computed(test) => {
-            let read_input = |input: &TestInput| -> ArrayRef {
-                match input {
-                    TestInput::Tag(key) => Arc::new(tag_column(view, key, rows)),
-                    TestInput::Field(field) => values(field),
+/// Rows, and what it takes to test them.
+struct TestedRows<'a> {
+    rows: &'a Rows,
+    view: &'a ReadView,
+    layout: &'a ColumnLayout,
+    context: &'a QueryContext,
+}
+
+impl TestedRows<'_> {
+    fn mask(&self, condition: &Condition) -> Result<BooleanBuffer, QueryError> {
+        let Self {
+            rows, view, layout, ..
+        } = *self;
+        let values = |field: &FieldRef| {
+            let index = layout.field_index(&field.name, field.field_type);
+            let array = index.and_then(|index| field_array(&layout.fields[index], rows).ok());
+            array.unwrap_or_else(|| Arc::new(NullArray::new(rows.len())))
+        };
+        Ok(match condition {
+            Condition::Tags(filter) => self.series_mask(filter)?,
+            Condition::Field(comparison) => {
+                compare_with_number(&values(&comparison.field), comparison)
+            }
+            Condition::Computed(test) => {
+                let read_input = |input: &TestInput| -> ArrayRef {
+                    match input {
+                        TestInput::Tag(key) => Arc::new(tag_column(view, key, rows)),
+                        TestInput::Field(field) => values(field),
+                    }
+                };
+                let inputs: Vec<ArrayRef> = test.inputs().iter().map(read_input).collect();
+                test.evaluate(&inputs, rows.len())
+            }
+            Condition::All(parts) => self.join(parts, true)?,
+            Condition::Any(parts) => self.join(parts, false)?,
+        })
+    }
+
+    /// The rows that match all of `parts`, or else any.
+    fn join<'c>(
+        &self,
+        parts: impl IntoIterator<Item = &'c Condition>,
+        needs_all: bool,
+    ) -> Result<BooleanBuffer, QueryError> {
+        let mut joined: Option<BooleanBuffer> = None;
+        for part in parts {
+            let mask = self.mask(part)?;
+            joined = Some(match joined {
+                None => mask,
+                Some(joined) => {
+                    self.context.check()?;
+                    if needs_all {
+                        &joined & &mask
+                    } else {
+                        &joined | &mask
+                    }
                 }
-            };
-            let inputs: Vec<ArrayRef> = test.inputs().iter().map(read_input).collect();
-            test.evaluate(&inputs, rows.len())
+            });
         }
-        Condition::All(parts) => {
-            let combined = parts.iter().map(mask).reduce(|all, part| &all & &part);
-            combined.unwrap_or_else(|| BooleanBuffer::new_set(rows.len()))
-        }
-        Condition::Any(parts) => {
-            let combined = parts.iter().map(mask).reduce(|any, part| &any | &part);
-            combined.unwrap_or_else(|| BooleanBuffer::new_unset(rows.len()))
-        }
+        Ok(joined.unwrap_or_else(|| BooleanBuffer::collect_bool(self.rows.len(), |_| needs_all)))
     }
-}
 
-/// The rows whose series matches.
-fn series_mask(filter: &SeriesFilter, rows: &Rows, view: &ReadView) -> BooleanBuffer {
-    let mut mask = BooleanBufferBuilder::new(rows.len());
-    view.table.with_series(|series_index| {
-        for (series, range) in rows.by_series() {
-            mask.append_n(range.len(), filter.matches_key(series_index.key(series)));
+    /// The rows whose series matches.
+    fn series_mask(&self, filter: &SeriesFilter) -> Result<BooleanBuffer, QueryError> {
+        let series: SeriesSet = self.rows.by_series().map(|(series, _)| series).collect();
+        let budget = self.context.index_budget();
+        let matched = self.view.table.retain(series, filter, &budget);
+        self.context.check_search(&budget)?;
+        let mut mask = BooleanBufferBuilder::new(self.rows.len());
+        for (series, range) in self.rows.by_series() {
+            mask.append_n(range.len(), matched.contains(series));
         }
-    });
-    mask.finish()
+        Ok(mask.finish())
+    }
 }
 
 /// The values of a tag, row by row; '' if a series lacks it.

@@ -4,10 +4,9 @@
 //! large when it is opened or read is split further, so estimates need not be accurate.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use arrow_array::RecordBatch;
-use storage::{Engine, ReadView, SeriesId, SeriesSet, TimeSpan};
+use storage::{ReadView, SeriesId, SeriesSet, TimeSpan};
 
 use super::aggregates::aggregate;
 use super::rows::{ROW_BYTES, read_sorted_rows, share_bytes};
@@ -16,6 +15,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::memory_budget::available_bytes;
 use crate::read::cost::RANGE_ROWS;
+use crate::read::open::ViewSource;
 use crate::scan::{AggregateCall, BatchStream, Scan, ScanOutput, ScanWindow};
 
 /// The maximum number of rows in a range if the scan has a field filter. The filter usually removes most of them.
@@ -35,7 +35,7 @@ struct ScanRange {
 
 /// Reads a scan range by range.
 struct RangeReader {
-    engine: Arc<Engine>,
+    views: ViewSource,
     scan: Scan,
     /// The maximum number of threads.
     threads: usize,
@@ -57,7 +57,7 @@ struct RangeReader {
 /// # Errors
 /// When a file is corrupt, or a limit of the query is reached.
 pub fn read(
-    engine: &Arc<Engine>,
+    views: &ViewSource,
     scan: &Scan,
     units: &ScanUnits,
     threads: usize,
@@ -70,7 +70,7 @@ pub fn read(
         }
         ScanOutput::Aggregates { .. } => (None, false),
     };
-    let new_reader = || RangeReader::new(engine, scan, units, threads, context);
+    let new_reader = || RangeReader::new(views, scan, units, threads, context);
     if is_large || parts_for_memory(scan, units, 1, context)? > 1 {
         let (mut reader, whole) = new_reader();
         reader.pending.push(whole);
@@ -178,7 +178,7 @@ impl Iterator for RangeReader {
 impl RangeReader {
     /// Returns a reader without ranges, and the range of the whole scan.
     fn new(
-        engine: &Arc<Engine>,
+        views: &ViewSource,
         scan: &Scan,
         all_units: &ScanUnits,
         threads: usize,
@@ -207,7 +207,7 @@ impl RangeReader {
             },
         };
         let reader = Self {
-            engine: Arc::clone(engine),
+            views: views.clone(),
             scan: scan.clone(),
             threads,
             context: context.clone(),
@@ -233,7 +233,7 @@ impl RangeReader {
         let members = self.offsets[range.groups.start]..self.offsets[range.groups.end];
         let members = (!scan.dimensions.is_empty()).then(|| self.members[members].to_vec());
         let (threads, context) = (self.threads, &self.context);
-        let opened = ScanUnits::open(&self.engine, &scan, members, threads, &context.scan_budget);
+        let opened = ScanUnits::open(&self.views, &scan, members, threads, context);
         let Some(units) = opened? else {
             return Ok(());
         };

@@ -108,8 +108,7 @@ impl DirectReader {
                 top_n: None,
             },
         };
-        let Some((view, fully_filtered)) = open_view(&self.engine, &scan, &context.scan_budget)?
-        else {
+        let Some((view, fully_filtered)) = open_view(&self.views, &scan, context)? else {
             return Ok(None);
         };
         if let Some(stats) = context.scan_budget.stats() {
@@ -164,8 +163,8 @@ impl SeriesStream {
         if let Some(series) = series {
             view.select(series.iter().copied().collect());
         }
-        let (scan, budget) = (&self.scan, &self.context.scan_budget);
-        ScanUnits::from_view(view, scan, self.fully_filtered, self.threads, budget)
+        let (scan, context) = (&self.scan, &self.context);
+        ScanUnits::from_view(view, scan, self.fully_filtered, self.threads, context)
     }
 
     /// Puts `series` before the pending ones, in about `parts` parts.

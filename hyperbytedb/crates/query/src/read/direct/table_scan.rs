@@ -75,7 +75,7 @@ pub fn scan_table(
         TableColumn::Time | TableColumn::Tag(_) => None,
     });
     let reader = PointReader::new(view, fields.collect(), context);
-    for segment in open_segments(view, ranges, context) {
+    for segment in open_segments(view, ranges, context)? {
         let send = |rows: &Rows, units: &ScanUnits| Ok(visit(project(rows, columns, units)?));
         if !reader.read(segment.view(view, TimeSpan::ALL), send)? {
             break;
@@ -109,7 +109,7 @@ impl<'a> PointReader<'a> {
     ) -> Result<bool, QueryError> {
         let (context, budget) = (self.context, &self.context.scan_budget);
         view.keep_points_without_columns();
-        let units = ScanUnits::from_view(view, &self.scan, true, 1, budget)?;
+        let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
         for unit in &units.list {
             context.check()?;
             for mut rows in units.read(unit, budget)? {
@@ -126,21 +126,33 @@ impl<'a> PointReader<'a> {
 }
 
 /// The segments of a scan, which is counted in the request's statistics.
-fn open_segments(view: &ReadView, ranges: &[TableRange], context: &QueryContext) -> Vec<Segment> {
-    let segments = select_segments(view, ranges);
+fn open_segments(
+    view: &ReadView,
+    ranges: &[TableRange],
+    context: &QueryContext,
+) -> Result<Vec<Segment>, QueryError> {
+    let segments = select_segments(view, ranges, context)?;
     if let Some(stats) = context.scan_budget.stats() {
         let (files, series) = count_files_and_series(view, &segments);
         stats.record_scan(files, series);
     }
-    segments
+    Ok(segments)
 }
 
-fn select_segments(view: &ReadView, ranges: &[TableRange]) -> Vec<Segment> {
-    let select = |range: &TableRange| {
-        let series = range.series.as_ref();
-        (range.time, series.map(|filter| view.table.select(filter)))
-    };
-    disjoint_segments(&ranges.iter().map(select).collect::<Vec<_>>())
+fn select_segments(
+    view: &ReadView,
+    ranges: &[TableRange],
+    context: &QueryContext,
+) -> Result<Vec<Segment>, QueryError> {
+    let mut selected = Vec::new();
+    for range in ranges {
+        let series = range
+            .series
+            .as_ref()
+            .map(|filter| context.select_series(&view.table, filter));
+        selected.push((range.time, series.transpose()?));
+    }
+    Ok(disjoint_segments(&selected))
 }
 
 /// Splits ranges that may overlap at each of their bounds. Each segment gets the series of all ranges that cover it.

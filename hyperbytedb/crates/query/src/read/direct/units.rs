@@ -8,8 +8,8 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    ColumnId, Engine, FilePart, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    StorageError, SummaryPart, SummaryPlan, TimeSpan,
+    ColumnId, FilePart, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId, SeriesSet,
+    SummaryPart, SummaryPlan, TimeSpan,
 };
 
 use super::counts;
@@ -23,7 +23,7 @@ use crate::read::cost::{
     COUNT_UNIT_ROWS, MIN_PARALLEL_VALUES, VALUES_PER_COST_UNIT, rows_per_unit,
 };
 use crate::read::layout::ColumnLayout;
-use crate::read::open::open_view;
+use crate::read::open::{ViewSource, open_view};
 use crate::scan::{AggregateCall, Scan, ScanOutput};
 use crate::scan_budget::ScanBudget;
 
@@ -71,13 +71,13 @@ impl ScanUnits {
     /// When the database or the policy does not exist, a file is missing or corrupt, or listing the units takes too
     /// long for a request that runs inline.
     pub fn open(
-        engine: &Engine,
+        views: &ViewSource,
         scan: &Scan,
         series: Option<Vec<SeriesId>>,
         max_threads: usize,
-        budget: &ScanBudget,
+        context: &QueryContext,
     ) -> Result<Option<Self>, QueryError> {
-        let Some((mut view, fully_filtered)) = open_view(engine, scan, budget)? else {
+        let Some((mut view, fully_filtered)) = open_view(views, scan, context)? else {
             return Ok(None);
         };
         if let Some(series) = series {
@@ -87,7 +87,7 @@ impl ScanUnits {
             }
             view.select(series);
         }
-        Self::with_summaries(view, scan, fully_filtered, max_threads, budget).map(Some)
+        Self::with_summaries(view, scan, fully_filtered, max_threads, context).map(Some)
     }
 
     /// As [`ScanUnits::from_view`], but uses summaries where they help.
@@ -99,16 +99,16 @@ impl ScanUnits {
         scan: &Scan,
         fully_filtered: bool,
         max_threads: usize,
-        budget: &ScanBudget,
+        context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let layout = ColumnLayout::new(scan, &view);
         if fully_filtered
             && required_end(&scan.output).is_none()
             && let Some(plan) = summaries::plan(&view, &scan.output, &layout)
         {
-            return Self::from_summaries((view, layout), plan, scan, max_threads, budget);
+            return Self::from_summaries((view, layout), plan, scan, max_threads, context);
         }
-        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget)
+        Self::from_layout((view, layout), scan, fully_filtered, max_threads, context)
     }
 
     fn from_summaries(
@@ -116,7 +116,7 @@ impl ScanUnits {
         plan: SummaryPlan,
         scan: &Scan,
         max_threads: usize,
-        budget: &ScanBudget,
+        context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let open_gap = |gap| {
             Self::from_layout(
@@ -124,7 +124,7 @@ impl ScanUnits {
                 scan,
                 true,
                 max_threads,
-                budget,
+                context,
             )
         };
         let gaps: Vec<Self> = plan
@@ -158,10 +158,10 @@ impl ScanUnits {
         scan: &Scan,
         fully_filtered: bool,
         max_threads: usize,
-        budget: &ScanBudget,
+        context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let layout = ColumnLayout::new(scan, &view);
-        Self::from_layout((view, layout), scan, fully_filtered, max_threads, budget)
+        Self::from_layout((view, layout), scan, fully_filtered, max_threads, context)
     }
 
     fn from_layout(
@@ -169,15 +169,15 @@ impl ScanUnits {
         scan: &Scan,
         fully_filtered: bool,
         max_threads: usize,
-        budget: &ScanBudget,
+        context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let filter = scan.filter.as_ref().filter(|_| !fully_filtered);
-        let filter = filter.map(|filter| RowFilter::new(&filter.condition, &layout));
+        let filter = filter.map(|filter| RowFilter::new(&filter.condition, &layout, context));
         let end = required_end(&scan.output).filter(|_| filter.is_none());
         let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
         let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
         if end.is_none() && limit_scan.is_none() {
-            view.examine_overlaps(|rows| budget.check(rows / VALUES_PER_COST_UNIT))?;
+            view.examine_overlaps(|rows| context.scan_budget.check(rows / VALUES_PER_COST_UNIT))?;
         }
         view.skip_duplicate_free_overlaps();
         let (list, rows) = match end {
@@ -378,11 +378,11 @@ impl ScanUnits {
         }
     }
 
-    fn apply_filter(&self, rows: Arc<Rows>) -> Result<Arc<Rows>, StorageError> {
+    fn apply_filter(&self, rows: Arc<Rows>) -> Result<Arc<Rows>, QueryError> {
         let Some(filter) = &self.filter else {
             return Ok(rows);
         };
-        let mask = filter.mask(&rows, &self.view, &self.layout);
+        let mask = filter.mask(&rows, &self.view, &self.layout)?;
         Ok(if mask.count_set_bits() < rows.len() {
             Arc::new(rows.take(&set_indices(&mask), None))
         } else {

@@ -3,14 +3,18 @@
 //! Each call finds its bucket and checks the current rights under one lock. The reader knows only the names of the
 //! database and the policy, so whatever it returns is passed on only if those names still mean the same bucket.
 
-use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 
 use auth::{Identity, may_write};
-use flux::{Access, Aggregate, BucketRef, Budget, Points, Read, SeriesStream, Storage};
+use flux::{
+    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Read, SeriesStream, Storage,
+};
 use flux_reader::BucketReader;
+use parking_lot::Mutex;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::memory_budget::Reservation;
+use query::read::Snapshot;
 use storage::{Action, Bucket, DatabasePin, ResourceId, Schema};
 use tokio::runtime::Handle;
 
@@ -71,9 +75,15 @@ impl<'a> NodeStorage<'a> {
         granted.map_err(to_flux)
     }
 
-    fn reader(&self, bucket: &GrantedBucket) -> BucketReader<'a> {
+    fn reader(&self, bucket: &GrantedBucket, read: &Read) -> BucketReader<'a> {
+        let snapshot = read.snapshot.as_ref().and_then(|any| any.downcast_ref());
+        // The name may have come to mean another bucket, whose rights say nothing about the snapshot.
+        let snapshot = snapshot.filter(|(id, _): &&(ResourceId, Snapshot)| *id == bucket.id);
         BucketReader {
-            reader: &self.service.reader,
+            reader: self
+                .service
+                .reader
+                .at(snapshot.map(|(_, views)| views.clone())),
             schema: self.service.schema.as_ref(),
             context: self.context,
             database: bucket.database.name.clone(),
@@ -162,9 +172,15 @@ impl Storage for NodeStorage<'_> {
         Ok(buckets)
     }
 
+    fn snapshot(&self, read: &Read) -> flux::Result<flux::Snapshot> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let snapshot = self.verified(&bucket, self.reader(&bucket, read).snapshot(read))?;
+        Ok(Arc::new((bucket.id, snapshot)))
+    }
+
     fn read(&self, read: &Read) -> flux::Result<SeriesStream<'_>> {
         let bucket = self.grant(&read.bucket, Access::Read)?;
-        let stream = self.verified(&bucket, self.reader(&bucket).read(read))?;
+        let stream = self.verified(&bucket, self.reader(&bucket, read).read(read))?;
         Ok(self.verified_stream(bucket, stream))
     }
 
@@ -174,18 +190,21 @@ impl Storage for NodeStorage<'_> {
         aggregate: &Aggregate,
     ) -> flux::Result<Option<SeriesStream<'_>>> {
         let bucket = self.grant(&read.bucket, Access::Read)?;
-        let stream = self.verified(&bucket, self.reader(&bucket).aggregate(read, aggregate))?;
+        let stream = self.verified(
+            &bucket,
+            self.reader(&bucket, read).aggregate(read, aggregate),
+        )?;
         Ok(stream.map(|stream| self.verified_stream(bucket, stream)))
     }
 
     fn tag_keys(&self, read: &Read) -> flux::Result<Vec<String>> {
         let bucket = self.grant(&read.bucket, Access::Read)?;
-        self.verified(&bucket, self.reader(&bucket).tag_keys(read))
+        self.verified(&bucket, self.reader(&bucket, read).tag_keys(read))
     }
 
     fn tag_values(&self, read: &Read, key: &str) -> flux::Result<Vec<String>> {
         let bucket = self.grant(&read.bucket, Access::Read)?;
-        self.verified(&bucket, self.reader(&bucket).tag_values(read, key))
+        self.verified(&bucket, self.reader(&bucket, read).tag_values(read, key))
     }
 
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
@@ -201,18 +220,11 @@ impl Storage for NodeStorage<'_> {
 /// Counts the interpreter's tables in the same budget as the reader's scans.
 pub struct NodeBudget<'a> {
     context: &'a QueryContext,
-    /// Exceeds the reservation after a refusal, because the interpreter also releases what it was refused.
-    requested_bytes: Cell<usize>,
-    reservation: RefCell<Reservation>,
 }
 
 impl<'a> NodeBudget<'a> {
     pub fn new(context: &'a QueryContext) -> Self {
-        Self {
-            context,
-            requested_bytes: Cell::new(0),
-            reservation: RefCell::new(Reservation::new(context)),
-        }
+        Self { context }
     }
 }
 
@@ -221,17 +233,19 @@ impl Budget for NodeBudget<'_> {
         self.context.check().map_err(to_flux)
     }
 
+    fn memory(&self) -> Arc<dyn MemoryLimit> {
+        Arc::new(NodeMemory(Mutex::new(Reservation::new(self.context))))
+    }
+}
+
+struct NodeMemory(Mutex<Reservation>);
+
+impl MemoryLimit for NodeMemory {
     fn reserve(&self, bytes: usize) -> flux::Result<()> {
-        let total = self.requested_bytes.get().saturating_add(bytes);
-        self.requested_bytes.set(total);
-        self.reservation.borrow_mut().resize(total).map_err(to_flux)
+        self.0.lock().grow(bytes).map_err(to_flux)
     }
 
     fn release(&self, bytes: usize) {
-        let total = self.requested_bytes.get().saturating_sub(bytes);
-        self.requested_bytes.set(total);
-        let mut reservation = self.reservation.borrow_mut();
-        let excess = reservation.bytes().saturating_sub(total);
-        reservation.shrink(excess);
+        self.0.lock().shrink(bytes);
     }
 }

@@ -84,7 +84,7 @@ impl AggregatePlan<'_> {
         let budget = &context.scan_budget;
         for time in part.times() {
             let view = units.view.within(*time).for_series(part.series());
-            let source = ScanUnits::from_view(view, self.scan, true, 1, budget)?;
+            let source = ScanUnits::from_view(view, self.scan, true, 1, context)?;
             budget.check(source.cost(&self.scan.output))?;
             for unit in &source.list {
                 context.check()?;

@@ -51,7 +51,7 @@ impl NewestPoints {
     ) -> Result<Option<i64>, QueryError> {
         let reader = PointReader::new(view, Vec::new(), context);
         let mut newest = BinaryHeap::new();
-        for segment in select_segments(view, &self.ranges).iter().rev() {
+        for segment in select_segments(view, &self.ranges, context)?.iter().rev() {
             let (mut rest, mut length) = (segment.view(view, TimeSpan::ALL), 0_u64);
             while let Some(source) = newest_source(&rest)? {
                 context.check()?;

@@ -61,7 +61,7 @@ pub fn aggregate_table(
         .map(|call| call.field.clone())
         .collect();
     let reader = PointReader::new(view, fields.clone(), context);
-    for segment in open_segments(view, ranges, context) {
+    for segment in open_segments(view, ranges, context)? {
         let periods = partials.periods.iter();
         for period in periods.filter(|period| period.time.overlaps(segment.time)) {
             let mut view = segment.view(view, period.time);
@@ -204,7 +204,7 @@ impl Part<'_> {
             },
         };
         let (view, threads) = (self.view.clone(), self.partials.max_threads);
-        let units = ScanUnits::with_summaries(view, &scan, true, threads, &context.scan_budget)?;
+        let units = ScanUnits::with_summaries(view, &scan, true, threads, context)?;
         let batches = match aggregate(&scan, window, &calls, &units, context) {
             // Reduced rows need no memory here, and the SQL engine can spill.
             Err(QueryError::MemoryLimit { .. }) => return Ok(None),

@@ -1,0 +1,155 @@
+//! `aggregateWindow` with a built-in function, without a table for each window. Only the planner creates it.
+
+use super::reducers::Reduce;
+use super::window::known;
+use crate::error::Result;
+use crate::memory::check_room;
+use crate::stream::{
+    Bounds, Input, KeyShape, Operation, PointUse, RowWise, Run, Tables, concat_with_nulls,
+};
+use crate::table::{Column, START, STOP, TIME, Table};
+use crate::value::Value;
+use crate::vector::{NO_ROW, Row, Type, Vector};
+use crate::windows::{Batch, Counter, Grid, WindowRules};
+
+/// Gives all tables the range of their stream. Tables that differ only in their range thus share their windows.
+pub(crate) struct WholeRange;
+
+impl Operation for WholeRange {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let (bounds, keeps_keys_apart) = (known(input.bounds)?, input.key == KeyShape::Series);
+        let whole = [(START, bounds.start), (STOP, bounds.stop)]
+            .map(|(name, time)| Column::key(name, Value::Time(time)));
+        input.rewrite(keeps_keys_apart, move |mut table| {
+            whole.iter().for_each(|column| table.put(column.clone()));
+            Ok(Some(table))
+        })
+    }
+
+    fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
+        Some(RowWise::rewrite(
+            input == KeyShape::Series,
+            input,
+            PointUse::Ignores { keeps_time: true },
+        ))
+    }
+}
+
+/// Its tables must have the whole range.
+pub(crate) struct AggregateWindow {
+    pub grid: Grid,
+    pub creates_empty: bool,
+    pub reduce: Reduce,
+    pub stamps_start: bool,
+    /// Whether the reducer is one of several steps, which InfluxDB always applies to a table for each window.
+    pub is_one_step: bool,
+}
+
+impl AggregateWindow {
+    fn apply(
+        &self,
+        mut table: Table,
+        bounds: Bounds,
+        counter: &mut Counter<'_>,
+        run: Run<'_>,
+    ) -> Result<Option<Table>> {
+        // InfluxDB has an operation of its own for the additive ones, which treats the edges of the range differently.
+        let as_tables = self.is_one_step || !self.reduce.reducer.is_additive();
+        let rules = WindowRules {
+            keeps_empty: self.creates_empty,
+            as_tables,
+        };
+        let mut assignment = self.grid.assign(
+            table.typed_column(TIME, Type::Time)?,
+            table.rows,
+            bounds,
+            rules,
+            counter,
+        )?;
+        let is_selector = self.reduce.reducer.is_selector();
+        let (mut stamps, mut rows, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        while let Some(Batch { order, windows }) = assignment.next_batch()? {
+            run.check()?;
+            check_room(16 * stamps.len() + 48 * windows.len())?;
+            stamps.extend(windows.iter().map(|window| {
+                if self.stamps_start {
+                    window.start
+                } else {
+                    window.stop
+                }
+            }));
+            let ranges: Vec<_> = windows.into_iter().map(|window| window.rows).collect();
+            let operands = self.reduce.operands(&table, order.as_deref())?;
+            if is_selector {
+                let original = |row: Row| {
+                    order
+                        .as_ref()
+                        .filter(|_| row != NO_ROW)
+                        .map_or(row, |order| order[row as usize])
+                };
+                rows.extend(
+                    self.reduce
+                        .select(&operands, &ranges, run)?
+                        .into_iter()
+                        .map(original),
+                );
+            } else {
+                values.push(Table::new(
+                    vec![self.reduce.aggregate(&operands, &ranges, run)?],
+                    ranges.len(),
+                ));
+            }
+        }
+        if as_tables {
+            table.absent_key.clear();
+            if stamps.is_empty() {
+                return Ok(None);
+            }
+        }
+        if is_selector {
+            return self.selected(&table, rows, stamps);
+        }
+        if values.is_empty() {
+            values.push(Table::new(
+                vec![self.reduce.aggregate(&table, &[], run)?],
+                0,
+            ));
+        }
+        let Table {
+            mut columns, rows, ..
+        } = concat_with_nulls(values, run)?;
+        columns.push(Column::new(TIME, Vector::new(Type::Time, stamps, None)?));
+        if self.is_one_step {
+            table.columns.retain(|column| &*column.name != TIME);
+        }
+        Ok(Some(table.into_aggregate(columns, rows)))
+    }
+
+    fn selected(
+        &self,
+        table: &Table,
+        mut rows: Vec<Row>,
+        mut stamps: Vec<i64>,
+    ) -> Result<Option<Table>> {
+        if !self.creates_empty && !self.reduce.always_has_row() {
+            (rows, stamps) = rows
+                .into_iter()
+                .zip(stamps)
+                .filter(|&(row, _)| row != NO_ROW)
+                .unzip();
+        }
+        let mut table = table.take(&rows)?;
+        table.put(Column::new(TIME, Vector::new(Type::Time, stamps, None)?));
+        Ok((table.rows > 0).then_some(table))
+    }
+}
+
+impl Operation for AggregateWindow {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let (run, bounds) = (input.run, known(input.bounds)?);
+        let mut counter = Counter::new(run);
+        input.rewrite(true, move |table| {
+            self.apply(table, bounds, &mut counter, run)
+        })
+    }
+}

@@ -1,0 +1,420 @@
+//! Reduces rows as early as possible, in a graph whose meaning is fixed.
+//!
+//! An aggregate, a selector, `limit` and the like need only a [condensed](Condense) input. Where steps before them would
+//! collect all rows to merge tables, those steps run [in parts](InParts) instead. Where all steps from a scan on ignore
+//! `_time` and `_value`, storage condenses the points itself.
+
+use std::sync::Arc;
+
+use foldhash::{HashMap, HashMapExt, HashSet};
+
+use super::{moved, source};
+use crate::functions::aggregate_window::{AggregateWindow, WholeRange};
+use crate::functions::columns::Keep;
+use crate::functions::group::{Group, Grouping};
+use crate::functions::listings::{Distinct, ListColumns};
+use crate::functions::reducers::{Reduce, Reducer};
+use crate::functions::rows::{Limit, Sort, Tail};
+use crate::functions::sources::Union;
+use crate::functions::to::To;
+use crate::functions::window::Windowing;
+use crate::scan::{Scan, concat_series};
+use crate::storage::{Aggregate, AggregateFunction};
+use crate::stream::{
+    Concat, Condense, InParts, LaterMerge, Operation, PointUse, Spans, Stream, concat_with_nulls,
+    count_uses, upstream_first,
+};
+use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
+use crate::value::Name;
+use crate::windows::Grid;
+
+/// For more rows of each series, reading all is about as fast.
+const MAX_PUSHED_ROWS: usize = 1000;
+
+/// What an operation needs of its input.
+#[derive(Clone)]
+struct Demand {
+    condense: Condense,
+    /// Whether the time of a selected row shows in the result.
+    needs_times: bool,
+    /// Whether the spans are the operation's own windows.
+    has_same_windows: bool,
+}
+
+impl From<Condense> for Demand {
+    fn from(condense: Condense) -> Self {
+        Self {
+            condense,
+            needs_times: true,
+            has_same_windows: true,
+        }
+    }
+}
+
+struct Shortcuts {
+    uses: HashMap<usize, usize>,
+    /// The streams that write, or that follow one that does.
+    writing: HashSet<usize>,
+    /// What runs in place of each stream.
+    replacements: HashMap<usize, Stream>,
+}
+
+/// Returns the streams to run in place of `roots`.
+pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
+    let mut shortcuts = Shortcuts {
+        uses: count_uses(roots),
+        writing: HashSet::default(),
+        replacements: HashMap::new(),
+    };
+    for stream in upstream_first(roots) {
+        if stream.operation::<To>().is_some()
+            || stream
+                .inputs
+                .iter()
+                .any(|input| shortcuts.writing.contains(&input.id()))
+        {
+            shortcuts.writing.insert(stream.id());
+        }
+        let replacement = shortcuts.rewrite(stream).unwrap_or_else(|| {
+            stream.replaced(
+                stream.operation.clone(),
+                stream
+                    .inputs
+                    .iter()
+                    .map(|input| shortcuts.replacement(input))
+                    .collect(),
+            )
+        });
+        shortcuts.replacements.insert(stream.id(), replacement);
+    }
+    roots
+        .iter()
+        .map(|root| shortcuts.replacement(root))
+        .collect()
+}
+
+fn windows_demand(
+    reduce: &Reduce,
+    grid: &Grid,
+    input: &Stream,
+    needs_times: bool,
+) -> Option<Demand> {
+    let bounds = input.bounds?;
+    let (window, has_same_windows) = grid.common_step(bounds)?;
+    let condense = Condense::Reduce(reduce.clone(), Some(Spans { window, bounds }));
+    Some(Demand {
+        condense,
+        needs_times,
+        has_same_windows,
+    })
+}
+
+impl Shortcuts {
+    fn replacement(&self, stream: &Stream) -> Stream {
+        self.replacements[&stream.id()].clone()
+    }
+
+    /// The operation, if it is a `T` that nothing else uses.
+    fn sole<'s, T: Operation>(&self, stream: &'s Stream) -> Option<&'s T> {
+        stream.operation().filter(|_| self.uses[&stream.id()] == 1)
+    }
+
+    fn rewrite(&self, stream: &Stream) -> Option<Stream> {
+        let input = stream.inputs.first()?;
+        let behind = |demand: Demand| Some(moved(stream, self.condensed(input, &demand)));
+        let behind_input = |demand: Demand| {
+            Some(moved(
+                stream,
+                moved(input, self.condensed(&input.inputs[0], &demand)),
+            ))
+        };
+        if let Some(reduce) = stream
+            .operation::<Reduce>()
+            .filter(|reduce| reduce.reducer.can_condense())
+        {
+            match self
+                .sole::<Windowing>(input)
+                .filter(|windowing| windowing.has_usual_columns() && !is_bound(&reduce.column))
+            {
+                Some(windowing) => {
+                    behind_input(windows_demand(reduce, &windowing.grid, input, true)?)
+                }
+                None => behind(Condense::Reduce(reduce.clone(), None).into()),
+            }
+        } else if let Some(windows) = stream
+            .operation::<AggregateWindow>()
+            .filter(|windows| windows.reduce.reducer.can_condense())
+        {
+            behind(windows_demand(
+                &windows.reduce,
+                &windows.grid,
+                input,
+                false,
+            )?)
+        } else if let Some(limit) = stream.operation::<Limit>() {
+            // A table must not become empty, since that decides whether it stays.
+            let count = limit.count.max(1).saturating_add(limit.offset);
+            match self.sole::<Sort>(input) {
+                Some(sort) => behind_input(
+                    Condense::First {
+                        count,
+                        columns: sort.columns.clone(),
+                        descending: sort.descending,
+                    }
+                    .into(),
+                ),
+                None => behind(
+                    Condense::First {
+                        count,
+                        columns: Vec::new(),
+                        descending: false,
+                    }
+                    .into(),
+                ),
+            }
+        } else if let Some(tail) = stream.operation::<Tail>() {
+            behind(Condense::Last(tail.count.max(1).saturating_add(tail.offset)).into())
+        } else if let Some(Distinct(column)) = stream.operation() {
+            behind(Condense::Distinct(column.clone()).into())
+        } else {
+            stream
+                .operation::<ListColumns>()
+                .and_then(|_| behind(Condense::Columns.into()))
+        }
+    }
+
+    /// The steps that end in `stream`, that treat each row by itself and that nothing else uses, first one first. Only
+    /// that one may have several inputs.
+    fn row_wise_steps<'s>(&self, mut stream: &'s Stream) -> Vec<&'s Stream> {
+        let mut steps = Vec::new();
+        while self.uses[&stream.id()] == 1 && stream.row_wise().is_some() {
+            steps.push(stream);
+            let [input] = &stream.inputs[..] else { break };
+            stream = input;
+        }
+        steps.reverse();
+        steps
+    }
+
+    /// A stream that satisfies the demand in place of `stream`.
+    fn condensed(&self, stream: &Stream, demand: &Demand) -> Stream {
+        let steps = self.row_wise_steps(stream);
+        let below = steps.first().map_or(stream, |first| &first.inputs[0]);
+        if let Some((union, rest)) = steps
+            .split_first()
+            .filter(|(first, _)| first.operation::<Union>().is_some())
+        {
+            if rest
+                .iter()
+                .all(|step| step.operation::<WholeRange>().is_some())
+            {
+                // The union only appends tables, and they may have the same windows as others.
+                let demand = Demand {
+                    has_same_windows: false,
+                    ..demand.clone()
+                };
+                let inputs = union
+                    .inputs
+                    .iter()
+                    .map(|input| crate::with_stack(|| self.condensed(input, &demand)));
+                let union = union.replaced(union.operation.clone(), inputs.collect());
+                return rest.iter().fold(union, |input, step| moved(step, input));
+            }
+            let inputs = union
+                .inputs
+                .iter()
+                .map(|input| self.replacement(input))
+                .collect();
+            return self.in_parts(stream, steps.into_iter().cloned().collect(), inputs, demand);
+        }
+        let first_merge = steps
+            .iter()
+            .position(|step| step.row_wise().is_some_and(|step| step.merges));
+        let scan = below
+            .operation::<Scan>()
+            .map(|scan| with_aggregate(scan, &steps, first_merge.is_some(), demand));
+        if let Some(scan) = scan.clone().filter(|scan| scan.group.is_some()) {
+            let series = source(
+                below,
+                Scan {
+                    leaves_merge: true,
+                    ..scan
+                },
+            );
+            let merge = below.replaced(Arc::new(LaterMerge), vec![series.clone()]);
+            return self.in_parts(
+                stream,
+                std::iter::once(merge)
+                    .chain(steps.into_iter().cloned())
+                    .collect(),
+                vec![series],
+                demand,
+            );
+        }
+        let (passing, merging) = steps.split_at(first_merge.unwrap_or(steps.len()));
+        let input = scan.map_or_else(|| self.replacement(below), |scan| source(below, scan));
+        let input = passing.iter().fold(input, |input, step| moved(step, input));
+        if merging.is_empty() {
+            return input;
+        }
+        self.in_parts(
+            stream,
+            merging.iter().copied().cloned().collect(),
+            vec![input],
+            demand,
+        )
+    }
+
+    /// Runs `steps`, which end in `stream`, in parts.
+    fn in_parts(
+        &self,
+        stream: &Stream,
+        mut steps: Vec<Stream>,
+        inputs: Vec<Stream>,
+        demand: &Demand,
+    ) -> Stream {
+        let mut condense = demand.condense.clone();
+        // A table for each time would cost far more than a row, so the rows are reduced first.
+        let without_time = stream.operation().and_then(group_without_time);
+        let splits_by_time = match (without_time, &mut condense, steps.last_mut()) {
+            (Some(group), Condense::Reduce(_, spans @ None), Some(last)) => {
+                *spans = Some(Spans::INSTANTS);
+                *last = last.replaced(Arc::new(group), last.inputs.clone());
+                true
+            }
+            _ => false,
+        };
+        let ends_in_range = steps.len() > 1 && stream.operation::<WholeRange>().is_some();
+        let checked_steps =
+            steps.len() + usize::from(splits_by_time) - 1 - usize::from(ends_in_range);
+        if checked_steps > 0 && self.writing.contains(&stream.id()) {
+            return self.replacement(stream);
+        }
+        let is_storage_group = steps.len() == 1 && steps[0].operation::<LaterMerge>().is_some();
+        let concat: Concat = if is_storage_group {
+            concat_series
+        } else {
+            concat_with_nulls
+        };
+        let operation = InParts {
+            steps,
+            checked_steps,
+            splits_by_time,
+            concat,
+            condense,
+            ordinary: stream.clone(),
+        };
+        let merged = stream.replaced(Arc::new(operation), inputs);
+        if splits_by_time {
+            moved(stream, merged)
+        } else {
+            merged
+        }
+    }
+}
+
+/// The same grouping without `_time`, if it has that.
+fn group_without_time(Group(grouping): &Group) -> Option<Group> {
+    let Grouping::By(names) = grouping else {
+        return None;
+    };
+    let others: Vec<Name> = names
+        .iter()
+        .filter(|name| &***name != TIME)
+        .cloned()
+        .collect();
+    (others.len() < names.len()).then_some(Group(Grouping::By(others)))
+}
+
+/// The scan with as much of the demand as storage can take, in spite of the steps in between.
+fn with_aggregate(scan: &Scan, steps: &[&Stream], has_merge: bool, demand: &Demand) -> Scan {
+    let is_additive = demand.condense.ignores_order();
+    let mut keeps_time = true;
+    for step in steps {
+        match (step.row_wise().map(|step| step.points), &demand.condense) {
+            (Some(PointUse::Ignores { keeps_time: keeps }), _) => keeps_time &= keeps,
+            (
+                Some(PointUse::ToFloat),
+                Condense::Reduce(
+                    Reduce {
+                        reducer: Reducer::Mean,
+                        ..
+                    },
+                    _,
+                ),
+            ) => {}
+            _ => return scan.clone(),
+        }
+    }
+    let aggregate = storage_function(&demand.condense, keeps_time).map(|function| {
+        let can_combine = is_additive || function == AggregateFunction::Any;
+        let tags = relevant_tags(scan, steps, is_additive).filter(|_| can_combine);
+        let is_final = demand.has_same_windows && !has_merge && scan.group.is_none();
+        Aggregate {
+            window: if let Condense::Reduce(_, Some(spans)) = &demand.condense {
+                spans.window
+            } else {
+                None
+            },
+            with_times: !can_combine && demand.needs_times,
+            with_counts: function == AggregateFunction::Mean && !is_final,
+            ..Aggregate::whole(function).by_tags(tags)
+        }
+    });
+    let only_key = is_additive && steps.is_empty() && aggregate.is_some();
+    Scan {
+        aggregate,
+        only_key,
+        ..scan.clone()
+    }
+}
+
+fn storage_function(condense: &Condense, keeps_time: bool) -> Option<AggregateFunction> {
+    let rows = |count: usize, from_end: bool| match (count, from_end) {
+        (1, false) => Some(AggregateFunction::First),
+        (1, true) => Some(AggregateFunction::Last),
+        (..=MAX_PUSHED_ROWS, false) => Some(AggregateFunction::Head(count)),
+        (..=MAX_PUSHED_ROWS, true) => Some(AggregateFunction::Tail(count)),
+        _ => None,
+    };
+    match condense {
+        Condense::Reduce(reduce, _) => reduce
+            .reducer
+            .in_storage()
+            .filter(|_| &*reduce.column == VALUE),
+        Condense::First {
+            count,
+            columns,
+            descending,
+        } => match columns.first() {
+            None => rows(*count, false),
+            Some(first) if &**first == TIME && keeps_time => rows(*count, *descending),
+            Some(_) => None,
+        },
+        Condense::Last(count) => rows(*count, true),
+        Condense::Distinct(column) => (!is_time_or_value(column)).then_some(AggregateFunction::Any),
+        Condense::Columns => Some(AggregateFunction::Any),
+    }
+}
+
+/// The columns in which series must agree to be combined, if the steps show that no other tags matter.
+fn relevant_tags<'a>(
+    scan: &'a Scan,
+    steps: &[&'a Stream],
+    drops_other_tags: bool,
+) -> Option<&'a [Name]> {
+    let steps: Vec<_> = steps
+        .iter()
+        .filter(|step| step.operation::<WholeRange>().is_none())
+        .collect();
+    match (&scan.group, &steps[..]) {
+        (Some(columns), []) if drops_other_tags => Some(columns),
+        (None, [only])
+            if drops_other_tags && let Some(Group(Grouping::By(columns))) = only.operation() =>
+        {
+            Some(columns)
+        }
+        (None, [first, ..]) => first.operation().map(|Keep(columns)| &columns[..]),
+        _ => None,
+    }
+}

@@ -1,0 +1,111 @@
+//! Narrows a read by a function of the script that looks only at tags, by calling it for the values in the index.
+
+use std::fmt;
+use std::sync::Arc;
+
+use crate::error::{ErrorKind, Result};
+use crate::machine::RowFunction;
+use crate::memory::Hold;
+use crate::storage::{Predicate, Read, TextTest};
+use crate::stream::Run;
+use crate::value::{Closure, Name, Record, Value};
+use crate::vector::Type;
+
+/// With several tags, the function is tried only if their values have no more combinations than this.
+const MAX_COMBINATIONS: usize = 20_000;
+
+#[derive(Clone)]
+pub(crate) struct TagTest {
+    pub condition: Arc<Closure>,
+    /// All that the function reads; at least one.
+    pub tags: Vec<Name>,
+    /// Whether a series that lacks one of the tags may get such a column later, as from `pivot`.
+    pub may_gain_columns: bool,
+}
+
+impl fmt::Debug for TagTest {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "a test of {:?}", self.tags)
+    }
+}
+
+impl TagTest {
+    /// A predicate that holds for every series of the read that the function accepts, or fails on.
+    pub fn predicate(&self, read: &Read, run: Run<'_>) -> Result<Predicate> {
+        let (mut values, mut combinations, mut held) = (Vec::new(), 1_usize, Hold::new());
+        for tag in &self.tags {
+            let mut listed = run.storage.tag_values(read, tag)?;
+            // A missing tag.
+            listed.push(String::new());
+            listed.sort_unstable();
+            listed.dedup();
+            combinations = combinations.saturating_mul(listed.len());
+            if self.tags.len() > 1 && combinations > MAX_COMBINATIONS {
+                return Ok(Predicate::Constant(true));
+            }
+            held.add(listed.iter().map(|value| 48 + value.len()).sum())?;
+            values.push(
+                listed
+                    .into_iter()
+                    .map(|value| (Name::from(value), false))
+                    .collect::<Vec<_>>(),
+            );
+        }
+        let function = RowFunction::new(&self.condition, run);
+        for combination in 0..combinations {
+            let places = values.iter().scan(combination, |rest, listed| {
+                Some(std::mem::replace(rest, *rest / listed.len()) % listed.len())
+            });
+            let places: Vec<usize> = places.collect();
+            if self.may_accept(
+                &function,
+                places
+                    .iter()
+                    .zip(&values)
+                    .map(|(&place, listed)| &listed[place].0),
+            )? {
+                values
+                    .iter_mut()
+                    .zip(places)
+                    .for_each(|(listed, place)| listed[place].1 = true);
+            }
+        }
+        let tests = self
+            .tags
+            .iter()
+            .zip(values)
+            .filter(|(_, listed)| !listed.iter().all(|(_, may_match)| *may_match));
+        Ok(Predicate::all(tests.map(|(key, listed)| {
+            let kept = listed
+                .into_iter()
+                .filter_map(|(value, may_match)| may_match.then_some(value));
+            Predicate::Tag {
+                key: key.clone(),
+                test: TextTest::OneOf(kept.collect()),
+            }
+        })))
+    }
+
+    fn may_accept<'v>(
+        &self,
+        function: &RowFunction<'_>,
+        values: impl Iterator<Item = &'v Name>,
+    ) -> Result<bool> {
+        let present = self
+            .tags
+            .iter()
+            .zip(values)
+            .filter(|(_, value)| !value.is_empty());
+        let row = Record::from_pairs(
+            present.map(|(tag, value)| (tag.clone(), Value::String(value.clone()))),
+        );
+        if self.may_gain_columns && row.values().len() < self.tags.len() {
+            return Ok(true);
+        }
+        match function.call(&mut [("r", Value::Record(row))]) {
+            Err(error) if error.kind() == ErrorKind::Node => Err(error),
+            Ok(Value::Bool(false) | Value::Null | Value::TypedNull(Type::Bool)) => Ok(false),
+            _ => Ok(true),
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! Shrinks a table to what the next operation needs of it.
+//!
+//! That operation gives the same answer for condensed tables as for the whole ones, also if several are appended to each
+//! other and condensed again. Rows keep their order and columns their types, so ties and errors stay the same.
+
+use std::ops::Range;
+
+use super::{Bounds, Run};
+use crate::error::{ErrorKind, Result};
+use crate::functions::reducers::{Reduce, Reducer};
+use crate::storage::FixedWindow;
+use crate::table::{TIME, Table};
+use crate::value::Name;
+use crate::vector::{Cell, Classes, NO_ROW, Row, Type, Vector, first_sorted_rows};
+
+/// What the next operation does with each table.
+#[derive(Debug, Clone)]
+pub(crate) enum Condense {
+    /// It reduces rows that lie in the same span, or all rows, together.
+    Reduce(Reduce, Option<Spans>),
+    /// It keeps the first rows in the order of some columns, or by position if there are none.
+    First {
+        count: usize,
+        columns: Vec<Name>,
+        descending: bool,
+    },
+    /// It keeps the last rows.
+    Last(usize),
+    /// It looks at the first row with each value of a column.
+    Distinct(Name),
+    /// It looks only at the columns.
+    Columns,
+}
+
+/// Spans of `_time` that no window of the next operation cuts through. Nothing is known outside the bounds.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Spans {
+    /// `None` is one span.
+    pub window: Option<FixedWindow>,
+    pub bounds: Bounds,
+}
+
+impl Spans {
+    /// A span for each time.
+    pub const INSTANTS: Self = Self {
+        window: Some(FixedWindow {
+            every_ns: 1,
+            offset_ns: 0,
+        }),
+        bounds: Bounds {
+            start: i64::MIN,
+            stop: i64::MAX,
+        },
+    };
+
+    /// The last time of the span that has `time`.
+    fn last_time(self, time: i64) -> i64 {
+        self.window.map_or(
+            i64::MAX,
+            |FixedWindow {
+                 every_ns,
+                 offset_ns,
+             }| {
+                let elapsed = (time.rem_euclid(every_ns) - offset_ns).rem_euclid(every_ns);
+                time.saturating_add(every_ns - 1 - elapsed)
+            },
+        )
+    }
+
+    /// The rows in an order in which those of a span are adjacent, unless they already are, and the ranges of the spans.
+    fn divide(self, table: &Table, run: Run<'_>) -> Result<(Option<Vec<Row>>, Vec<Range<usize>>)> {
+        let column = table.typed_column(TIME, Type::Time)?;
+        let times = column.ints(table.rows);
+        let is_inside = |row: usize| {
+            column.is_valid(row) && (self.bounds.start..self.bounds.stop).contains(&times[row])
+        };
+        let are_inside = (0..table.rows).all(is_inside);
+        if are_inside && times.is_sorted() {
+            let (mut ranges, mut start) = (Vec::new(), 0);
+            while let Some(last) = times.get(start).map(|&time| self.last_time(time)) {
+                let length = times[start..]
+                    .iter()
+                    .take_while(|&&time| time <= last)
+                    .count();
+                ranges.push(start..start + length);
+                start += length;
+            }
+            return Ok((None, ranges));
+        }
+        let mut key = vec![Vector::new(
+            Type::Time,
+            times.iter().map(|&time| self.last_time(time)).collect(),
+            None,
+        )?];
+        if !are_inside {
+            let marks = (0..table.rows).map(|row| (!is_inside(row)).then_some(row as u64));
+            key.push(Vector::from_options(Type::UInt, marks)?);
+        }
+        let members =
+            Classes::new(&key.iter().collect::<Vec<_>>(), table.rows, run.budget)?.members()?;
+        let ranges = members.ranges().collect();
+        Ok((Some(members.rows), ranges))
+    }
+}
+
+impl Condense {
+    /// Returns true if the order of the rows does not matter.
+    pub fn ignores_order(&self) -> bool {
+        matches!(self, Self::Reduce(reduce, _) if reduce.reducer.is_additive())
+    }
+
+    /// A table that the next operation would refuse stays as it is, since other tables may yet add what it lacks.
+    pub fn apply(&self, table: Table, run: Run<'_>) -> Result<Table> {
+        if table.rows <= 1 {
+            return Ok(table);
+        }
+        match self.condensed(&table, run) {
+            Err(error) if error.kind() == ErrorKind::Script => Ok(table),
+            outcome => outcome,
+        }
+    }
+
+    fn condensed(&self, table: &Table, run: Run<'_>) -> Result<Table> {
+        let mut rows = match self {
+            Self::Reduce(reduce, spans) => return reduced(reduce, *spans, table, run),
+            Self::First {
+                count,
+                columns,
+                descending,
+            } => {
+                let columns = columns
+                    .iter()
+                    .filter_map(|name| Some(&table.find(name)?.values));
+                first_sorted_rows(
+                    &columns.collect::<Vec<_>>(),
+                    table.rows,
+                    *descending,
+                    *count,
+                )?
+            }
+            Self::Last(count) => return table.slice(table.rows.saturating_sub(*count)..table.rows),
+            Self::Distinct(name) => match table
+                .find(name)
+                .filter(|column| column.values.constant().is_none())
+            {
+                Some(column) => Classes::of_values(&column.values, table.rows, run.budget)?.firsts,
+                // Of constants, only NaN is listed more than once.
+                None if table
+                    .find(name)
+                    .is_some_and(|column| is_nan(column.values.cell(0))) =>
+                {
+                    return Ok(table.clone());
+                }
+                None => vec![0],
+            },
+            Self::Columns => vec![0],
+        };
+        rows.sort_unstable();
+        table.clone().select(&rows)
+    }
+}
+
+fn is_nan(cell: Cell<'_>) -> bool {
+    matches!(cell, Cell::Float(number) if number.is_nan())
+}
+
+fn reduced(reduce: &Reduce, spans: Option<Spans>, table: &Table, run: Run<'_>) -> Result<Table> {
+    let (order, ranges) = match spans {
+        Some(spans) => spans.divide(table, run)?,
+        None => (None, std::iter::once(0..table.rows).collect()),
+    };
+    if ranges.len() == table.rows {
+        return Ok(table.clone());
+    }
+    let needed = reduce.operands(table, order.as_deref())?;
+    let original = |row: Row| order.as_ref().map_or(row, |order| order[row as usize]);
+    if reduce.reducer.is_additive() {
+        let firsts: Vec<Row> = ranges
+            .iter()
+            .map(|range| original(range.start as Row))
+            .collect();
+        let mut condensed = table.take(&firsts)?;
+        reduce
+            .partials(&needed, &ranges, run)?
+            .into_iter()
+            .for_each(|column| condensed.put(column));
+        return Ok(condensed);
+    }
+    let mut rows = Vec::new();
+    let reducers = match reduce.reducer {
+        Reducer::Spread => vec![Reducer::Min, Reducer::Max],
+        selector => vec![selector],
+    };
+    for reducer in reducers {
+        let selector = Reduce {
+            reducer,
+            column: reduce.column.clone(),
+        };
+        rows.extend(
+            candidates(&selector, &needed, &ranges, run)?
+                .into_iter()
+                .map(original),
+        );
+    }
+    rows.sort_unstable();
+    rows.dedup();
+    table.take(&rows)
+}
+
+/// The rows that a selector may pick once other rows are put before or behind these; at least one of each range.
+fn candidates(
+    selector: &Reduce,
+    table: &Table,
+    ranges: &[Range<usize>],
+    run: Run<'_>,
+) -> Result<Vec<Row>> {
+    let values = &table.column(&selector.column)?.values;
+    let (mut rows, mut behind_nan) = (selector.select(table, ranges, run)?, Vec::new());
+    for (row, range) in rows.iter_mut().zip(ranges) {
+        if *row == NO_ROW {
+            *row = range.start as Row;
+        } else if matches!(selector.reducer, Reducer::Min | Reducer::Max)
+            && is_nan(values.cell(*row as usize))
+        {
+            // A NaN wins only for as long as it leads.
+            let number = range
+                .clone()
+                .find(|&row| values.is_valid(row) && !is_nan(values.cell(row)));
+            behind_nan.extend(number.map(|first| first..range.end));
+        }
+    }
+    if !behind_nan.is_empty() {
+        rows.extend(selector.select(table, &behind_nan, run)?);
+    }
+    Ok(rows)
+}

@@ -1,0 +1,204 @@
+//! Runs operations that would merge their tables, without holding the rows.
+//!
+//! Steps such as `keep`, `set`, `map` and `group` treat each row by itself, so each arriving table can pass all of them
+//! alone, and be [condensed](Condense) before it is kept. Two effects of the skipped merges remain:
+//!
+//! - They order rows by key. Each part therefore remembers the keys that it had.
+//! - They give a part the columns of its siblings, which later steps may notice. If parts with one key differ in their
+//!   columns, the attempt ends, and the steps run again in the ordinary way. Nothing has been passed on by then.
+
+use std::hash::{BuildHasher, Hash, Hasher};
+use std::rc::Rc;
+
+use foldhash::fast::RandomState;
+use foldhash::{HashMap, HashMapExt};
+
+use super::{
+    Bounds, Concat, Condense, Executor, Input, KeyShape, Merger, Operation, Run, Snapshots, Stream,
+    Tables, joint_bounds,
+};
+use crate::error::{Error, ErrorKind, Result};
+use crate::functions::group::Group;
+use crate::functions::reducers::is_partial;
+use crate::memory::Hold;
+use crate::table::{Column, GroupKey, Table};
+use crate::vector::Type;
+
+/// The memory of an entry of [`Attempt::schemas`].
+const SCHEMA_BYTES: usize = 40;
+
+/// Stands for a merge that the input has left undone.
+pub(crate) struct LaterMerge;
+
+impl Operation for LaterMerge {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        Ok(input.tables)
+    }
+}
+
+/// Some steps, of which the first one merges. Its inputs are those of the first step.
+pub(crate) struct InParts {
+    pub steps: Vec<Stream>,
+    /// How many of the steps are followed by one that may notice a difference in columns.
+    pub checked_steps: usize,
+    /// Whether the last step stands for one that also groups by `_time`, and so merges fewer tables.
+    pub splits_by_time: bool,
+    pub concat: Concat,
+    pub condense: Condense,
+    /// The stream that this one replaces. Unless `checked_steps` is 0, it must write nothing.
+    pub ordinary: Stream,
+}
+
+struct Attempt<'a> {
+    plan: &'a InParts,
+    run: Run<'a>,
+    snapshots: Rc<Snapshots>,
+    merger: Merger<'a>,
+    /// The hash of the columns for each hash of a step and a key. Colliding keys can only end the attempt needlessly.
+    schemas: HashMap<u64, u64>,
+    hasher: RandomState,
+    held: Hold,
+    /// The keys that the current part has had.
+    keys: Vec<GroupKey>,
+    /// The first step that has failed. That counts only if the parts before it turn out to be alike.
+    failure: Option<(usize, Error)>,
+    has_diverged: bool,
+}
+
+impl Operation for InParts {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let Input {
+            run,
+            tables,
+            others,
+            snapshots,
+            ..
+        } = input;
+        let mut attempt = Attempt {
+            plan: self,
+            run,
+            snapshots: snapshots.clone(),
+            merger: Merger::with_concat(run, self.concat, Some(&self.condense)),
+            schemas: HashMap::new(),
+            hasher: RandomState::default(),
+            held: Hold::new(),
+            keys: Vec::new(),
+            failure: None,
+            has_diverged: false,
+        };
+        for table in tables.chain(others.into_iter().flatten()) {
+            let mut table = table?;
+            // Storage aggregates only below steps that keep or drop all rows of a table, but they may drop columns.
+            let partials: Vec<_> = table
+                .columns
+                .extract_if(.., |column| is_partial(&column.name))
+                .collect();
+            attempt.pass(0, table, &partials)?;
+            if attempt.has_diverged {
+                let roots = std::slice::from_ref(&self.ordinary);
+                return Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.ordinary));
+            }
+            if let Some((0, _)) = attempt.failure {
+                break;
+            }
+        }
+        match attempt.failure {
+            Some((_, error)) => Err(error),
+            None => Ok(attempt.merger.finish()),
+        }
+    }
+
+    fn key(&self, _: KeyShape) -> KeyShape {
+        self.ordinary.key
+    }
+
+    fn bounds(&self, _: Option<Bounds>) -> Option<Bounds> {
+        self.ordinary.bounds
+    }
+}
+
+impl Attempt<'_> {
+    /// Takes a part through the steps from `place` on.
+    fn pass(&mut self, place: usize, mut table: Table, partials: &[Column]) -> Result<()> {
+        if self.has_diverged
+            || self
+                .failure
+                .as_ref()
+                .is_some_and(|(failed, _)| place >= *failed)
+        {
+            return Ok(());
+        }
+        let plan = self.plan;
+        let Some(step) = plan.steps.get(place) else {
+            table
+                .columns
+                .extend(partials.iter().filter(|_| table.rows > 0).cloned());
+            let earlier_keys = self.keys.iter().rev().cloned().collect();
+            let last = &plan.steps[place - 1];
+            return self
+                .merger
+                .push_after(table, earlier_keys)
+                .map_err(|error| error.in_call(last.function, last.span));
+        };
+        // An empty table gets a key of its own from `group`, which it would not if it were merged with others.
+        let is_last = place + 1 == plan.steps.len();
+        if table.rows == 0
+            && step.operation::<Group>().is_some()
+            && (place > 0 || is_last && plan.splits_by_time)
+        {
+            self.has_diverged = true;
+            return Ok(());
+        }
+        let parts = step.operation.open(Input {
+            run: self.run,
+            tables: Box::new(std::iter::once(Ok(table))),
+            others: Vec::new(),
+            key: step.input_key(),
+            bounds: joint_bounds(&step.inputs),
+            snapshots: self.snapshots.clone(),
+        });
+        for part in parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error)))) {
+            let part = match part.map_err(|error| error.in_call(step.function, step.span)) {
+                Err(error) if error.kind() == ErrorKind::Script => {
+                    self.failure = Some((place, error));
+                    break;
+                }
+                part => part?,
+            };
+            let is_ordered = !is_last && !plan.condense.ignores_order();
+            let key = (is_ordered || place < plan.checked_steps).then(|| GroupKey::of(&part));
+            if let Some(key) = key.as_ref().filter(|_| place < plan.checked_steps) {
+                self.check_columns(place, key, &part)?;
+            }
+            self.keys.extend(key.filter(|_| is_ordered));
+            crate::with_stack(|| self.pass(place + 1, part, partials))?;
+            self.keys.truncate(place);
+        }
+        Ok(())
+    }
+
+    fn check_columns(&mut self, place: usize, key: &GroupKey, part: &Table) -> Result<()> {
+        // A sum drops the tags outside the key, whichever of them its rows have.
+        let ignores_tags = place + 1 == self.plan.steps.len() && self.plan.condense.ignores_order();
+        let is_tag = |column: &Column| {
+            column.values.kind() == Type::String
+                && !matches!(&self.plan.condense, Condense::Reduce(reduce, _) if reduce.column == column.name)
+        };
+        let mut hasher = self.hasher.build_hasher();
+        for column in part
+            .columns
+            .iter()
+            .filter(|column| !(ignores_tags && is_tag(column)))
+        {
+            (&column.name, column.values.kind()).hash(&mut hasher);
+        }
+        part.absent_key.hash(&mut hasher);
+        let (schema, known) = (hasher.finish(), self.schemas.len());
+        self.has_diverged |= *self
+            .schemas
+            .entry(self.hasher.hash_one((place, key)))
+            .or_insert(schema)
+            != schema;
+        self.held.add(SCHEMA_BYTES * (self.schemas.len() - known))
+    }
+}

@@ -1,0 +1,142 @@
+//! The windows of one table, and the limit on their number.
+
+use super::Window;
+use crate::error::{Error, Result};
+use crate::memory::{Hold, check_room};
+use crate::stream::Run;
+use crate::table::check_rows;
+use crate::vector::Row;
+
+/// The rows that the windows of a batch have at most, unless one alone has more.
+const BATCH_ROWS: usize = 1 << 14;
+
+/// How windows are made.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct WindowRules {
+    pub keeps_empty: bool,
+    /// Whether they are what `window()` makes of them: sorted, and merged if they are equal once cut.
+    pub as_tables: bool,
+}
+
+/// The windows of a table.
+pub(crate) struct Assignment {
+    /// The rows that [`Window::rows`] refers to, unless those are the table's own.
+    by_time: Option<Vec<Row>>,
+    windows: Vec<Window>,
+    merges_equal: bool,
+    /// The number of windows that were returned.
+    taken: usize,
+    _memory: Hold,
+}
+
+/// Some consecutive windows.
+pub(crate) struct Batch {
+    /// The rows that [`Window::rows`] refers to, unless those are the table's own.
+    pub order: Option<Vec<Row>>,
+    pub windows: Vec<Window>,
+}
+
+impl Assignment {
+    pub(super) fn new(
+        by_time: Option<Vec<Row>>,
+        windows: Vec<Window>,
+        as_tables: bool,
+    ) -> Result<Self> {
+        let bytes =
+            size_of_val(&windows[..]) + by_time.as_ref().map_or(0, |rows| size_of_val(&rows[..]));
+        let merges_equal = as_tables
+            && windows
+                .windows(2)
+                .any(|pair| pair[0].has_bounds_of(&pair[1]));
+        Ok(Self {
+            by_time,
+            windows,
+            merges_equal,
+            taken: 0,
+            _memory: Hold::with_bytes(bytes)?,
+        })
+    }
+
+    /// Windows may overlap, so listing the rows of all at once could take many times the memory of the table.
+    pub fn next_batch(&mut self) -> Result<Option<Batch>> {
+        let rest = &self.windows[self.taken..];
+        if rest.is_empty() {
+            return Ok(None);
+        }
+        if self.by_time.is_none() && !self.merges_equal {
+            return Ok(Some(Batch {
+                order: None,
+                windows: std::mem::take(&mut self.windows),
+            }));
+        }
+        let (mut order, mut windows) = (Vec::new(), Vec::new());
+        for same in rest.chunk_by(|one, next| self.merges_equal && one.has_bounds_of(next)) {
+            let (first, added) = (
+                order.len(),
+                same.iter().map(|window| window.rows.len()).sum::<usize>(),
+            );
+            if first > 0 && first + added > BATCH_ROWS {
+                break;
+            }
+            check_rows(added)?;
+            check_room(added * size_of::<Row>())?;
+            let places = same.iter().flat_map(|window| window.rows.clone());
+            order.extend(places.map(|place| {
+                self.by_time
+                    .as_ref()
+                    .map_or(place as Row, |rows| rows[place])
+            }));
+            // Within a window, rows keep the order that they had.
+            order[first..].sort_unstable();
+            windows.push(Window {
+                rows: first..order.len(),
+                ..same[0]
+            });
+            self.taken += same.len();
+        }
+        Ok(Some(Batch {
+            order: Some(order),
+            windows,
+        }))
+    }
+}
+
+impl Window {
+    fn has_bounds_of(&self, other: &Self) -> bool {
+        (self.start, self.stop) == (other.start, other.stop)
+    }
+}
+
+/// Counts the windows of one call against the limit.
+pub(crate) struct Counter<'a> {
+    pub(super) run: Run<'a>,
+    count: usize,
+}
+
+impl<'a> Counter<'a> {
+    pub fn new(run: Run<'a>) -> Self {
+        Self { run, count: 0 }
+    }
+
+    /// Fails unless `count` more are allowed, and there is memory for them.
+    pub fn expect(&self, count: i128) -> Result<()> {
+        self.expect_beside(count, 0)
+    }
+
+    /// Like [`Counter::expect`], but `free` of them do not count against the limit.
+    pub(super) fn expect_beside(&self, count: i128, free: usize) -> Result<()> {
+        let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
+        let limit = self.run.settings.limits.max_windows;
+        if limit > 0 && self.count.saturating_add(count.saturating_sub(free)) > limit {
+            return Err(Error::limit(format!(
+                "there would be more than {limit} windows; use a larger `every` or a shorter range"
+            )));
+        }
+        check_rows(count)?;
+        check_room(count * size_of::<Window>())
+    }
+
+    pub fn add(&mut self, count: usize) {
+        self.count += count;
+    }
+}

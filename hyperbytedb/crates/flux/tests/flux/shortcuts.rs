@@ -1,0 +1,165 @@
+//! Random chains of steps before a reduction, beside a run that takes no shortcut.
+
+use flux::Options;
+
+use crate::corpus::answer::{Answer, difference};
+use crate::memory::{Memory, NOW_NS};
+use crate::random::Random;
+
+const FIELDS: &str = r#"r._field == "f";r._field == "f";r._field == "i";r._field =~ /^[fg]$/;r._field =~ /^[fg]$/;r._field != "s";true;
+    r._field == "f" and r.rack == "x";r._field == "f" and r._measurement == "m" and exists r.rack"#;
+
+const STEPS: &str = r#"keep(columns: ["_time", "_value", "host"]);keep(columns: ["_time", "_value", "rack", "_field"]);keep(columns: ["_value", "rack"]);
+    keep(columns: ["rack"]);drop(columns: ["_start", "_stop"]);drop(columns: ["host"]);drop(columns: ["_time"]);drop(fn: (column) => column =~ /^[hr]/);
+    set(key: "_field", value: "x");set(key: "rack", value: "z");set(key: "new", value: "n");rename(columns: {rack: "shelf"});
+    rename(columns: {host: "name"});duplicate(column: "host", as: "rack");duplicate(column: "_stop", as: "_time");
+    group();group();group(columns: ["rack"]);group(columns: ["_field", "host"]);group(columns: ["_time"]);group(columns: ["_time", "rack"]);
+    group(columns: ["_value"]);group(columns: ["_time", "_value", "host"], mode: "except");toFloat();toInt();fill(column: "rack", value: "none");
+    fill(usePrevious: true);map(fn: (r) => ({r with _value: float(v: r._value) * 2.0}));map(fn: (r) => ({r with label: r.host + "/" + r.rack}));
+    map(fn: (r) => ({_time: r._time, _value: r._value, rack: r.rack}));map(fn: (r) => ({r with host: if r._value > 2 then "hi" else "lo"}));
+    map(fn: (r) => ({r with _value: if r._value == 1 then 0.0 / 0.0 else if r._value == 2 then float(v: r.none) else float(v: r._value)}));
+    filter(fn: (r) => r._value > 1);filter(fn: (r) => r._value > 3, onEmpty: "keep");filter(fn: (r) => r.host > "a");
+    filter(fn: (r) => contains(value: r.host, set: ["a", "c", "1", "2", "3", "4", "5", "6", "7"]));filter(fn: (r) => r.host < r.rack or not exists r.rack);
+    derivative();timeShift(duration: 7m, columns: ["_time"]);range(start: -40m);truncateTimeColumn(unit: 10m);sort(desc: true);
+    window(every: 25m);aggregateWindow(every: 10m, fn: last);with(other: OTHER);with(other: OTHER |> set(key: "host", value: "a"));
+    pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value") |> duplicate(column: "f", as: "_value")"#;
+
+const ENDS: &str = r#"FN();FN();FN();aggregateWindow(WINDOWS, fn: FN);aggregateWindow(WINDOWS, fn: FN);aggregateWindow(WINDOWS, fn: FN);
+    window(WINDOWS) |> FN();aggregateWindow(WINDOWS, fn: (column, tables=<-) => tables |> FN() |> map(fn: (r) => ({r with _value: r._value + r._value})));
+    count(column: "host");max(column: "_time");last(column: "rack");top(n: 3);bottom(n: 2, columns: ["rack", "_value"]);limit(n: 3, offset: 2);limit(n: 0);
+    limit(n: 1);tail(n: 2, offset: 1);sort(columns: ["_time"], desc: true) |> limit(n: 4);sort(columns: ["_time"]) |> limit(n: 1);distinct();
+    distinct(column: "rack");distinct(column: "host");keys();columns()"#;
+
+const WINDOWS: &str = r#"every: 10m;every: 17m, offset: 3m, createEmpty: false;every: 10m, period: 25m;every: 20m, period: 5m;every: inf;
+    every: 1mo;every: 20m, location: {zone: "Asia/Kolkata", offset: 0h}"#;
+
+/// Series with different tags and lengths, and few values, so that there are many ties.
+fn storage(random: &mut Random) -> Memory {
+    let mut lines = String::new();
+    let series = [
+        "m,az=1,host=c,rack=x",
+        "m,host=a",
+        "m,host=a,rack=x",
+        "m,host=b,rack=y",
+        "m,host=d,rack=x",
+        "n,host=a,rack=y",
+    ];
+    for (key, points) in series.into_iter().zip([9, 12, 30, 20, 1, 6]) {
+        for _ in 0..points {
+            let time = NOW_NS - (1 + random.below(30) as i64) * 120_000_000_000;
+            let [f, g, i] = [(); 3].map(|()| random.below(5));
+            lines += &format!("{key} f={f},g={g},i={i}i,s=\"t{f}\" {time}\n");
+        }
+    }
+    Memory::with_points(&lines)
+}
+
+fn order_of_keys(answer: &Answer) -> Vec<Vec<(&str, &str, &str)>> {
+    answer.iter().flatten().map(|table| table.key()).collect()
+}
+
+#[test]
+fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcuts() {
+    let mut random = Random::new();
+    let storage = storage(&mut random);
+    let count = std::env::var("FLUX_PIPELINES").map_or(2500, |count| count.parse().unwrap());
+    let mut answered = 0;
+    for _ in 0..count {
+        let read = |fields| {
+            format!(r#"from(bucket: "corpus") |> range(start: -1h) |> filter(fn: (r) => {fields})"#)
+        };
+        let mut pipeline = read(random.pick(FIELDS));
+        for _ in 0..random.below(4) {
+            pipeline += &format!(
+                "\n|> {}",
+                random
+                    .pick(STEPS)
+                    .replace("OTHER", &read(r#"r._field == "g""#))
+            );
+        }
+        let end = random.pick(ENDS).replace("WINDOWS", random.pick(WINDOWS));
+        let end = end.replace(
+            "FN",
+            random.pick("mean;sum;count;min;max;first;last;spread"),
+        );
+        let script = format!(
+            "with = (tables=<-, other) => union(tables: [tables, other])\n{pipeline}\n|> {end}"
+        );
+        let [fast, plain] = [true, false].map(|speed_ups| {
+            storage.answer(
+                &script,
+                &Options {
+                    speed_ups,
+                    ..Options::new(NOW_NS)
+                },
+            )
+        });
+        // Series that a filter rejects are not read, and so cannot make an earlier step fail.
+        if plain.is_err()
+            && ["keep(", "pivot("].iter().any(|step| {
+                pipeline
+                    .split_once(step)
+                    .is_some_and(|(_, rest)| rest.contains("filter("))
+            })
+        {
+            continue;
+        }
+        assert_eq!(difference(&plain, &fast), None, "{script}");
+        assert_eq!(order_of_keys(&plain), order_of_keys(&fast), "{script}");
+        answered += usize::from(plain.is_ok_and(|tables| !tables.is_empty()));
+    }
+    assert!(
+        answered > count / 2,
+        "only {answered} scripts returned tables"
+    );
+}
+
+#[test]
+fn join_of_random_tables_has_the_pairs_of_a_nested_loop() {
+    let mut random = Random::new();
+    for _ in 0..300 {
+        let is_aligned = random.below(3) == 0;
+        let sides = [(); 2].map(|()| {
+            let row = |number: usize| {
+                if is_aligned {
+                    (number / 4, number % 4)
+                } else {
+                    (random.below(3), random.below(4))
+                }
+            };
+            (0..10).map(row).collect::<Vec<_>>()
+        });
+        let [left, right] = sides.each_ref().map(|rows| {
+            let rows = rows
+                .iter()
+                .enumerate()
+                .map(|(n, (k, t))| format!("{{k: {k}, t: time(v: {t}), n: {n}}}"));
+            let key = random.pick(r#";"k";"k";"t";"n""#);
+            format!(
+                "array.from(rows: [{}]) |> group(columns: [{key}])",
+                rows.collect::<Vec<_>>().join(", ")
+            )
+        });
+        let script = format!(
+            r#"import "array"
+            join(tables: {{a: {left}, b: {right}}}, on: ["k", "t"]) |> group() |> keep(columns: ["n_a", "n_b"]) |> sort(columns: ["n_a", "n_b"])"#
+        );
+        let pairs = (0..100)
+            .map(|pair| (pair / 10, pair % 10))
+            .filter(|&(a, b)| sides[0][a] == sides[1][b]);
+        let wanted: Vec<_> = pairs
+            .map(|(a, b)| vec![a.to_string(), b.to_string()])
+            .collect();
+        let tables = Memory::default()
+            .answer(&script, &Options::new(NOW_NS))
+            .unwrap();
+        assert_eq!(
+            tables
+                .into_iter()
+                .flat_map(|table| table.rows)
+                .collect::<Vec<_>>(),
+            wanted,
+            "{script}"
+        );
+    }
+}
