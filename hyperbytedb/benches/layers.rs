@@ -62,7 +62,7 @@ fn with_admission<B>(request: Request<B>) -> Request<B> {
     let (mut head, body) = request.into_parts();
     let admission = Admission {
         identity: Identity::Server,
-        is_v2_client: false,
+        client: hyperbytedb::http::ClientKind::V1,
         parameters: RequestParameters::from_request(&head),
     };
     head.extensions.insert(admission);

@@ -40,7 +40,7 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "src/http/common",
         &[
-            &["cors", "format", "query_cost", "response"],
+            &["client", "cors", "format", "query_cost", "response"],
             &["compress", "error"],
             &["gzip"],
             &["request"],

@@ -1,5 +1,6 @@
 //! Code shared by all handlers: requests, responses, errors and formats.
 
+pub mod client;
 pub mod compress;
 pub mod cors;
 pub mod error;

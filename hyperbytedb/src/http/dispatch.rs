@@ -40,10 +40,8 @@ use super::common::format::ResponseFormat;
 use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::route_table::{self, Route, RouteAction};
-use super::v1::{ping, query, remote_read, remote_write, write};
-use super::v2::errors::ForV2Client;
-use super::v2::management;
-use super::v2::{buckets, delete};
+use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
+use super::v2::{delete, management};
 use super::{console, flux, iceberg_catalog, replicate, sql, v3};
 
 /// The service that dispatches requests.
@@ -102,6 +100,9 @@ pub fn check_head(
     let (identity, parameters) = (&admission.identity, &admission.parameters);
     let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
+    if request.method == Method::OPTIONS {
+        return Ok(());
+    }
     let is_list_of_buckets =
         route.action == RouteAction::BucketsV2 && request.method == Method::GET;
     if route.action == RouteAction::Management || is_list_of_buckets {
@@ -117,13 +118,13 @@ pub fn check_head(
             write::check(parameters, identity, engine).map(|_| ())
         }
         RouteAction::WriteV2 => {
-            write::check_v2(parameters, identity, admission.is_v2_client, engine).map(|_| ())
+            write::check_v2(parameters, identity, admission.client, engine).map(|_| ())
         }
         RouteAction::WriteV3 => {
             v3::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
         RouteAction::DeleteV2 => {
-            delete::check(parameters, identity, admission.is_v2_client, engine).map(|_| ())
+            delete::check(parameters, identity, admission.client, engine).map(|_| ())
         }
         RouteAction::PrometheusWrite => {
             remote_write::check(parameters, &request.headers, identity, engine).map(|_| ())
@@ -192,12 +193,15 @@ impl RouteBackends {
             let response = self.dispatch(route, request, unknown_page).await;
             response.unwrap_or_else(|error| error.to_response(format))
         };
-        if request.is_v2_client {
-            response.extensions_mut().insert(ForV2Client);
-        }
+        request.client.mark(&mut response);
         let headers = &request.headers;
         if let Some(origin) = headers.get(ORIGIN) {
             cors::allow_origin(origin.clone(), response.headers_mut());
+            if request.method == Method::OPTIONS
+                && route.path.starts_with(route_table::V2_BASE_PATH)
+            {
+                cors::allow_v2_requests(response.headers_mut());
+            }
         }
         Ok(compress(response, headers))
     }
@@ -208,13 +212,13 @@ impl RouteBackends {
         action: RouteAction,
         request: &mut HttpRequest,
     ) -> Result<HttpResponse, HttpError> {
-        let is_v1 = !management::wants_v2_buckets(request);
+        let is_v1 = policies_as_buckets::serves(request);
         match action {
             RouteAction::BucketsV2 if is_v1 => {
-                buckets::handle_collection(&self.query, request, &self.engine).await
+                policies_as_buckets::handle_collection(&self.query, request, &self.engine).await
             }
             RouteAction::BucketV2 if is_v1 => {
-                buckets::handle_item(&self.query, request, &self.engine).await
+                policies_as_buckets::handle_item(&self.query, request, &self.engine).await
             }
             _ => management::handle(&self.management, request).await,
         }

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use api_v2::json::{self, BoundedValue};
 use flux::Dialect;
 use http_server::layers::{OriginError, UnknownPage};
 use hyper::StatusCode;
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 use services::statement_summary::StatementRecorder;
 use services::statements::{FluxError, FluxRequest, FluxScript, ReadResponse, ReadService};
 
@@ -16,8 +17,13 @@ use crate::http::common::query_cost;
 use crate::http::common::request::{HttpRequest, has_media_type};
 use crate::http::common::response::{HttpResponse, respond};
 
-/// Leaves room for a script of the largest size with every character escaped, and bounds the tree of its `extern`.
+/// Leaves room for a script of the largest size with every character escaped, and for its `extern`.
 const MAX_BODY_BYTES: usize = 8 * flux_syntax::MAX_SCRIPT_BYTES;
+/// The memory for the tree of an `extern`, which is enough for a list of 75,000 strings.
+const MAX_EXTERN_KIB: usize = 48 << 10;
+
+/// A member that is checked after it has been read, for the sake of a better message.
+type SmallValue = BoundedValue<1024>;
 
 /// A request in JSON. Clients send further members, which InfluxDB ignores too.
 #[derive(Debug, Default, Deserialize)]
@@ -26,11 +32,33 @@ struct QueryBody {
     query: Option<String>,
     #[serde(rename = "type")]
     language: Option<String>,
-    dialect: Value,
+    dialect: Option<DialectBody>,
     now: Option<String>,
     #[serde(rename = "extern")]
-    externs: Option<Value>,
-    params: Option<serde_json::Map<String, Value>>,
+    externs: Option<BoundedValue<MAX_EXTERN_KIB>>,
+    params: SmallValue,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct DialectBody {
+    header: SmallValue,
+    delimiter: SmallValue,
+    annotations: SmallValue,
+    comment_prefix: SmallValue,
+    date_time_format: SmallValue,
+}
+
+impl DialectBody {
+    fn to_dialect(&self) -> Result<Dialect, FluxError> {
+        Ok(Dialect::from_json(&json!({
+            "header": self.header.0,
+            "delimiter": self.delimiter.0,
+            "annotations": self.annotations.0,
+            "commentPrefix": self.comment_prefix.0,
+            "dateTimeFormat": self.date_time_format.0,
+        }))?)
+    }
 }
 
 /// Runs a script and starts the response.
@@ -44,14 +72,14 @@ pub async fn handle(
     unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
 ) -> Result<HttpResponse, HttpError> {
-    let body = request.decompressed_body().await?;
-    let body = QueryBody::parse(
-        &body,
-        has_media_type(&request.headers, "application/vnd.flux"),
-    )?;
+    let is_script = has_media_type(&request.headers, "application/vnd.flux");
+    let mut body = QueryBody::parse(&request.body_within(MAX_BODY_BYTES).await?, is_script)?;
     let started = Instant::now();
-    let script = FluxScript::parse(body.script()?, body.externs.as_ref())
+    let externs = body.externs.take().map(|tree| tree.0);
+    let script = FluxScript::parse(body.script()?, externs.as_ref())
         .inspect_err(|_| recorder.record_invalid_flux())?;
+    // The tree is not kept while the request waits for its slot.
+    drop(externs);
     let parameters = &request.parameters;
     if parameters.flag("read_only")? && script.may_write() {
         return Err(HttpError::ReadOnlyScript);
@@ -64,7 +92,7 @@ pub async fn handle(
         identity: request.identity.clone(),
         id: request.id.clone(),
         script,
-        dialect: Dialect::from_json(&body.dialect).map_err(FluxError::from)?,
+        dialect: body.dialect.take().unwrap_or_default().to_dialect()?,
         now_ns: body.now_ns()?,
         skip_pushdown: parameters.get("pushdown").is_some() && !parameters.flag("pushdown")?,
         scan_stats: cost.clone(),
@@ -81,9 +109,6 @@ pub async fn handle(
 impl QueryBody {
     /// As in InfluxDB, a body that is not declared a script is JSON, whatever its media type.
     fn parse(body: &[u8], is_script: bool) -> Result<Self, HttpError> {
-        if body.len() > MAX_BODY_BYTES {
-            return Err(HttpError::BodyTooLarge);
-        }
         if is_script {
             let script = String::from_utf8(body.to_vec());
             let script =
@@ -93,7 +118,7 @@ impl QueryBody {
                 ..Self::default()
             });
         }
-        serde_json::from_slice(body).map_err(|error| {
+        json::parse(body).map_err(|error| {
             HttpError::Body(format!(
                 "failed to decode request body: {error}; send JSON with the member query, or a script with \
                  Content-Type: application/vnd.flux"
@@ -106,11 +131,7 @@ impl QueryBody {
         if !matches!(self.language.as_deref(), None | Some("" | "flux")) {
             return refuse("type must be flux; send InfluxQL to /query, and SQL to /api/v1/sql");
         }
-        if self
-            .params
-            .as_ref()
-            .is_some_and(|params| !params.is_empty())
-        {
+        if self.params.0 != Value::Null && self.params.0 != json!({}) {
             return refuse(
                 "params is not supported, as in InfluxDB OSS; send parameters as options in extern",
             );

@@ -186,9 +186,22 @@ impl Route {
 /// Marks a route whose last segment is an id. The id may contain slashes.
 const ID_PLACEHOLDER: &str = "{id}";
 
+/// The prefix of all routes of InfluxDB 2.x.
+pub const V2_BASE_PATH: &str = "/api/v2/";
+
+/// InfluxDB 2.x ignores a final slash, whereas 1.x does not.
+#[must_use]
+pub fn without_final_slash(path: &str) -> &str {
+    let shorter = path.strip_suffix('/');
+    shorter
+        .filter(|path| path.starts_with(V2_BASE_PATH))
+        .unwrap_or(path)
+}
+
 /// The route of a path.
 #[must_use]
 pub fn find(path: &str) -> Option<&'static Route> {
+    let path = without_final_slash(path);
     let exact = ROUTES.iter().find(|route| route.path == path);
     exact.or_else(|| {
         let mut routes = ROUTES.iter();
@@ -205,7 +218,7 @@ fn match_id_segment<'a>(route: &Route, path: &'a str) -> Option<&'a str> {
 pub fn id_segment(path: &str) -> &str {
     let mut routes = ROUTES.iter();
     routes
-        .find_map(|route| match_id_segment(route, path))
+        .find_map(|route| match_id_segment(route, without_final_slash(path)))
         .unwrap_or_default()
 }
 
@@ -247,7 +260,9 @@ mod tests {
             "/api/v2/buckets/{id}"
         );
         assert_eq!(id_segment("/api/v2/buckets/d/week"), "d/week");
-        assert!(find("/api/v2/buckets/").is_none());
+        assert_eq!(metric_label("/api/v2/buckets/"), "/api/v2/buckets");
+        assert_eq!(id_segment("/api/v2/buckets/12/"), "12");
+        assert!(find("/write/").is_none());
         assert_eq!(metric_label("/surprise"), "other");
         let query = find("/query").unwrap();
         assert!(query.check_method(&Method::GET).is_ok());

@@ -2,6 +2,7 @@
 
 pub mod params;
 pub mod ping;
+pub mod policies_as_buckets;
 pub mod query;
 pub mod read_only;
 pub mod remote_read;

@@ -1,6 +1,5 @@
 //! The handlers of InfluxDB's 2.x API, except for writes.
 
-pub mod buckets;
 pub mod delete;
 pub mod errors;
 pub mod management;

@@ -2,8 +2,10 @@
 
 mod buckets;
 mod cluster;
+mod deletes;
 mod lifecycle;
 mod mappings;
+mod requests;
 mod rights;
 mod sessions;
 

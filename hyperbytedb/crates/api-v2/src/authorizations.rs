@@ -34,20 +34,17 @@ struct NewToken {
     user_id: Option<String>,
     user: Option<String>,
     permissions: Option<Vec<PermissionBody>>,
-    #[serde(flatten)]
-    state: TokenUpdate,
+    status: Option<String>,
+    description: Option<String>,
 }
 
-impl TokenUpdate {
-    /// Checks the members and returns whether the token is to be active, if they say so.
-    fn check(&self) -> Result<Option<bool>, ApiError> {
-        check_length("description", self.description.as_ref())?;
-        match non_empty(self.status.as_ref()) {
-            None => Ok(None),
-            Some("active") => Ok(Some(true)),
-            Some("inactive") => Ok(Some(false)),
-            Some(_) => Err(ApiError::invalid("status must be active or inactive")),
-        }
+/// Returns whether a token is to be active, if the member `status` says so.
+fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiError> {
+    match non_empty(status) {
+        None => Ok(None),
+        Some("active") => Ok(Some(true)),
+        Some("inactive") => Ok(Some(false)),
+        Some(_) => Err(ApiError::invalid("status must be active or inactive")),
     }
 }
 
@@ -150,7 +147,8 @@ pub(crate) fn get(
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     request.require(Action::Write, ResourceType::Authorizations, None)?;
     let body: NewToken = request.json()?;
-    let is_active = body.state.check()?.unwrap_or(true);
+    check_length("description", body.description.as_ref())?;
+    let is_active = parse_status(body.status.as_ref())?.unwrap_or(true);
     let permissions = body.permissions.as_deref().unwrap_or_default();
     if !(1..=MAX_PERMISSIONS).contains(&permissions.len()) {
         let message = format!("authorization must include permissions, at most {MAX_PERMISSIONS}");
@@ -169,7 +167,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
             user: user.name.clone(),
             is_limited_by_user,
             is_active,
-            description: body.state.description.clone().unwrap_or_default(),
+            description: body.description.clone().unwrap_or_default(),
             permissions: permissions.collect::<Result<_, _>>()?,
             created_ns: now_ns,
             updated_ns: now_ns,
@@ -225,7 +223,8 @@ pub(crate) fn update(
     id: &str,
 ) -> Result<ApiResponse, ApiError> {
     let (id, body): (_, TokenUpdate) = (parse_id(id)?, request.json()?);
-    let is_active = body.check()?;
+    check_length("description", body.description.as_ref())?;
+    let is_active = parse_status(body.status.as_ref())?;
     node.read(request, |schema, identity| {
         let token = find(id, Action::Write, identity, schema)?;
         // To activate a token is to grant its permissions again.

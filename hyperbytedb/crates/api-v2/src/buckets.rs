@@ -10,6 +10,7 @@ use storage::{
     ResourceId, ResourceType, Schema, SchemaChange,
 };
 
+use crate::mappings::check_name_can_be_freed;
 use crate::organization::check_parameters;
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
@@ -29,15 +30,20 @@ struct BucketBody {
     retention_rules: Option<Vec<RetentionRule>>,
 }
 
-#[derive(Deserialize)]
+/// How long a bucket keeps its points.
+#[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct RetentionRule {
+pub struct RetentionRule {
     pub every_seconds: Option<i64>,
     pub shard_group_duration_seconds: Option<i64>,
 }
 
 impl RetentionRule {
-    pub(crate) fn to_options(&self) -> Result<PolicyChange, ApiError> {
+    /// The durations that the rule sets.
+    ///
+    /// # Errors
+    /// When one is negative or too long.
+    pub fn to_options(&self) -> Result<PolicyChange, ApiError> {
         let nanoseconds = |member: &str, seconds: Option<i64>| {
             let convert = |seconds: i64| {
                 let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
@@ -214,7 +220,11 @@ pub(crate) fn update(
     let plan = node.engine.with_schema(|schema| {
         let bucket = find(id, schema)?;
         request.require(Action::Write, ResourceType::Buckets, Some(id))?;
-        plan_update(&bucket, &body, schema, now_ns)
+        let plan = plan_update(&bucket, &body, schema, now_ns)?;
+        if plan.new_database.is_some() {
+            check_name_can_be_freed(&bucket.database.name, None, &request.identity, schema)?;
+        }
+        Ok::<_, ApiError>(plan)
     })?;
     let changes = node.changes.pinned(std::slice::from_ref(&plan.pin));
     for change in &plan.changes {
@@ -335,6 +345,7 @@ pub(crate) fn delete(
         request.require(Action::Write, ResourceType::Buckets, Some(id))?;
         // An empty database would keep the name from being taken by a rename.
         let change = if database.policies.len() == 1 && database.continuous_queries.is_empty() {
+            check_name_can_be_freed(&database.name, Some(id), &request.identity, schema)?;
             SchemaChange::DropDatabase {
                 name: database.name.clone(),
             }

@@ -4,6 +4,7 @@
 mod authorizations;
 mod buckets;
 mod error;
+pub mod json;
 mod mappings;
 mod organization;
 mod page;
@@ -19,10 +20,11 @@ use hyper::Method;
 use replication::SchemaChanger;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange};
 
+pub use buckets::RetentionRule;
 pub use error::{ApiError, ErrorCode};
 pub use organization::check_organization;
 pub use page::Page;
-pub use request::{ApiRequest, ApiResponse, format_time, parse_id};
+pub use request::{ApiRequest, ApiResponse, format_time, max_body_bytes, parse_id};
 
 /// Serves the management routes.
 #[derive(Clone)]

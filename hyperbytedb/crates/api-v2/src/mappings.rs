@@ -6,8 +6,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use services::statements::check_name;
 use storage::{
-    Action, Bucket, Mapping, OrganizationChange, OrganizationError, ResourceId, ResourceType,
-    Schema,
+    Action, Bucket, Database, Mapping, OrganizationChange, OrganizationError, ResourceId,
+    ResourceType, Schema,
 };
 
 use crate::buckets::{self, require_points};
@@ -125,7 +125,7 @@ pub(crate) fn get(
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     request.require(Action::Write, ResourceType::Dbrp, None)?;
     let body: MappingBody = request.json()?;
-    let mapping = Mapping {
+    let mut mapping = Mapping {
         id: generate_id(),
         database: valid_name("database", body.database.as_ref())?,
         policy: valid_name("retention_policy", body.retention_policy.as_ref())?,
@@ -133,9 +133,18 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         bucket: parse_id(body.bucket_id.as_deref().unwrap_or_default())?,
     };
     let organization = non_empty(body.org_id.as_ref()).or(non_empty(body.org.as_ref()));
-    node.engine
-        .with_schema(|schema| check_organization(&schema.organization, organization))?;
+    node.engine.with_schema(|schema| {
+        mapping.is_default |= becomes_default(&mapping.database, schema);
+        check_organization(&schema.organization, organization)
+    })?;
     Ok(ApiResponse::created(put(node, request, mapping)?))
+}
+
+/// As in InfluxDB, the first mapping of a name is its default. But a database of InfluxQL keeps its default policy, as
+/// the clients of 1.x that write to it expect.
+fn becomes_default(name: &str, schema: &Schema) -> bool {
+    let database = schema.databases.get(name);
+    schema.mappings_of(name).next().is_none() && database.is_none_or(Database::began_as_bucket)
 }
 
 pub(crate) fn update(
@@ -190,13 +199,44 @@ fn find_changeable(node: &Management, request: &ApiRequest, id: &str) -> Result<
 fn put(node: &Management, request: &ApiRequest, mut mapping: Mapping) -> Result<Value, ApiError> {
     let (id, now_ns) = (mapping.id, node.engine.now_ns());
     node.read(request, |schema, identity| {
-        // As in InfluxDB, the first mapping of a name is its default, and stays so when others are added.
+        // The default is stored, so that it stays when other mappings are added.
         mapping.is_default |= schema.resolve_names(&mapping.database, None).is_none();
-        check_rights(&mapping, identity, schema, now_ns)
+        check_rights(&mapping, identity, schema, now_ns)?;
+        if schema.databases.contains_key(&mapping.database) {
+            return Ok(());
+        }
+        check_free_name(&mapping.database, identity)
     })?;
     node.apply(OrganizationChange::PutMapping(mapping))?;
     node.engine
         .with_schema(|schema| Ok(find(id, schema)?.to_json(schema)))
+}
+
+/// A mapping of a free name receives the points of a database that gets that name later. Whoever may create buckets
+/// could take the name anyway.
+fn check_free_name(name: &str, identity: &Identity) -> Result<(), ApiError> {
+    if identity.can_manage(Action::Write, ResourceType::Buckets, None) {
+        return Ok(());
+    }
+    let message = format!(
+        "the name {name:?} would have a mapping but no database: that requires the right to create buckets"
+    );
+    Err(ApiError::new(ErrorCode::Unauthorized, message))
+}
+
+/// Checks that renaming or dropping a database is no other way to map a free name. The mappings of `dropped_bucket`
+/// end with it.
+pub(crate) fn check_name_can_be_freed(
+    name: &str,
+    dropped_bucket: Option<ResourceId>,
+    identity: &Identity,
+    schema: &Schema,
+) -> Result<(), ApiError> {
+    let mut mappings = schema.mappings_of(name);
+    if mappings.all(|(mapping, _)| Some(mapping.bucket) == dropped_bucket) {
+        return Ok(());
+    }
+    check_free_name(name, identity)
 }
 
 /// A mapping can divert the points that others write under its database name. Whoever changes one must therefore have

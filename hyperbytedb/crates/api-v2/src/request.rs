@@ -13,6 +13,17 @@ use crate::{ApiError, ErrorCode};
 /// The maximum length of a description or another free text. They all stay in memory and in every backup.
 const MAX_TEXT_BYTES: usize = 4096;
 
+/// The size of the largest body for a path below `/api/v2/`. It leaves room for escapes and indentation.
+#[must_use]
+pub fn max_body_bytes(path: &str) -> usize {
+    match path.split('/').next() {
+        // Clients send a whole token back, with up to 2,000 permissions and their names.
+        Some("authorizations") => 4 << 20,
+        Some("tasks") => 1 << 20,
+        _ => 256 << 10,
+    }
+}
+
 /// A request whose sender is authenticated.
 pub struct ApiRequest {
     pub method: Method,
@@ -52,7 +63,7 @@ impl ApiRequest {
     /// # Errors
     /// When the body is not JSON of this shape.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
-        serde_json::from_slice(&self.body)
+        crate::json::parse(&self.body)
             .map_err(|error| ApiError::invalid(format!("failed to unmarshal json: {error}")))
     }
 

@@ -73,12 +73,17 @@ pub fn header_token(headers: &HeaderMap) -> Option<&str> {
 pub fn session_key(headers: &HeaderMap) -> Option<&str> {
     let lines = headers.get_all(COOKIE).into_iter();
     let mut cookies = lines.flat_map(|line| line.to_str().unwrap_or_default().split(';'));
-    cookies.find_map(|cookie| {
+    let value = cookies.find_map(|cookie| {
         cookie
             .trim()
             .strip_prefix(SESSION_COOKIE)?
             .strip_prefix('=')
-    })
+    })?;
+    // RFC 6265 allows double quotes, and aiohttp adds them.
+    let unquoted = value
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'));
+    Some(unquoted.unwrap_or(value))
 }
 
 fn parse_query_string(query: &str) -> Option<Credentials> {

@@ -20,3 +20,15 @@ pub fn allow_origin(origin: HeaderValue, headers: &mut HeaderMap) {
         headers.insert(name, HeaderValue::from_static(value));
     }
 }
+
+/// Widens the answer to a preflight to what the routes and the libraries of InfluxDB 2.x need.
+pub fn allow_v2_requests(headers: &mut HeaderMap) {
+    const METHODS: &str = "DELETE, GET, OPTIONS, PATCH, POST, PUT";
+    const HEADERS: &str = "Accept, Accept-Encoding, Authorization, Content-Encoding, Content-Length, Content-Type, User-Agent, X-CSRF-Token, X-HTTP-Method-Override";
+    for (name, value) in [
+        (ACCESS_CONTROL_ALLOW_METHODS, METHODS),
+        (ACCESS_CONTROL_ALLOW_HEADERS, HEADERS),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+}

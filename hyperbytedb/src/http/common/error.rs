@@ -30,6 +30,8 @@ use super::response::{HttpResponse, respond};
 pub enum HttpError {
     #[error("Request Entity Too Large")]
     BodyTooLarge,
+    #[error("Request Entity Too Large: this route takes at most {0} bytes")]
+    BodyTooLargeForRoute(usize),
     #[error("{0}")]
     Body(String),
     #[error("missing required parameter \"q\"")]
@@ -155,7 +157,9 @@ impl HttpError {
     #[must_use]
     pub fn status(&self) -> StatusCode {
         match self {
-            HttpError::BodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
+            HttpError::BodyTooLarge | HttpError::BodyTooLargeForRoute(_) => {
+                StatusCode::PAYLOAD_TOO_LARGE
+            }
             HttpError::Body(_)
             | HttpError::MissingQuery
             | HttpError::Parse(_)
@@ -259,9 +263,9 @@ impl HttpError {
             HttpError::RateLimited(_) => "rate_limit",
             HttpError::Overloaded(_) | HttpError::Sql(SqlError::Busy(_)) => "overloaded",
             HttpError::OutcomeUnknown(_) => "timeout",
-            HttpError::BodyTooLarge | HttpError::Receive(ReceiveError::TooLarge) => {
-                "body_too_large"
-            }
+            HttpError::BodyTooLarge
+            | HttpError::BodyTooLargeForRoute(_)
+            | HttpError::Receive(ReceiveError::TooLarge) => "body_too_large",
             HttpError::Receive(ReceiveError::Timeout) => "body_too_slow",
             HttpError::Receive(ReceiveError::MemoryLimit) => "body_memory",
             HttpError::Receive(ReceiveError::ReadFailed(_)) => "body_broken",

@@ -7,6 +7,7 @@ use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
 
+use super::client::ClientKind;
 use super::error::HttpError;
 use super::gzip::inflate;
 
@@ -25,8 +26,7 @@ const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 #[derive(Debug, Clone)]
 pub struct Admission {
     pub identity: Identity,
-    /// True if a token or a session of this node was presented, even while authentication is off.
-    pub is_v2_client: bool,
+    pub client: ClientKind,
     pub parameters: RequestParameters,
 }
 
@@ -38,8 +38,7 @@ pub struct HttpRequest {
     pub parameters: RequestParameters,
     /// The identity of the sender.
     pub identity: Identity,
-    /// See [`Admission::is_v2_client`].
-    pub is_v2_client: bool,
+    pub client: ClientKind,
     /// The request id in logs.
     pub id: Option<RequestId>,
     /// True if an authenticated peer has already accepted this data.
@@ -57,13 +56,13 @@ impl HttpRequest {
         let (mut head, body) = request.into_parts();
         let admission = head.extensions.remove().unwrap_or_else(|| Admission {
             identity: Identity::default(),
-            is_v2_client: false,
+            client: ClientKind::V1,
             parameters: RequestParameters::from_request(&head),
         });
         Self {
             parameters: admission.parameters,
             identity: admission.identity,
-            is_v2_client: admission.is_v2_client,
+            client: admission.client,
             id: head.extensions.get::<RequestId>().cloned(),
             replicated: head.extensions.get::<Replicated>().is_some(),
             method: head.method,
@@ -93,6 +92,24 @@ impl HttpRequest {
     pub async fn decompressed_body(&mut self) -> Result<Bytes, HttpError> {
         let is_compressed = is_gzip(&self.headers)?;
         self.decompress_if(is_compressed).await
+    }
+
+    /// Like [`HttpRequest::decompressed_body`], for a route whose bodies are smaller than those of writes.
+    ///
+    /// # Errors
+    /// Like [`HttpRequest::decompressed_body`], and when the body has more than `max_bytes` bytes.
+    pub async fn body_within(&mut self, max_bytes: usize) -> Result<Bytes, HttpError> {
+        if self.body.len() > max_bytes {
+            return Err(HttpError::BodyTooLargeForRoute(max_bytes));
+        }
+        if self.max_decompressed_bytes < max_bytes {
+            return self.decompressed_body().await;
+        }
+        self.max_decompressed_bytes = max_bytes;
+        self.decompressed_body().await.map_err(|error| match error {
+            HttpError::BodyTooLarge => HttpError::BodyTooLargeForRoute(max_bytes),
+            other => other,
+        })
     }
 
     /// Like [`HttpRequest::decompressed_body`], but also detects gzip by its magic bytes, because browsers upload

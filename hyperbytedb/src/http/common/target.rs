@@ -3,7 +3,7 @@
 use api_v2::{ApiError, ErrorCode};
 use auth::{Forbidden, Identity, may_write};
 use services::write::WriteError;
-use storage::{Action, Bucket, Engine, OldNamePolicy, StorageError};
+use storage::{Action, Bucket, Engine, OldNamePolicy, ResourceId, StorageError};
 
 use super::error::HttpError;
 use super::request::RequestParameters;
@@ -28,18 +28,10 @@ impl RequestTarget {
         })
     }
 
-    /// Parses the parameter `bucket` of InfluxDB 2.x: `database` or `database/policy`.
+    /// Parses the name of a bucket: `database` or `database/policy`.
     ///
     /// # Errors
     /// When it contains no database.
-    pub fn from_bucket_param(parameters: &RequestParameters) -> Result<Self, HttpError> {
-        Self::from_bucket_name(parameters.get("bucket").unwrap_or_default())
-    }
-
-    /// Like [`RequestTarget::from_bucket_param`], but takes the name itself.
-    ///
-    /// # Errors
-    /// Like [`RequestTarget::from_bucket_param`].
     pub fn from_bucket_name(bucket: &str) -> Result<Self, HttpError> {
         let (database, policy) = match bucket.split_once('/') {
             Some(("", _)) => {
@@ -110,21 +102,29 @@ impl RequestTarget {
         })
     }
 
+    /// The bucket with this id, if there is one and it may be written.
+    pub fn writable_by_id(text: &str, identity: &Identity, engine: &Engine) -> Option<Self> {
+        let id = ResourceId::parse(text)?;
+        engine.with_schema(|schema| {
+            let bucket = schema.bucket_by_id(id)?;
+            identity
+                .can_use_bucket(Action::Write, &bucket)
+                .then(|| Self::from(bucket))
+        })
+    }
+
     /// Resolves the parameter `bucket` of a client of InfluxDB 2.x, which is an id or a name, and checks that the client
     /// may write to it. `refusal` is InfluxDB's message if not.
     ///
     /// # Errors
     /// When there is no such bucket, or the right is missing. As in InfluxDB a token learns which, but a user does not.
     pub fn writable_bucket(
-        parameters: &RequestParameters,
+        text: &str,
         (identity, refusal): (&Identity, &str),
         old_names: OldNamePolicy,
         engine: &Engine,
     ) -> Result<Self, HttpError> {
-        let (text, now_ns) = (
-            parameters.get("bucket").unwrap_or_default(),
-            engine.now_ns(),
-        );
+        let now_ns = engine.now_ns();
         let (database, policy) = text.split_once('/').unwrap_or((text, ""));
         engine.with_schema(|schema| {
             let forwarded = || {

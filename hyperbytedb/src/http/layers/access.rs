@@ -15,6 +15,7 @@ use replication::{Cluster, Duty};
 use services::monitor::Statistics;
 use storage::{Engine, Schema};
 
+use crate::http::common::client::ClientKind;
 use crate::http::common::cors;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
@@ -23,7 +24,6 @@ use crate::http::common::response::ResponseBody;
 use crate::http::dispatch::{check_head, count_request, count_response};
 use crate::http::route_table::{self, RouteAccess, RouteAction};
 use crate::http::v1::write::WRITE_REFUSAL;
-use crate::http::v2::errors::ForV2Client;
 
 /// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
@@ -106,21 +106,6 @@ impl HttpGate {
             .into(),
         })
     }
-}
-
-impl HttpGate {
-    /// While authentication is off, a made-up token changes nothing: agents that have always sent one would otherwise
-    /// lose whole batches to one broken line.
-    fn is_v2_client(&self, identity: &Identity, request: &Parts) -> bool {
-        if self.authenticator.is_enabled() {
-            return identity.has_v2_login();
-        }
-        let is_unused = self
-            .engine
-            .with_schema(|schema| schema.organization.is_unused());
-        let query = || query_string(&request.uri, &request.extensions);
-        !is_unused && self.authenticator.has_v2_login(request, query())
-    }
 
     /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
     /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
@@ -193,7 +178,7 @@ impl AuthGate<ResponseBody> for HttpGate {
             reject(request, &error, false)
         })?;
         let admission = Admission {
-            is_v2_client: self.is_v2_client(&identity, request),
+            client: ClientKind::identified(request, &identity, &self.authenticator, &self.engine),
             identity,
             parameters: RequestParameters::from_request(request),
         };
@@ -212,9 +197,7 @@ impl AuthGate<ResponseBody> for HttpGate {
             count_request(request.uri.path(), &request.method, &self.statistics);
             let pretty = admission.parameters.get("pretty") == Some("true");
             let mut response = reject(request, &error, pretty);
-            if admission.is_v2_client {
-                response.extensions_mut().insert(ForV2Client);
-            }
+            admission.client.mark(&mut response);
             count_response(response.status(), &self.statistics);
             response
         })?;

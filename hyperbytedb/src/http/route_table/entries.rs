@@ -11,7 +11,8 @@ pub const REMOTE_WRITE_PATH: &str = "/api/v1/prom/write";
 pub const ROUTES: &[Route] = &[
     Route {
         counter: Some(|statistics| &statistics.query_requests),
-        description: "Executes InfluxQL statements. Parameters can be sent in the URL or in a form-encoded body.\n\n\
+        description: "Executes InfluxQL statements. Parameters can be sent in the URL or in a form-encoded body. \
+        Instead of `q`, the body can be the statements, with `Content-Type: application/vnd.influxql`.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `q` | The statements. |\n\
@@ -95,7 +96,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         class: RequestClass::Write,
         counter: Some(|statistics| &statistics.write_requests),
         description: "Writes line protocol for InfluxDB 2.x clients. The `bucket` parameter has the form `database` or \
-        `database/policy`; with [a token](tokens.md#what-a-token-changes) it can also be an id. `precision` is `ns`, \
+        `database/policy`; it can also be [an id](tokens.md#buckets). `precision` is `ns`, \
         `us`, `ms` or `s`. `org` is ignored.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/write?bucket=home&precision=s" --data-binary 'weather,city=Rome temperature=17 1766361600'"#,
         ..Route::new("/api/v2/write", "POST, OPTIONS", RouteAction::WriteV2)
@@ -114,12 +115,11 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         ..Route::new("/api/v2/query", "POST, OPTIONS", RouteAction::QueryV2)
     },
     Route {
-        description: "Deletes points from `bucket`. A point is deleted if it matches `predicate` and its time is \
-        between `start` and `stop` (RFC 3339 timestamps). A predicate consists of equality conditions on tags and \
-        `_measurement`, joined by `AND`.",
+        description: "Deletes points from `bucket`, or from `bucketID` if that is given. A point is deleted if it matches \
+        [`predicate`](tokens.md#deletes) and its time is between `start` and `stop` (RFC 3339 timestamps).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/delete?bucket=home" --data-binary \
     '{"start": "2025-01-01T00:00:00Z", "stop": "2027-01-01T00:00:00Z", "predicate": "_measurement=\"weather\" AND city=\"Rome\""}'"#,
-        ..Route::new("/api/v2/delete", "POST", RouteAction::DeleteV2)
+        ..Route::new("/api/v2/delete", "POST, OPTIONS", RouteAction::DeleteV2)
     },
     Route {
         description: "`GET` lists the retention policies of all databases as buckets. The `name` parameter selects a \
@@ -130,7 +130,11 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,
         duty: Some(Duty::ReadSchema),
-        ..Route::new("/api/v2/buckets", "GET, POST", RouteAction::BucketsV2)
+        ..Route::new(
+            "/api/v2/buckets",
+            "GET, POST, OPTIONS",
+            RouteAction::BucketsV2,
+        )
     },
     Route {
         description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points. \
@@ -141,7 +145,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         duty: Some(Duty::ReadSchema),
         ..Route::new(
             "/api/v2/buckets/{id}",
-            "GET, PATCH, DELETE",
+            "GET, PATCH, DELETE, OPTIONS",
             RouteAction::BucketV2,
         )
     },
@@ -151,61 +155,61 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         the admin `username` with `password`, an operator `token` (generated unless given) and the first `bucket` with \
         `retentionPeriodSeconds`, and names the organization `org`. It does not turn authentication on.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/setup""#,
-        ..Route::new("/api/v2/setup", "GET, POST", RouteAction::Setup)
+        ..Route::new("/api/v2/setup", "GET, POST, OPTIONS", RouteAction::Setup)
     },
     Route {
         description: "Lists the one organization. If `org` or `orgID` names another, the status is 404.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/orgs""#,
-        ..Route::management("/api/v2/orgs", "GET")
+        ..Route::management("/api/v2/orgs", "GET, OPTIONS")
     },
     Route {
         description: "Returns the organization.",
-        ..Route::management("/api/v2/orgs/{id}", "GET")
+        ..Route::management("/api/v2/orgs/{id}", "GET, OPTIONS")
     },
     Route {
         description: "Returns the user who sent the request, or to whom its token belongs.",
-        ..Route::management("/api/v2/me", "GET")
+        ..Route::management("/api/v2/me", "GET, OPTIONS")
     },
     Route {
         description: "`GET` lists the [tokens](tokens.md) without their text; `user` and `userID` filter the list. \
         `POST` creates one with `permissions`, and optionally `description`, `status` and `userID`. Only this \
         response contains the text.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/authorizations""#,
-        ..Route::management("/api/v2/authorizations", "GET, POST")
+        ..Route::management("/api/v2/authorizations", "GET, POST, OPTIONS")
     },
     Route {
         description: "`GET` returns a token, `PATCH` changes its `status` or `description`, and `DELETE` revokes it.",
-        ..Route::management("/api/v2/authorizations/{id}", "GET, PATCH, DELETE")
+        ..Route::management("/api/v2/authorizations/{id}", "GET, PATCH, DELETE, OPTIONS")
     },
     Route {
         description: "`GET` lists the [mappings](tokens.md#mappings); `db`, `rp`, `bucketID` and `default` filter the \
         list. `POST` creates one from `bucketID`, `database`, `retention_policy` and `default`.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/dbrps?db=home""#,
-        ..Route::management("/api/v2/dbrps", "GET, POST")
+        ..Route::management("/api/v2/dbrps", "GET, POST, OPTIONS")
     },
     Route {
         description: "`GET` returns a mapping, `PATCH` changes its `retention_policy` or `default`, and `DELETE` \
         removes it.",
-        ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE")
+        ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE, OPTIONS")
     },
     Route {
         description: "`GET` lists the [tasks](tasks.md#routes), and `POST` creates one.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/tasks?status=active""#,
-        ..Route::management("/api/v2/tasks", "GET, POST")
+        ..Route::management("/api/v2/tasks", "GET, POST, OPTIONS")
     },
     Route {
         description: "Returns, changes or deletes a task. `ID/runs` and `ID/logs` have its \
         [runs and logs](tasks.md#routes).",
-        ..Route::management("/api/v2/tasks/{id}", "GET, POST, PATCH, DELETE")
+        ..Route::management("/api/v2/tasks/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {
         description: "Takes a user and password in the `Authorization` header, and sets the cookie of a \
         [session](tokens.md#sessions).",
-        ..Route::new("/api/v2/signin", "POST", RouteAction::SignIn)
+        ..Route::new("/api/v2/signin", "POST, OPTIONS", RouteAction::SignIn)
     },
     Route {
         description: "Ends the session of the cookie.",
-        ..Route::new("/api/v2/signout", "POST", RouteAction::SignOut)
+        ..Route::new("/api/v2/signout", "POST, OPTIONS", RouteAction::SignOut)
     },
     Route {
         class: RequestClass::Write,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use bytes::Bytes;
 use http_server::layers::{CONSOLE_HEADER, OriginError, UnknownPage};
 use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
@@ -16,7 +17,7 @@ use super::read_only;
 use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::query_cost;
-use crate::http::common::request::{HttpRequest, RequestParameters};
+use crate::http::common::request::{HttpRequest, RequestParameters, has_media_type};
 use crate::http::common::response::{HttpResponse, no_content, respond};
 
 /// The default number of rows in a document with `chunked=true`.
@@ -42,6 +43,17 @@ fn parse_time_format(parameters: &RequestParameters) -> Result<Epoch, HttpError>
     }
 }
 
+/// As in InfluxDB 2.x, the parameter `q` takes precedence over a body that is declared to be InfluxQL.
+fn statements_text<'a>(request: &'a HttpRequest, body: &'a [u8]) -> Result<&'a str, HttpError> {
+    match request.parameters.get("q") {
+        None if has_media_type(&request.headers, "application/vnd.influxql") => {
+            str::from_utf8(body)
+                .map_err(|_| HttpError::Body("the statements are not valid UTF-8".to_owned()))
+        }
+        text => Ok(text.unwrap_or_default()),
+    }
+}
+
 /// Parses a query, executes it and starts the response.
 ///
 /// # Errors
@@ -56,12 +68,16 @@ pub async fn handle(
 ) -> Result<HttpResponse, HttpError> {
     let pretty = request.is_param_true("pretty");
     let is_post = request.method == Method::POST;
+    let body = if is_post {
+        request.decompressed_body().await?
+    } else {
+        Bytes::new()
+    };
     if is_post {
-        let body = request.decompressed_body().await?;
         request.parameters.add_form(&request.headers, &body)?;
     }
     let parameters = &request.parameters;
-    let text = parameters.get("q").unwrap_or_default().trim();
+    let text = statements_text(request, &body)?.trim();
     if text.is_empty() {
         return Err(HttpError::MissingQuery);
     }
@@ -72,6 +88,7 @@ pub async fn handle(
     let query = parse_query_with_params(text, &params)
         .inspect_err(|error| recorder.record_parse_error(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
+    drop(body);
     if parameters.flag("read_only")?
         && let Some(rejection) = read_only::rejection(&query)
     {

@@ -14,6 +14,7 @@ use services::write::{
 use storage::{Action, Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
 use tower::{Service, ServiceExt};
 
+use crate::http::common::client::ClientKind;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, no_content};
@@ -74,7 +75,7 @@ pub async fn handle_v2(
     let validated = check_v2(
         &request.parameters,
         &request.identity,
-        request.is_v2_client,
+        request.client,
         engine,
     )?;
     store(service, request, validated).await
@@ -87,16 +88,19 @@ pub async fn handle_v2(
 pub fn check_v2(
     parameters: &RequestParameters,
     identity: &Identity,
-    is_v2_client: bool,
+    client: ClientKind,
     engine: &Engine,
 ) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
-    let target = if is_v2_client {
+    let bucket = parameters.get("bucket").unwrap_or_default();
+    let target = if client == ClientKind::V2 {
         let old_names = parse_forward_param(parameters)?;
-        RequestTarget::writable_bucket(parameters, (identity, WRITE_REFUSAL), old_names, engine)?
+        RequestTarget::writable_bucket(bucket, (identity, WRITE_REFUSAL), old_names, engine)?
+    } else if let Some(target) = RequestTarget::writable_by_id(bucket, identity, engine) {
+        target
     } else {
-        let requested = RequestTarget::from_bucket_param(parameters)?;
+        let requested = RequestTarget::from_bucket_name(bucket)?;
         authorize_real_target(requested, parameters, identity, engine)?
     };
     let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
@@ -189,7 +193,7 @@ async fn store(
     (target, precision, consistency): (RequestTarget, Precision, ConsistencyLevel),
 ) -> Result<HttpResponse, HttpError> {
     let format = match body_format(&request.headers)? {
-        BodyFormat::LineProtocol if request.is_v2_client => BodyFormat::LineProtocolV2,
+        BodyFormat::LineProtocol if request.client == ClientKind::V2 => BodyFormat::LineProtocolV2,
         format => format,
     };
     let body = request.decompressed_body().await?;
@@ -231,7 +235,9 @@ async fn store(
         })
         .await
         .map_err(|error| match error {
-            WriteError::Partial { .. } if request.is_v2_client => HttpError::PartialV2(error),
+            WriteError::Partial { .. } if request.client == ClientKind::V2 => {
+                HttpError::PartialV2(error)
+            }
             other => other.into(),
         })?;
     Ok(no_content())

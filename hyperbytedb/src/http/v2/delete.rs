@@ -1,19 +1,20 @@
 //! `POST /api/v2/delete`: deletes the points of a bucket by time range and tags.
 
-use api_v2::{ApiError, ErrorCode};
+mod predicate;
+
+use api_v2::{ApiError, ErrorCode, json, max_body_bytes, parse_id};
 use auth::{Identity, may_write};
 use chrono::DateTime;
 use hyper::{Response, StatusCode};
-use influxql::ast::{
-    BinaryOp, DeleteSeries, Expr, Measurement, MeasurementName, Source, Statement,
-};
-use influxql::ensure_stack;
-use influxql::parse_query;
+use influxql::ast::{BinaryOp, DataType, DeleteSeries, Expr, Measurement, MeasurementName, Source};
 use query::error::QueryError;
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use services::statements::QueryService;
 use storage::{Action, Engine, OldNamePolicy};
 
+use self::predicate::{Condition, PredicateError};
+use crate::http::common::client::ClientKind;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody};
@@ -25,6 +26,8 @@ const MEASUREMENT_KEY: &str = "_measurement";
 const FIELD_KEY: &str = "_field";
 /// A pattern that matches any measurement.
 const MATCH_ALL_REGEX: &str = "^";
+/// The message of InfluxDB 2.x for a missing right.
+const REFUSAL: &str = "insufficient permissions to delete";
 
 /// The body of a request.
 #[derive(Debug, Default, Deserialize)]
@@ -32,22 +35,53 @@ const MATCH_ALL_REGEX: &str = "^";
 struct DeleteRequest {
     /// RFC 3339, inclusive.
     start: String,
-    /// RFC 3339. Inclusive for clients of 2.x, otherwise exclusive.
+    /// RFC 3339.
     stop: String,
     /// `tag="value" AND …`; if empty, all points match.
     predicate: Option<String>,
-    #[serde(skip)]
-    is_v2_client: bool,
+}
+
+/// The members that a request without a predicate may have. Any other could be a misspelled predicate. As in InfluxDB,
+/// only the URL names the bucket, but clients repeat it.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct WholeRangeMembers {
+    start: IgnoredAny,
+    stop: IgnoredAny,
+    predicate: IgnoredAny,
+    org: IgnoredAny,
+    #[serde(rename = "orgID")]
+    org_id: IgnoredAny,
+    bucket: IgnoredAny,
+    #[serde(rename = "bucketID")]
+    bucket_id: IgnoredAny,
 }
 
 impl DeleteRequest {
+    fn parse(body: &[u8]) -> Result<Self, HttpError> {
+        let invalid = |error| HttpError::Delete(format!("cannot parse request body: {error}"));
+        let request: Self = json::parse(body).map_err(invalid)?;
+        if request.predicate().is_empty() {
+            json::parse::<WholeRangeMembers>(body).map_err(invalid)?;
+        }
+        Ok(request)
+    }
+
     fn predicate(&self) -> &str {
         self.predicate.as_deref().unwrap_or_default()
     }
 }
 
-/// Deletes points. If the bucket name includes a policy, only that policy is affected. Otherwise all policies are, as
-/// with `DELETE`; for a client of 2.x, a bucket is always one policy.
+/// The version of InfluxDB whose meaning a delete has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DeleteRules {
+    /// `stop` is excluded, a database means all its policies, and a key that names a field is refused.
+    V1,
+    /// `stop` is included, a bucket is one policy, and every key names a tag.
+    V2,
+}
+
+/// Deletes points.
 ///
 /// # Errors
 /// When a check fails. The checks run in this order: privileges, bucket, body, times, predicate. The messages are those
@@ -57,17 +91,16 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let target = check(
+    // Read first, so that nothing is awaited between finding the bucket and deleting from it.
+    let body = request.body_within(max_body_bytes("delete")).await;
+    let (target, rules) = check(
         &request.parameters,
         &request.identity,
-        request.is_v2_client,
+        request.client,
         engine,
     )?;
-    let body = request.take_body();
-    let mut spec: DeleteRequest = serde_json::from_slice(&body)
-        .map_err(|error| HttpError::Delete(format!("cannot parse request body: {error}")))?;
-    spec.is_v2_client = request.is_v2_client;
-    let delete = build_statement(&spec, target.policy.as_deref())?;
+    let spec = DeleteRequest::parse(&body?)?;
+    let delete = build_statement(&spec, target.policy.as_deref(), rules)?;
     let (identity, database) = (request.identity.clone(), target.database.clone());
     let result = service
         .run_blocking(move |service| service.delete(&delete, &identity, database))
@@ -84,27 +117,40 @@ pub async fn handle(
         other => HttpError::Query(other),
     })?;
     let mut response = Response::new(ResponseBody::empty());
-    if request.is_v2_client {
+    if rules == DeleteRules::V2 && request.client != ClientKind::V1 {
         *response.status_mut() = StatusCode::NO_CONTENT;
     }
     Ok(response)
 }
 
-/// Validates the head of a delete request and returns its target.
+/// Validates the head of a delete request, and returns its target and its rules.
 ///
 /// # Errors
 /// When a check of the request head fails.
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
-    is_v2_client: bool,
+    client: ClientKind,
     engine: &Engine,
-) -> Result<RequestTarget, HttpError> {
-    if is_v2_client {
-        let client = (identity, "insufficient permissions to delete");
-        return RequestTarget::writable_bucket(parameters, client, OldNamePolicy::Reject, engine);
+) -> Result<(RequestTarget, DeleteRules), HttpError> {
+    if let Some(id) = parameters.get("bucketID") {
+        return Ok((find_by_id(id, identity, engine)?, DeleteRules::V2));
     }
-    let target = RequestTarget::from_bucket_param(parameters).map_err(|error| match error {
+    let name = parameters.get("bucket").unwrap_or_default();
+    if client == ClientKind::V2 {
+        let target = RequestTarget::writable_bucket(
+            name,
+            (identity, REFUSAL),
+            OldNamePolicy::Reject,
+            engine,
+        )?;
+        return Ok((target, DeleteRules::V2));
+    }
+    let by_id = RequestTarget::writable_by_id(name, identity, engine);
+    if let Some(target) = by_id.or_else(|| find_created_bucket(name, identity, engine)) {
+        return Ok((target, DeleteRules::V2));
+    }
+    let target = RequestTarget::from_bucket_name(name).map_err(|error| match error {
         HttpError::Bucket(message) => HttpError::DeleteTarget(format!("bucket: {message}")),
         other => other,
     })?;
@@ -114,7 +160,32 @@ pub fn check(
         may_write(identity, &target.database)?;
     }
     check_target_exists(&target, engine)?;
-    Ok(target)
+    Ok((target, DeleteRules::V1))
+}
+
+/// Unlike the parameter `bucket`, `bucketID` never means a name.
+fn find_by_id(text: &str, identity: &Identity, engine: &Engine) -> Result<RequestTarget, ApiError> {
+    let id = parse_id(text)?;
+    RequestTarget::writable_by_id(text, identity, engine).ok_or_else(|| {
+        let may_learn = identity.token_id().is_some() || identity.is_admin();
+        if may_learn && engine.with_schema(|schema| schema.bucket_by_id(id).is_none()) {
+            ApiError::new(ErrorCode::NotFound, format!("bucket {text:?} not found"))
+        } else {
+            ApiError::new(ErrorCode::Forbidden, REFUSAL)
+        }
+    })
+}
+
+/// The bucket with this name, if it may be written and was not created by InfluxQL.
+fn find_created_bucket(name: &str, identity: &Identity, engine: &Engine) -> Option<RequestTarget> {
+    engine.with_schema(|schema| {
+        let bucket = schema.bucket_by_name(name)?;
+        let is_bucket = match name.split_once('/') {
+            None | Some((_, "")) => bucket.database.began_as_bucket(),
+            Some(_) => bucket.began_as_bucket(),
+        };
+        (is_bucket && identity.can_use_bucket(Action::Write, &bucket)).then(|| bucket.into())
+    })
 }
 
 fn check_target_exists(target: &RequestTarget, engine: &Engine) -> Result<(), HttpError> {
@@ -138,33 +209,45 @@ fn check_target_exists(target: &RequestTarget, engine: &Engine) -> Result<(), Ht
     })
 }
 
-fn build_statement(spec: &DeleteRequest, policy: Option<&str>) -> Result<DeleteSeries, HttpError> {
-    let before_stop = if spec.is_v2_client {
-        BinaryOp::LtEq
-    } else {
-        BinaryOp::Lt
+fn build_statement(
+    spec: &DeleteRequest,
+    policy: Option<&str>,
+    rules: DeleteRules,
+) -> Result<DeleteSeries, HttpError> {
+    let before_stop = match rules {
+        DeleteRules::V1 => BinaryOp::Lt,
+        DeleteRules::V2 => BinaryOp::LtEq,
     };
+    let (start, stop) = (
+        parse_time("start", &spec.start)?,
+        parse_time("stop", &spec.stop)?,
+    );
     let mut conditions = vec![
-        time_condition(BinaryOp::GtEq, parse_time("start", &spec.start)?),
-        time_condition(before_stop, parse_time("stop", &spec.stop)?),
+        comparison("time", None, BinaryOp::GtEq, Expr::Integer(start)),
+        comparison("time", None, before_stop, Expr::Integer(stop)),
     ];
     let mut measurement = None;
-    if !spec.predicate().is_empty() {
-        let parse_error = |error: &dyn std::fmt::Display| {
-            HttpError::Delete(format!(
-                "cannot parse predicate {:?}: {error}",
-                spec.predicate()
-            ))
-        };
-        // Parse the predicate as part of a whole query, so that any trailing text is detected.
-        let parsed = parse_query(&format!("DELETE WHERE {}", spec.predicate()))
-            .map_err(|error| parse_error(&error))?;
-        let [Statement::Delete(delete)] = parsed.statements.as_slice() else {
-            return Err(parse_error(&"unexpected text after the condition"));
-        };
-        let condition = delete.condition.clone();
-        let condition = condition.ok_or_else(|| parse_error(&"expected a condition"))?;
-        split_conjunction(condition, spec, &mut measurement, &mut conditions)?;
+    for condition in predicate::parse(spec.predicate()).map_err(|error| refusal(spec, &error))? {
+        match condition {
+            Condition::Time(op, time) => conditions.push(comparison("time", None, op, time)),
+            Condition::Equal { key, value, .. } if key == MEASUREMENT_KEY => {
+                if *measurement.get_or_insert_with(|| value.clone()) != value {
+                    let message = "a predicate can name only one measurement";
+                    return Err(HttpError::Delete(message.to_string()));
+                }
+            }
+            Condition::Equal { key, .. } if key == FIELD_KEY && rules == DeleteRules::V2 => {
+                let message =
+                    "delete by field is not supported: use ALTER MEASUREMENT … DROP FIELD";
+                return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
+            }
+            Condition::Equal { key, value, is_tag } => {
+                // An empty value matches every series without the tag, which nobody means who names a field.
+                let is_tag = is_tag || rules == DeleteRules::V2 && !value.is_empty();
+                let cast = is_tag.then_some(DataType::Tag);
+                conditions.push(comparison(&key, cast, BinaryOp::Eq, Expr::String(value)));
+            }
+        }
     }
     let name = match measurement {
         Some(name) => MeasurementName::Name(name),
@@ -184,66 +267,14 @@ fn build_statement(spec: &DeleteRequest, policy: Option<&str>) -> Result<DeleteS
     })
 }
 
-/// Splits a predicate into its conditions. InfluxDB allows only equality and `AND`.
-fn split_conjunction(
-    mut expr: Expr,
-    spec: &DeleteRequest,
-    measurement: &mut Option<String>,
-    conditions: &mut Vec<Expr>,
-) -> Result<(), HttpError> {
-    match &mut expr {
-        Expr::Paren(inner) => {
-            ensure_stack(|| split_conjunction(inner.take(), spec, measurement, conditions))
+fn refusal(spec: &DeleteRequest, error: &PredicateError) -> HttpError {
+    let (start, stop, predicate) = (&spec.start, &spec.stop, spec.predicate());
+    HttpError::Delete(match error {
+        PredicateError::Operator => {
+            format!("{error}. start: {start:?}, stop: {stop:?}, predicate: {predicate:?}")
         }
-        Expr::Binary {
-            op: BinaryOp::And,
-            lhs,
-            rhs,
-        } => {
-            ensure_stack(|| split_conjunction(lhs.take(), spec, measurement, conditions))?;
-            ensure_stack(|| split_conjunction(rhs.take(), spec, measurement, conditions))
-        }
-        Expr::Binary {
-            op: BinaryOp::Eq,
-            lhs,
-            rhs,
-        } => {
-            // In 2.x predicates, double quotes enclose a string value, whereas in InfluxQL they enclose a name.
-            if let Expr::VarRef { name, cast: None } = &mut **rhs {
-                **rhs = Expr::String(std::mem::take(name));
-            }
-            match (lhs.as_ref(), rhs.as_ref()) {
-                (Expr::VarRef { name, .. }, Expr::String(value)) if name == MEASUREMENT_KEY => {
-                    if measurement.as_ref().is_some_and(|other| other != value) {
-                        return Err(HttpError::Delete(
-                            "a predicate can name only one measurement".to_string(),
-                        ));
-                    }
-                    *measurement = Some(value.clone());
-                }
-                (Expr::VarRef { name, .. }, _) if name == FIELD_KEY && spec.is_v2_client => {
-                    let message =
-                        "delete by field is not supported: use ALTER MEASUREMENT … DROP FIELD";
-                    return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
-                }
-                _ => conditions.push(expr),
-            }
-            Ok(())
-        }
-        Expr::Binary {
-            op: BinaryOp::Or | BinaryOp::NotEq | BinaryOp::EqRegex | BinaryOp::NotEqRegex,
-            ..
-        } => Err(HttpError::Delete(format!(
-            "predicate only supports equality operators and conjunctions. start: {:?}, stop: {:?}, predicate: {:?}",
-            spec.start,
-            spec.stop,
-            spec.predicate()
-        ))),
-        other => {
-            conditions.push(other.take());
-            Ok(())
-        }
-    }
+        _ => format!("cannot parse predicate {predicate:?}: {error}"),
+    })
 }
 
 fn parse_time(field: &str, text: &str) -> Result<i64, HttpError> {
@@ -269,19 +300,19 @@ fn parse_time(field: &str, text: &str) -> Result<i64, HttpError> {
         .clamp(influxql::TIME_MIN, influxql::TIME_MAX))
 }
 
-fn time_condition(op: BinaryOp, nanoseconds: i64) -> Expr {
+fn comparison(name: &str, cast: Option<DataType>, op: BinaryOp, value: Expr) -> Expr {
+    let name = name.to_string();
     Expr::Binary {
         op,
-        lhs: Box::new(Expr::VarRef {
-            name: "time".to_string(),
-            cast: None,
-        }),
-        rhs: Box::new(Expr::Integer(nanoseconds)),
+        lhs: Box::new(Expr::VarRef { name, cast }),
+        rhs: Box::new(value),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use influxql::ast::Statement;
+
     use super::*;
 
     fn statement_for(predicate: &str) -> Result<String, String> {
@@ -289,9 +320,8 @@ mod tests {
             start: "1970-01-01T00:00:00Z".to_string(),
             stop: "1970-01-01T00:00:01.5Z".to_string(),
             predicate: Some(predicate.to_string()),
-            is_v2_client: false,
         };
-        match build_statement(&spec, None) {
+        match build_statement(&spec, None, DeleteRules::V1) {
             Ok(delete) => Ok(Statement::Delete(delete).to_string()),
             Err(error) => Err(error.to_string()),
         }

@@ -1,40 +1,34 @@
 //! Gives errors the form of InfluxDB 2.x, whichever layer produced them.
 
 use api_v2::ErrorCode;
-use auth::{header_token, session_key};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::{HeaderMap, Request, StatusCode};
+use hyper::{Request, StatusCode};
 use serde_json::json;
 
-use super::management::BASE_PATH;
+use crate::http::common::client::ClientKind;
 use crate::http::common::error::ERROR_MESSAGE_HEADER;
 use crate::http::common::response::HttpResponse;
-use crate::http::route_table::{self, RouteAction};
+use crate::http::route_table::{self, RouteAction, V2_BASE_PATH};
 
 const ERROR_CODE_HEADER: &str = "x-platform-error-code";
-
-/// Marks the response to a request that was authenticated by a token or a session.
-#[derive(Debug, Clone, Copy)]
-pub struct ForV2Client;
-
-/// Returns true if the headers hold something like a token or a session. Outer layers cannot know more.
-pub fn looks_like_v2_client(headers: &HeaderMap) -> bool {
-    header_token(headers).is_some_and(|token| !token.contains(':'))
-        || session_key(headers).is_some()
-}
 
 /// What decides the form of the errors of a request below `/api/v2/`.
 #[derive(Debug, Clone, Copy)]
 pub struct V2ErrorForm {
-    has_token: bool,
+    /// Applies if the request is refused before its client is identified.
+    unidentified_client: ClientKind,
 }
 
 impl V2ErrorForm {
     /// Returns `None` for other paths.
     pub fn of<B>(request: &Request<B>) -> Option<Self> {
-        request.uri().path().starts_with(BASE_PATH).then(|| Self {
-            has_token: looks_like_v2_client(request.headers()),
-        })
+        request
+            .uri()
+            .path()
+            .starts_with(V2_BASE_PATH)
+            .then(|| Self {
+                unidentified_client: ClientKind::unidentified(request.headers()),
+            })
     }
 
     /// The routes that InfluxDB 1.x has too keep its form unless the client has a token or lacks credentials, and always
@@ -49,10 +43,10 @@ impl V2ErrorForm {
             use RouteAction::{Management, Setup, SignIn, SignOut};
             matches!(action, Management | Setup | SignIn | SignOut)
         });
+        let client = response.extensions().get().copied();
         // Flux comes from the libraries of 2.x, whatever their credentials are.
-        let is_v2_client = self.has_token
-            || action == Some(RouteAction::QueryV2)
-            || response.extensions().get::<ForV2Client>().is_some();
+        let is_v2_client = client.unwrap_or(self.unidentified_client) != ClientKind::V1
+            || action == Some(RouteAction::QueryV2);
         if !is_only_v2 && !is_v2_client && status != StatusCode::UNAUTHORIZED {
             return;
         }

@@ -1,19 +1,15 @@
 //! Connects the management routes of InfluxDB 2.x to HTTP, and signs users in and out.
 
-use api_v2::{ApiError, ApiRequest, ErrorCode, Management};
+use api_v2::{ApiError, ApiRequest, ErrorCode, Management, max_body_bytes};
 use auth::{
     AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token, session_key,
 };
 use hyper::header::{HeaderValue, SET_COOKIE};
 
-use super::errors::looks_like_v2_client;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, json, no_content};
-use crate::http::route_table;
-
-/// The prefix of all routes of InfluxDB 2.x.
-pub const BASE_PATH: &str = "/api/v2/";
+use crate::http::route_table::{V2_BASE_PATH, without_final_slash};
 
 /// Serves a management route.
 ///
@@ -23,12 +19,13 @@ pub async fn handle(
     management: &Management,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
-    let body = request.decompressed_body().await?;
+    let path = without_final_slash(request.uri.path()).strip_prefix(V2_BASE_PATH);
+    let path = path.unwrap_or_default().to_string();
+    let body = request.body_within(max_body_bytes(&path)).await?;
     let parameters = request.parameters.iter();
-    let path = request.uri.path().strip_prefix(BASE_PATH);
     let request = ApiRequest {
         method: request.method.clone(),
-        path: path.unwrap_or_default().to_string(),
+        path,
         parameters: parameters
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
@@ -42,16 +39,6 @@ pub async fn handle(
     Ok(response
         .body
         .map_or_else(no_content, |body| json(response.status, &body)))
-}
-
-/// Returns true if a request for buckets gets the answers of InfluxDB 2.x rather than those of 1.x. While
-/// authentication is off, any token will do, since applications need plain names to start. An id of the form
-/// `database/policy` exists only in 1.x.
-pub fn wants_v2_buckets(request: &HttpRequest) -> bool {
-    let id = route_table::id_segment(request.uri.path());
-    let is_v1_id = id.to_ascii_lowercase().contains("%2f") || id.contains('/');
-    let is_open = request.identity == Identity::Server;
-    !is_v1_id && (request.is_v2_client || is_open && looks_like_v2_client(&request.headers))
 }
 
 /// Rejects a client of a node that has no admin yet.

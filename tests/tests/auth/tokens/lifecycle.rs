@@ -207,10 +207,8 @@ fn statuses_of_2x_apply_only_with_a_stored_token() {
                 &format!("delete?bucket={bucket}"),
                 &range
             )));
-            assert_eq!(
-                caller.run(&bucket, "SELECT v FROM m").contains("series"),
-                stored
-            );
+            // In a bucket that was created as one, `stop` is included for every client.
+            assert!(!caller.run(&bucket, "SELECT v FROM m").contains("series"));
         }
         let error = operator.expect(404, ("GET", "orgs?org=other"), &Value::Null);
         assert_eq!(

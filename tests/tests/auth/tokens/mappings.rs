@@ -88,7 +88,8 @@ fn rights_are_those_on_the_bucket_whatever_its_name() {
         on_all("write", "dbrp"),
     ];
     let (token, _) = operator.create_token(&permissions);
-    map(&token, 201, ("alias", "own"), &mine);
+    map(&token, 401, ("alias", "own"), &mine);
+    map(&operator, 201, ("alias", "own"), &mine);
     map(&token, 401, ("alias", "stolen"), &secret);
     map(&token, 401, ("secret", "autogen"), &mine);
     map(&operator.with("ann:pw"), 401, ("further", "own"), &mine);
@@ -127,4 +128,51 @@ fn rights_are_those_on_the_bucket_whatever_its_name() {
             .run("secret", "SELECT v FROM hidden")
             .contains(",1]")
     );
+}
+
+#[test]
+fn token_for_single_buckets_cannot_leave_a_mapping_on_a_free_name() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let [team, spare] = ["team", "spare"].map(|name| operator.create_bucket(name));
+    let mut permissions = vec![on_all("write", "dbrp")];
+    for id in [&team, &spare] {
+        permissions.extend(["read", "write"].map(|action| on_bucket(action, id)));
+    }
+    let (token, _) = operator.create_token(&permissions);
+    let granted = map(&operator, 201, ("alias", "own"), &team);
+    token.expect(
+        401,
+        ("PATCH", &granted),
+        &json!({"retention_policy": "autogen"}),
+    );
+    token.delete(&granted);
+
+    let path = format!("buckets/{spare}");
+    token.expect(200, ("PATCH", &path), &json!({"name": "wages"}));
+    let mapping = map(&token, 201, ("wages", "autogen"), &team);
+    token.expect(401, ("PATCH", &path), &json!({"name": "spare"}));
+    token.expect(401, ("DELETE", &path), &json!(null));
+    token.delete(&mapping);
+    token.delete(&path);
+    let (creator, _) =
+        operator.create_token(&[on_all("write", "dbrp"), on_all("write", "buckets")]);
+    map(&creator, 201, ("wages", "autogen"), &team);
+}
+
+#[test]
+fn first_mapping_of_a_name_is_its_default_unless_influxql_created_the_database() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let year = operator.create_bucket("year");
+    operator.run("", "CREATE DATABASE old");
+    for (name, default) in [("first", "year"), ("free", "year"), ("old", "autogen")] {
+        map(&operator, 201, (name, "year"), &year);
+        map(&operator, 201, (name, "later"), &year);
+        let defaults = operator.get(&format!("dbrps?db={name}&default=true"));
+        assert_eq!(
+            defaults["content"][0]["retention_policy"], default,
+            "{name}"
+        );
+    }
 }

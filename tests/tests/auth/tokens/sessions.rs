@@ -31,6 +31,9 @@ fn session_has_the_users_current_rights_until_sign_out_or_a_new_password() {
     let ann = operator.with("ann:pw");
     let [first, second] = [(); 2].map(|()| sign_in(&ann));
     assert_eq!(write(&first), 204);
+    let (name, key) = first.split(';').next().unwrap().split_once('=').unwrap();
+    assert_eq!(write(&format!("{name}=\"{key}\"")), 204);
+    assert_eq!(write(&format!("{name}=\"{key}")), 401);
     let cookie = [("Cookie", first.as_str())];
     assert_eq!(
         status(&cookie, "DELETE", &format!("/api/v2/buckets/{id}")),

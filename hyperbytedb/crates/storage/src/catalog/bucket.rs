@@ -41,11 +41,23 @@ impl<'a> Bucket<'a> {
     pub fn id(&self) -> ResourceId {
         match &self.policy.bucket {
             Some(label) => label.id,
-            None => ResourceId::derive(
-                &[self.database.stored_name(), &self.policy.name],
-                self.policy.created.max(self.database.created).0,
-            ),
+            None => self.derived_id(),
         }
+    }
+
+    fn derived_id(&self) -> ResourceId {
+        ResourceId::derive(
+            &[self.database.stored_name(), &self.policy.name],
+            self.policy.created.max(self.database.created).0,
+        )
+    }
+
+    /// Returns true if it was created as a bucket, or has been given a plain name. A policy that has only been given a
+    /// description keeps its derived id.
+    #[must_use]
+    pub fn began_as_bucket(&self) -> bool {
+        let label = self.policy.bucket.as_ref();
+        label.is_some_and(|label| label.has_plain_name || label.id != self.derived_id())
     }
 
     /// The name under which the bucket is listed.
@@ -90,6 +102,16 @@ impl Database {
         self.policies.iter().map(move |policy| Bucket {
             database: self,
             policy,
+        })
+    }
+
+    /// Returns true if the database's name is that of a bucket, and false if InfluxQL created the database.
+    #[must_use]
+    pub fn began_as_bucket(&self) -> bool {
+        self.buckets().any(|bucket| {
+            let label = bucket.policy.bucket.as_ref();
+            label.is_some_and(|label| label.has_plain_name)
+                || bucket.is_default() && bucket.began_as_bucket()
         })
     }
 

@@ -13,7 +13,7 @@ use hyper::http::request::Parts;
 use observability::secrets::redact_generated_tokens;
 
 use super::redact::{redact_query_string, split_at_semicolon_secret};
-use crate::http::v2::errors::ForV2Client;
+use crate::http::common::client::ClientKind;
 
 /// The fields that the head of a request determines, already escaped.
 pub struct RequestFields {
@@ -72,7 +72,7 @@ impl ResponseFields {
             status: response.status().as_u16(),
             bytes: 0,
             request_id: response.headers().get("request-id").cloned(),
-            is_for_v2_client: response.extensions().get::<ForV2Client>().is_some(),
+            is_for_v2_client: response.extensions().get() == Some(&ClientKind::V2),
         }
     }
 }

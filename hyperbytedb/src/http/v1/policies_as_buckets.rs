@@ -1,6 +1,7 @@
-//! `/api/v2/buckets`: presents each retention policy of each database as a bucket of InfluxDB 2.x. The name of a
-//! bucket, which is also its id, is `database/policy`. These are the answers of InfluxDB 1.x, for clients without a token.
+//! `/api/v2/buckets` as InfluxDB 1.x answers it, for clients without a token. Each retention policy is presented as a
+//! bucket whose name and id are `database/policy`.
 
+use api_v2::{RetentionRule, max_body_bytes};
 use auth::{Identity, authorize, may_use_policy};
 use hyper::{Method, StatusCode};
 use influxql::ast::{
@@ -13,6 +14,7 @@ use serde_json::{Value, json};
 use services::statements::QueryService;
 use storage::{Action, Bucket, Database, Engine, Policy};
 
+use crate::http::common::client::ClientKind;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody, json};
@@ -32,16 +34,10 @@ struct BucketRequest {
     retention_rules: Vec<RetentionRule>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct RetentionRule {
-    every_seconds: i64,
-    shard_group_duration_seconds: i64,
-}
-
 impl BucketRequest {
-    fn parse(body: &[u8]) -> Result<Self, HttpError> {
-        serde_json::from_slice(body)
+    async fn read(request: &mut HttpRequest) -> Result<Self, HttpError> {
+        let body = request.body_within(max_body_bytes("buckets")).await?;
+        api_v2::json::parse(&body)
             .map_err(|error| bucket_error(format!("cannot parse request body: {error}")))
     }
 
@@ -51,21 +47,22 @@ impl BucketRequest {
         let Some(rule) = self.retention_rules.first() else {
             return Ok(PolicyOptions::default());
         };
-        let nanoseconds = |name: &str, seconds: i64| {
-            let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
-            duration.ok_or_else(|| bucket_error(format!("{name} is out of range: {seconds}")))
-        };
-        let shard_seconds = rule.shard_group_duration_seconds;
+        let durations = rule
+            .to_options()
+            .map_err(|error| bucket_error(error.message))?;
         Ok(PolicyOptions {
-            duration: Some(nanoseconds("everySeconds", rule.every_seconds)?),
-            // 0 lets the server choose.
-            shard_duration: match nanoseconds("shardGroupDurationSeconds", shard_seconds)? {
-                0 => None,
-                duration => Some(duration),
-            },
+            duration: durations.duration_ns.or(Some(0)),
+            shard_duration: durations.shard_duration_ns,
             ..PolicyOptions::default()
         })
     }
+}
+
+/// Returns true if a request for buckets is answered here, and not by the management routes. An id of the form
+/// `database/policy` exists only here.
+pub fn serves(request: &HttpRequest) -> bool {
+    let id = route_table::id_segment(request.uri.path());
+    request.client == ClientKind::V1 || id.contains('/') || id.to_ascii_lowercase().contains("%2f")
 }
 
 /// `GET /api/v2/buckets` and `POST /api/v2/buckets`.
@@ -80,7 +77,7 @@ pub async fn handle_collection(
     if request.method != Method::POST {
         return list(&request.parameters, &request.identity, engine);
     }
-    let spec = BucketRequest::parse(&request.decompressed_body().await?)?;
+    let spec = BucketRequest::read(request).await?;
     let (database, policy) = parse_bucket_id(&spec.name)?;
     if !spec.rp.is_empty() && spec.rp != policy {
         return Err(bucket_error(format!(
@@ -143,7 +140,7 @@ pub async fn handle_item(
             database: database.clone(),
         }
     } else {
-        let spec = BucketRequest::parse(&request.decompressed_body().await?)?;
+        let spec = BucketRequest::read(request).await?;
         Statement::AlterRetentionPolicy(AlterRetentionPolicy {
             name: policy.clone(),
             database: database.clone(),
