@@ -19,8 +19,6 @@ use std::time::Duration;
 
 use ::listeners::{RunningListeners, WriteBackend};
 use config::Config;
-use continuous_queries::tasks::TaskWorker;
-use continuous_queries::{BackfillWorker, ContinuousQueryWorker};
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
 use http_server::server::ServerError;
@@ -151,7 +149,7 @@ impl App {
                 settings,
             )?);
         }
-        start_continuous_queries(&config, &services, &mut workers);
+        start_scheduler(&config, &services, &mut workers);
         if let Some(pool) = engines.clone() {
             let storage = engine.clone();
             workers.start(EngineReaper { pool, storage });
@@ -251,33 +249,22 @@ fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
 }
 
 /// Starts the workers of continuous queries, their backfills and tasks, if they are enabled.
-fn start_continuous_queries(config: &Config, services: &NodeServices, workers: &mut Workers) {
-    let Some(settings) = settings::continuous_queries(config) else {
+fn start_scheduler(config: &Config, services: &NodeServices, workers: &mut Workers) {
+    let Some(settings) = settings::scheduler(config) else {
         return;
     };
     let components = &services.components;
-    let executor = (services.query.clone(), services.authenticator.clone());
-    workers.start(TaskWorker::new(
-        services.tasks(config),
-        components.cluster.clone(),
-        components.statistics.clone(),
+    let context = scheduler::JobContext {
+        engine: components.engine.clone(),
+        cluster: components.cluster.clone(),
+        changes: components.schema_changer(),
+        reads: services.reads.clone(),
+        authenticator: services.authenticator.clone(),
+        statistics: components.statistics.clone(),
         settings,
-    ));
-    workers.start(BackfillWorker::new(
-        components.engine.clone(),
-        (components.schema_changer(), components.cluster.clone()),
-        executor.clone(),
-        settings,
-        components.continuous_queries.clone(),
-    ));
-    workers.start(ContinuousQueryWorker::new(
-        components.engine.clone(),
-        components.cluster.clone(),
-        executor,
-        components.statistics.clone(),
-        settings,
-        components.continuous_queries.clone(),
-    ));
+        late_points: Arc::default(),
+    };
+    scheduler::start(context, &components.continuous_queries, workers);
 }
 
 /// Starts the mirror, if a bucket is configured.

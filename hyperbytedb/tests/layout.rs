@@ -118,10 +118,11 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "migration-protocol", "mirror", "points", "query", "replication", "sql", "storage",
     ]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
-    ("continuous-queries", &[
-        "auth", "flux", "flux-syntax", "influxql", "points", "query", "replication", "services", "storage",
+    ("task-script", &["flux", "flux-syntax", "points", "storage"]),
+    ("scheduler", &[
+        "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script",
     ]),
-    ("api-v2", &["auth", "continuous-queries", "flux-syntax", "query", "replication", "services", "storage"]),
+    ("api-v2", &["auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "task-script"]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "points", "query", "replication", "services",
         "sql", "storage", "storage-settings",
@@ -197,7 +198,6 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "api-v2",
         "auth",
         "commands",
-        "continuous-queries",
         "export-formats",
         "flux-reader",
         "iceberg-node",
@@ -207,9 +207,11 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "mirror",
         "query",
         "replication",
+        "scheduler",
         "services",
         "sql",
         "storage-settings",
+        "task-script",
     ]);
     assert_eq!(rebuilt, expected);
 }

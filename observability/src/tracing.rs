@@ -131,12 +131,13 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
 
 /// Crates that were renamed or split but may still appear in users' filters, each with the crates that now contain its
 /// code.
-const FORMER_CRATES: [(&str, &str); 3] = [
+const FORMER_CRATES: [(&str, &str); 4] = [
     ("bucket", "s3"),
     ("commands", "client import migrate"),
+    ("continuous_queries", "scheduler"),
     (
         "node",
-        "auth config continuous_queries daemon export_formats http_client http_server migration_protocol mirror replication services",
+        "auth config daemon export_formats http_client http_server migration_protocol mirror replication scheduler services",
     ),
 ];
 
@@ -196,10 +197,11 @@ mod tests {
     fn log_filter_for_a_former_crate_is_applied_to_the_crates_that_replaced_it() {
         use ::tracing::{Level, enabled};
 
-        let filter = parse_filter("info,auth=warn,node=debug").unwrap();
+        let filter = parse_filter("info,auth=warn,node=debug,continuous_queries=trace").unwrap();
         let subscriber = tracing_subscriber::registry().with(filter);
         ::tracing::subscriber::with_default(subscriber, || {
             assert!(enabled!(target: "http_server::server", Level::DEBUG));
+            assert!(enabled!(target: "scheduler::worker", Level::TRACE));
             assert!(!enabled!(target: "auth::users", Level::INFO));
             assert!(!enabled!(target: "storage::flush", Level::DEBUG));
         });

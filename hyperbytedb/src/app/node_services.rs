@@ -6,16 +6,14 @@ use std::time::Duration;
 
 use auth::Authenticator;
 use config::Config;
-use continuous_queries::ContinuousQueryList;
-use continuous_queries::tasks::TaskService;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
 use mirror::MirrorStatus;
-use parking_lot::Mutex;
 use query::read::DirectReader;
 use query::schema::EngineSchema;
 use replication::{Cluster, SchemaChanger};
+use scheduler::{ContinuousQueryList, TaskService};
 use services::migration::MigrationService;
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
@@ -41,7 +39,7 @@ pub(super) struct SharedComponents {
     diagnostics: Arc<Diagnostics>,
     statements: Arc<StatementRecorder>,
     /// The state of the continuous queries.
-    pub continuous_queries: Arc<Mutex<continuous_queries::QueryRegistry>>,
+    pub continuous_queries: ContinuousQueryList,
 }
 
 impl SharedComponents {
@@ -99,13 +97,13 @@ impl NodeServices {
             .then(|| Arc::new(Cluster::new(engine.clone(), cluster.clone())));
         let statistics: Arc<Statistics> = Arc::default();
         let components = SharedComponents {
+            continuous_queries: ContinuousQueryList::new(engine.clone(), cluster.clone()),
             subscriber: Subscriber::new(engine.clone(), statistics.clone()),
             engine,
             cluster,
             statistics,
             diagnostics: Arc::default(),
             statements: Arc::new(settings::statement_recorder(config)),
-            continuous_queries: Arc::default(),
         };
         let write = WriteService::new(
             components.engine.clone(),
@@ -202,11 +200,7 @@ impl NodeServices {
             statistics: components.statistics.clone(),
             diagnostics: components.diagnostics.clone(),
             statements: components.statements.clone(),
-            continuous_queries: ContinuousQueryList {
-                engine: components.engine.clone(),
-                cluster: components.cluster.clone(),
-                queries: components.continuous_queries.clone(),
-            },
+            continuous_queries: components.continuous_queries.clone(),
             compactions: CompactionQueue::default(),
             backups: ActiveBackups::default(),
             migration: MigrationService::new(

@@ -66,19 +66,17 @@ pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     })
 }
 
-/// The settings of continuous queries, if they are enabled.
+/// The settings of continuous queries and tasks, if they are enabled.
 #[must_use]
-pub fn continuous_queries(config: &Config) -> Option<continuous_queries::ContinuousQuerySettings> {
+pub fn scheduler(config: &Config) -> Option<scheduler::SchedulerSettings> {
     let section = &config.continuous_queries;
     let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
-    section
-        .enabled
-        .then(|| continuous_queries::ContinuousQuerySettings {
-            run_interval: duration(&section.run_interval),
-            max_concurrent: section.max_concurrent,
-            timeout: config::parse_positive_duration(&section.timeout),
-            catch_up_max: duration(&section.catch_up_max),
-        })
+    section.enabled.then(|| scheduler::SchedulerSettings {
+        run_interval: duration(&section.run_interval),
+        max_concurrent: section.max_concurrent,
+        timeout: config::parse_positive_duration(&section.timeout),
+        catch_up_max: duration(&section.catch_up_max),
+    })
 }
 
 /// The recorder for the statement summary and the slow query log.

@@ -1,7 +1,10 @@
-//! Continuous queries and backfills count the points that reach the leader late.
+//! Continuous queries, backfills and tasks count the points that reach the leader late.
+
+use std::time::Duration;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
+use serde_json::json;
 
 use crate::operator::ledger::now_ns;
 use crate::{points, start_with_points};
@@ -73,4 +76,105 @@ fn backfill_without_the_points_of_a_silent_node_is_incomplete_and_names_it() {
     cluster.change_schema(leader, "d", "BACKFILL CONTINUOUS QUERY q ON d");
     wait_for_state(&cluster, "finished");
     cluster.wait_for_count(TOTAL, 200);
+}
+
+/// Creates a task that applies `steps` to `source` in each `range`, and writes the result as the field `n` of `target`.
+fn create_task(
+    cluster: &Cluster,
+    index: usize,
+    (source, target): (&str, &str),
+    range: &str,
+    steps: &str,
+) {
+    let flux = format!(
+        r#"option task = {{name: "{target}", every: 1s}}
+        from(bucket: "d") |> range({range}) |> filter(fn: (r) => r._measurement == "{source}") |> {steps}
+          |> map(fn: (r) => ({{_time: r._time, _measurement: "{target}", _field: "n", _value: r._value}})) |> to(bucket: "d")"#
+    );
+    let body = json!({ "flux": flux }).to_string();
+    let reply = cluster
+        .client(index)
+        .send("POST", "/api/v2/tasks", &[], body)
+        .unwrap();
+    assert_eq!(reply.status, 201, "{}", reply.text());
+}
+
+#[test]
+fn task_counts_late_points_unless_it_reads_its_own_results() {
+    const COUNT: &str = r#"group() |> aggregateWindow(every: 1s, fn: count, createEmpty: false, timeSrc: "_start")"#;
+    for leader_fails in [false, true] {
+        let (mut cluster, leader, silent) = cluster_with_silent_follower();
+        create_task(&cluster, leader, ("live", "rollup"), "start: -1s", COUNT);
+        create_task(
+            &cluster,
+            leader,
+            ("rollup", "chained"),
+            "start: -2s, stop: -1s",
+            "last()",
+        );
+        let double = "map(fn: (r) => ({r with _value: r._value * 2}))";
+        create_task(&cluster, leader, ("scaled", "scaled"), "start: -1s", double);
+        // The points lie ahead, so that none is written after its run.
+        let time = now_ns() + 2_000_000_000;
+        let line = |index| format!("live,node={index} v=1 {time}\n");
+        cluster
+            .client(leader)
+            .write("d", &format!("{}scaled n=1i {time}", line(leader)));
+        cluster.client(silent).write(
+            "d",
+            &format!("{}scaled,late=yes n=0i {}", line(silent), time + 1),
+        );
+        wait::until("the runs", RECOVERY_TIMEOUT, || {
+            let sums = ["chained", "scaled"].map(|name| {
+                let rows = cluster
+                    .client(leader)
+                    .rows("d", &format!("SELECT sum(n) FROM {name}"));
+                rows.first().and_then(|row| row[1].as_i64())
+            });
+            (sums == [Some(1), Some(2)]).then_some(())
+        });
+        if leader_fails {
+            cluster.nodes[leader].kill();
+        }
+        cluster.nodes[silent].start_replicator();
+        if leader_fails {
+            wait::until("another leader", RECOVERY_TIMEOUT, || {
+                (cluster.leader() != leader).then_some(())
+            });
+            cluster.nodes[leader].start();
+        }
+        cluster.wait_for_count("SELECT sum(n) FROM chained", 2);
+        cluster.wait_for_count("SELECT sum(n) FROM scaled", 2);
+    }
+}
+
+#[test]
+fn member_that_runs_alone_runs_no_jobs_and_says_so() {
+    let mut cluster = Cluster::new(1);
+    cluster.set("continuous_queries", "run_interval", "\"100ms\"");
+    let mut cluster = cluster.start_all();
+    cluster.create_database("d");
+    let select = "SELECT count(v) AS n INTO rollup FROM live GROUP BY time(1s)";
+    cluster.change_schema(
+        0,
+        "d",
+        &format!("CREATE CONTINUOUS QUERY q ON d BEGIN {select} END"),
+    );
+    cluster.nodes[0].kill();
+    cluster.nodes[0].run_standalone(|node| {
+        let client = node.client();
+        let health = client.get("/health");
+        assert_eq!(health.status, 200);
+        assert!(
+            health.text().contains("runs no continuous queries"),
+            "{}",
+            health.text()
+        );
+        client.write("d", "live v=1");
+        let rolled_up = wait::within(Duration::from_secs(3), || client.rows("d", TOTAL).pop());
+        assert_eq!(rolled_up, None);
+    });
+    // A cluster of one node runs them.
+    cluster.nodes[0].start();
+    cluster.wait_for_count(TOTAL, 1);
 }

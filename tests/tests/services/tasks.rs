@@ -1,5 +1,7 @@
 //! Flux tasks: their routes, their schedule, their failures and their rights.
 
+mod rights;
+
 use std::time::Duration;
 
 use process_tests::clock::FakeClock;
@@ -275,87 +277,59 @@ fn failure_shows_in_the_task_and_the_metrics_and_loses_no_run() {
 }
 
 #[test]
-fn task_has_the_current_rights_of_whoever_last_changed_it() {
-    let sandbox = sandbox().with("auth", "enabled", "true");
+fn option_may_have_members_of_its_own_and_a_placeholder_can_be_replaced() {
+    let sandbox = sandbox();
     let node = sandbox.start();
-    let (client, admin) = (node.client(), Api(node.client(), ADMIN));
-    let setup = json!({"username": "root", "password": "long enough", "org": "o", "bucket": "d", "token": ADMIN});
-    let setup = Api(client, "").expect(201, "POST", "/api/v2/setup", &setup);
-    let token = |rights: &[(&str, &str)]| {
-        let permissions = rights.iter();
-        let permissions =
-            permissions.map(|(action, kind)| json!({"action": action, "resource": {"type": kind}}));
-        let body =
-            json!({"orgID": setup["org"]["id"], "permissions": permissions.collect::<Vec<_>>()});
-        let token = admin.expect(201, "POST", "/api/v2/authorizations", &body);
-        (text(&token["token"]), text(&token["id"]))
-    };
-    let (writer, writer_id) = token(&[("write", "tasks"), ("write", "buckets")]);
-    let (manager, _) = token(&[("write", "tasks"), ("read", "buckets")]);
-    let (viewer, _) = token(&[("read", "tasks")]);
-    let (writer, manager, viewer) = (
-        Api(client, &writer),
-        Api(client, &manager),
-        Api(client, &viewer),
+    let api = Api(node.client(), "");
+    node.client().run("CREATE DATABASE d");
+    let path = api.create("option task = {name: \"reserved\", every: 1y} \nyield now()");
+    let flux = script("every: 100y, at: 2001-09-09T01:46:40Z").replace("now()", "task.at");
+    api.expect(200, "PATCH", &path, &json!({"flux": flux, "offset": "1s"}));
+    assert_eq!(api.run(&path, &json!({}))["status"], "success");
+    assert_eq!(run_times(node.client()), [1_000_000_000]);
+}
+
+#[test]
+fn task_that_is_far_behind_takes_turns_with_a_new_one() {
+    let mut sandbox = sandbox().with("continuous_queries", "max_concurrent", "1");
+    let clock = FakeClock::install(&mut sandbox);
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    Api(node.client(), "").create(&script("every: 1s").replace("\"runs\"", "\"behind\""));
+    node.kill();
+    clock.set(20 * 3600);
+    let node = sandbox.start();
+    Api(node.client(), "").create(&script("every: 1s"));
+    wait_for_runs(node.client(), 2, 1);
+    let made_up = node.client().rows("d", "SELECT count(v) FROM behind");
+    assert!(made_up[0][1].as_i64() < Some(20 * 3600), "{made_up:?}");
+}
+
+#[test]
+fn run_is_listed_and_can_be_killed_but_takes_no_query_slot() {
+    let sandbox = sandbox().with("server", "max_concurrent_queries", "1");
+    let node = sandbox.start();
+    let (client, api) = (node.client(), Api(node.client(), ""));
+    client.run("CREATE DATABASE d");
+    let lines = (0..20_000).map(|time| format!("m v=1 {time}\n"));
+    client.write("d", &lines.collect::<String>());
+    let read = r#"from(bucket: "d") |> range(start: 0, stop: 1)"#;
+    let inner = format!(
+        r#"{read} |> map(fn: (s) => ({{s with _value: s._value + r._value}})) |> findColumn(fn: (key) => true, column: "_value")"#
     );
-    let body = json!({"flux": script(RARELY)});
-    let path = admin.create(&script(RARELY));
-    let runs = format!("{path}/runs");
-
-    assert_eq!(writer.get(TASKS)["tasks"], json!([]));
-    writer.expect(401, "GET", &runs, &Value::Null);
-    assert_eq!(viewer.get(&path)["name"], "runs");
-    for (method, target) in [("POST", TASKS), ("PATCH", &path), ("POST", &runs)] {
-        viewer.expect(401, method, target, &body);
-        manager.expect(403, method, target, &body);
-    }
-    viewer.expect(401, "DELETE", &path, &Value::Null);
-    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
-
-    writer.expect(200, "PATCH", &path, &json!({"description": "mine"}));
-    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
-    let authorization = format!("/api/v2/authorizations/{writer_id}");
-    admin.expect(200, "PATCH", &authorization, &json!({"status": "inactive"}));
-    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
-    assert!(
-        admin
-            .wait_for_failure(&path)
-            .contains("token was deleted or is inactive")
+    let endless = format!(
+        "option task = {{name: \"endless\", {RARELY}}}\n{read} |> map(fn: (r) => ({{r with n: length(arr: {inner})}}))"
     );
-    admin.expect(200, "PATCH", &path, &json!({}));
-    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
-
-    // The source does not exist yet, so only the run can notice the missing right.
-    let copy = r#"from(bucket: "later") |> range(start: -1h) |> to(bucket: "d")"#;
-    let path = manager.create(&format!(
-        "option task = {{name: \"copy\", {RARELY}}}\n{copy}"
-    ));
-    admin.expect(
-        201,
-        "POST",
-        "/api/v2/buckets",
-        &json!({"name": "later", "orgID": setup["org"]["id"]}),
-    );
-    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
-
-    // Supervising a task lends its script no rights. Clients send the script back with every change.
-    let flux = admin.get(&path)["flux"].clone();
-    for change in [
-        json!({"status": "inactive"}),
-        json!({"status": "active", "flux": flux}),
-        json!({"name": "renamed"}),
-    ] {
-        admin.expect(200, "PATCH", &path, &change);
-    }
-    assert_eq!(admin.run(&path, &json!({}))["status"], "failed");
-    admin.expect(200, "PATCH", &path, &json!({}));
-    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
-
-    // A client that may not read the source cannot take a working task, but can turn it off.
-    admin.expect(200, "PATCH", &authorization, &json!({"status": "active"}));
-    writer.expect(404, "PATCH", &path, &json!({"name": "mine"}));
-    assert_eq!(admin.run(&path, &json!({}))["status"], "success");
-    writer.expect(200, "PATCH", &path, &json!({"status": "inactive"}));
+    let path = api.create(&endless);
+    api.expect(201, "POST", &format!("{path}/runs"), &json!({}));
+    let id = wait::until("the run is listed", TIMEOUT, || {
+        let mut rows = client.rows("d", "SHOW QUERIES").into_iter();
+        rows.find(|row| text(&row[1]).contains("endless"))
+            .map(|row| row[0].clone())
+    });
+    assert_eq!(client.rows("d", "SELECT count(v) FROM m")[0][1], 20_000);
+    client.run(&format!("KILL QUERY {id}"));
+    assert!(api.wait_for_failure(&path).contains("interrupted"));
 }
 
 #[test]

@@ -15,9 +15,9 @@ mod tasks;
 use std::sync::Arc;
 
 use auth::Identity;
-use continuous_queries::tasks::TaskService;
 use hyper::Method;
 use replication::SchemaChanger;
+use scheduler::TaskService;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange};
 
 pub use buckets::RetentionRule;

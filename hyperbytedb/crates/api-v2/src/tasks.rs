@@ -2,12 +2,13 @@
 
 mod json;
 
-use continuous_queries::tasks::{OptionPatch, TaskError, TaskPatch, TaskService};
 use hyper::Method;
+use scheduler::{TaskError, TaskPatch, TaskService};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use services::statements::FluxError;
 use storage::{Action, ResourceId, ResourceType, Task};
+use task_script::OptionPatch;
 
 use self::json::{Run, owner_id, runs, task_json};
 use crate::request::check_length;
@@ -26,6 +27,11 @@ struct TaskBody {
     description: Option<String>,
     status: Option<String>,
 }
+
+/// `{}`. A body whose members are merely unknown or empty must not take a task over.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct EmptyBody {}
 
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -56,7 +62,10 @@ pub(crate) fn handle(
     let body = match (request.method.as_str(), rest) {
         ("GET", []) => task_json(&service.engine, &task),
         ("PATCH", []) => {
-            let patch = request.json::<TaskBody>()?.into_patch()?;
+            let patch = TaskPatch {
+                takes_over: request.json::<EmptyBody>().is_ok(),
+                ..request.json::<TaskBody>()?.into_patch()?
+            };
             task_json(
                 &service.engine,
                 &service.update(&request.identity, task, patch)?,
@@ -186,6 +195,7 @@ impl TaskBody {
                 .as_deref()
                 .map(parse_status)
                 .transpose()?,
+            takes_over: false,
         })
     }
 }
@@ -216,17 +226,13 @@ impl From<TaskError> for ApiError {
     fn from(error: TaskError) -> Self {
         let code = match error {
             TaskError::Change(error) => return error.into(),
-            TaskError::NotFound | TaskError::Script(FluxError::BucketNotFound(_)) => {
+            TaskError::NotFound | TaskError::Bucket(FluxError::BucketNotFound(_)) => {
                 ErrorCode::NotFound
             }
-            TaskError::Script(FluxError::Forbidden(_)) => ErrorCode::Forbidden,
+            TaskError::Bucket(_) | TaskError::UnknownBuckets => ErrorCode::Forbidden,
             TaskError::NoOwner => ErrorCode::Unauthorized,
-            TaskError::Script(ref error) if error.may_succeed_later() => ErrorCode::Unavailable,
             TaskError::Disabled => ErrorCode::NotImplemented,
-            TaskError::Script(_)
-            | TaskError::Option(_)
-            | TaskError::TooLong
-            | TaskError::Inactive => ErrorCode::Invalid,
+            TaskError::Script(_) | TaskError::Inactive => ErrorCode::Invalid,
         };
         Self::new(code, error.to_string())
     }

@@ -148,7 +148,6 @@ impl Config {
             service: "hyperbytedb",
             crates: &[
                 "auth",
-                "continuous_queries",
                 "export_formats",
                 "file_store",
                 "http_server",
@@ -160,6 +159,7 @@ impl Config {
                 "mirror",
                 "query",
                 "replication",
+                "scheduler",
                 "services",
                 "storage",
             ],

@@ -1,10 +1,11 @@
 //! Requests that read, and InfluxQL's other statements. `stack` has the layers that they share, and `influxql_read`,
-//! `flux`, `sql` and `export` connect each kind to them. `stream` delivers a result to a client that may read slowly. The
-//! crate `query` reads the points and encodes the results.
+//! `continuous_run`, `flux`, `sql` and `export` connect each kind to them. `stream` delivers a result to a client that
+//! may read slowly. The crate `query` reads the points and encodes the results.
 
 mod admission;
 pub mod backfills;
 mod continuous_queries;
+mod continuous_run;
 mod delete;
 mod error;
 mod export;
@@ -28,9 +29,10 @@ mod stream;
 mod subscriptions;
 mod users;
 
-pub use self::flux::{FluxError, FluxRequest, FluxRun, FluxScript};
+pub use self::flux::{FluxError, FluxRequest, FluxScript, Footprint, TaskRun};
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;
+pub use continuous_run::ContinuousRun;
 pub use error::StatementError;
 pub use export::{ExportRead, ExportWriter};
 pub use influxql_read::QueryRequest;

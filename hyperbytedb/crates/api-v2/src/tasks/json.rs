@@ -1,10 +1,10 @@
 //! Tasks and runs as InfluxDB's JSON.
 
-use continuous_queries::tasks::{format_offset, last_error, next_run_ns};
 use serde_json::{Value, json};
 use storage::{
     Engine, FinishedRun, RequestedRun, ResourceId, Schema, Task, TaskOwner, TaskSchedule,
 };
+use task_script::{format_offset, last_error, next_run_ns};
 
 use crate::format_time;
 

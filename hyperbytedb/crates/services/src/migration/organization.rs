@@ -237,7 +237,7 @@ fn is_referenced(schema: &Schema, id: ResourceId) -> bool {
 }
 
 /// A task runs as its owner only if that user has no more rights here than in InfluxDB. Otherwise it is inactive and
-/// belongs to nobody, until somebody changes it.
+/// belongs to nobody, until somebody takes it over.
 ///
 /// # Errors
 /// When no migration is open.
@@ -258,8 +258,8 @@ pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, S
                 None => {
                     definition.is_active = false;
                     plan.notes.push(format!(
-                        "task {:?} is inactive, because its owner was not migrated or has other rights here; it gets \
-                         the rights of whoever activates it",
+                        "task {:?} is inactive, because its owner was not migrated or has other rights here; take it \
+                         over with an empty PATCH, and activate it",
                         definition.name
                     ));
                 }

@@ -1,4 +1,4 @@
-//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`. The crate `continuous-queries` does the work.
+//! `BACKFILL CONTINUOUS QUERY`, `KILL BACKFILL` and `SHOW BACKFILLS`. The crate `scheduler` does the work.
 
 use std::collections::{HashMap, HashSet};
 

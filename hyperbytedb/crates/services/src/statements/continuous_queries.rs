@@ -1,4 +1,4 @@
-//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`. The crate `continuous-queries` runs the queries.
+//! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`. The crate `scheduler` runs the queries.
 
 use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use auth::{Forbidden, Identity, may_read};
 use bytes::Bytes;
@@ -43,7 +44,9 @@ impl Read for ExportRead {
     type Slot = QueryPermit;
 
     /// An export takes as long as there are points.
-    const HAS_TIMEOUT: bool = false;
+    fn timeout(&self, _configured: Option<Duration>) -> Option<Duration> {
+        None
+    }
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {

@@ -1,4 +1,4 @@
-//! Flux as a request to the read service, and as a script that the server runs for a task.
+//! Flux as a request to the read service, from a client or for a `task`.
 //!
 //! The crate `flux` interprets a script. `script` is what the layers must know before that, `storage` is the node as
 //! the script's user may see it, and `batch` turns the rows of `to` into points.
@@ -8,17 +8,18 @@
 
 mod batch;
 mod error;
+mod footprint;
 mod script;
 mod storage;
+mod task;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use auth::{Forbidden, Identity};
 use bytes::Bytes;
-use flux::{Access, Dialect, Options, Plan, Storage};
+use flux::{Dialect, Options, Plan};
 use http_server::layers::RequestId;
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -27,8 +28,10 @@ use query::scan_stats::ScanStats;
 use replication::Duty;
 
 pub use self::error::FluxError;
+pub use self::footprint::Footprint;
 pub use self::script::FluxScript;
 use self::storage::{NodeBudget, NodeStorage};
+pub use self::task::TaskRun;
 use super::admission::QueryPermit;
 use super::influxql_read::threads_may_block;
 use super::query_thread;
@@ -53,17 +56,6 @@ pub struct FluxRequest {
     pub skip_pushdown: bool,
     /// Collects scan statistics, if the client requested them.
     pub scan_stats: Option<Arc<ScanStats>>,
-}
-
-/// A script that the server runs with the rights of a user or token.
-pub struct FluxRun<'a> {
-    pub identity: &'a Identity,
-    pub script: &'a str,
-    /// The value of `now()`.
-    pub now_ns: i64,
-    pub timeout: Option<Duration>,
-    /// Set to stop the script.
-    pub cancelled: &'a Arc<AtomicBool>,
 }
 
 impl Read for FluxRequest {
@@ -190,6 +182,7 @@ fn write_results(
         script: &request.script,
         context: &context,
         recorder: &running.recorder,
+        task: None,
     };
     execution.run(!request.skip_pushdown, |plan, storage, budget| {
         plan.write_csv(storage, budget, &request.dialect, &mut send)
@@ -203,6 +196,7 @@ struct Execution<'a> {
     script: &'a FluxScript,
     context: &'a QueryContext,
     recorder: &'a RequestRecorder,
+    task: Option<&'a TaskRun>,
 }
 
 impl Execution<'_> {
@@ -222,6 +216,7 @@ impl Execution<'_> {
             }
         };
         let storage = NodeStorage::new(service, self.identity, context, script.may_write());
+        let storage = storage.for_task(self.task);
         let database = plan
             .reads()
             .first()
@@ -260,54 +255,4 @@ fn compile(
         options.limits.counts_all_windows = true;
     }
     Ok(flux::compile(script.text(), &options)?)
-}
-
-impl QueryService {
-    /// Executes a script on the calling thread, which must be allowed to block, and discards its results. It is listed
-    /// as running, but takes no slot.
-    ///
-    /// # Errors
-    /// When the script fails. Points that it has written by then stay.
-    pub fn run_flux(&self, run: &FluxRun<'_>) -> Result<(), FluxError> {
-        self.check_duty(Duty::ReadPoints)?;
-        let script = FluxScript::parse(run.script, None)?;
-        let (identity, cancelled) = (run.identity.clone(), run.cancelled.clone());
-        let _listing = self
-            .running
-            .register(script.running_text(), "", identity, cancelled);
-        let execution = Execution {
-            service: self,
-            identity: run.identity,
-            script: &script,
-            context: &self.flux_context(run),
-            recorder: &RequestRecorder::new(self.statements.clone(), None),
-        };
-        execution.run(true, |plan, storage, budget| plan.run(storage, budget))
-    }
-
-    /// Compiles a script and checks the rights on its buckets, without reading or writing points. Buckets whose names
-    /// depend on points are checked only when it runs.
-    ///
-    /// # Errors
-    /// When the script is invalid, or a bucket or a right is missing.
-    pub fn check_flux(&self, run: &FluxRun<'_>) -> Result<(), FluxError> {
-        let context = self.flux_context(run);
-        let plan = compile(&FluxScript::parse(run.script, None)?, &context, true)?;
-        let storage = NodeStorage::new(self, run.identity, &context, true);
-        let reads = plan.reads().iter().map(|bucket| (bucket, Access::Read));
-        let writes = plan.writes().iter().map(|bucket| (bucket, Access::Write));
-        for (bucket, access) in reads.chain(writes) {
-            storage.authorize(bucket, access)?;
-        }
-        Ok(())
-    }
-
-    fn flux_context(&self, run: &FluxRun<'_>) -> QueryContext {
-        QueryContext {
-            now_ns: run.now_ns,
-            deadline: run.timeout.map(|timeout| Instant::now() + timeout),
-            scan_budget: Arc::new(ScanBudget::new(None)),
-            ..self.context(String::new(), None, run.cancelled.clone())
-        }
-    }
 }

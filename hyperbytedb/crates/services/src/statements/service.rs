@@ -12,11 +12,9 @@ use query::execute::execute_select;
 use query::kind::{StatementExecutor, statement_kind};
 use query::output::SeriesChunk;
 use query::read::DirectReader;
-use query::scan_budget::ScanBudget;
 use query::schema::{EngineSchema, SchemaView};
 use replication::{Duty, SchemaChanger};
 use storage::Engine;
-use tokio::runtime::Handle;
 
 use super::admission::AdmissionControl;
 use super::into;
@@ -174,35 +172,6 @@ impl QueryService {
         })
     }
 
-    /// Executes the `SELECT … INTO` statements of a continuous query and returns the number of points written. Runs on
-    /// the calling thread, which must be allowed to block, and stops when `cancelled` is set.
-    ///
-    /// The statements share write batches, so their writes are unordered. Unlike other queries, they can still read
-    /// points that have only just expired.
-    ///
-    /// # Errors
-    /// When the statement fails.
-    pub fn run_continuous(
-        &self,
-        selects: &[SelectStatement],
-        database: &str,
-        timeout: Option<Duration>,
-        cancelled: &Arc<AtomicBool>,
-    ) -> Result<usize, QueryError> {
-        let deadline = timeout.map(|timeout| Instant::now() + timeout);
-        let runtime = Handle::current();
-        let mut writer = into::IntoWriter::new(self, &runtime, None);
-        for select in selects {
-            let context = QueryContext {
-                deadline,
-                scan_budget: Arc::new(ScanBudget::for_continuous_query()),
-                ..self.context(database.to_string(), None, cancelled.clone())
-            };
-            self.run_tracked(select, &context, |rows| writer.add(select, &context, rows))?;
-        }
-        writer.finish()
-    }
-
     /// Executes a `DELETE` on the calling thread.
     ///
     /// # Errors
@@ -293,35 +262,14 @@ impl QueryService {
     pub fn run_internal(&self, statement: &Statement) -> Result<(), QueryError> {
         match statement {
             Statement::Select(select) if select.target.is_some() => {
-                let select = std::slice::from_ref(&**select);
-                let written = self.run_continuous(select, "", None, &Arc::default());
-                written.map(|_points| ())
+                let context = QueryContext {
+                    deadline: None,
+                    ..self.context(String::new(), None, Arc::default())
+                };
+                into::store(self, select, &Permit::unpinned(Identity::Server), &context).map(drop)
             }
             other => self.execute_change(other, &Identity::Server, String::new()),
         }
-    }
-
-    /// Lists a `SELECT` of the server itself as running while `run` executes it. `run` counts the rows.
-    fn run_tracked<T>(
-        &self,
-        select: &SelectStatement,
-        context: &QueryContext,
-        run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,
-    ) -> Result<T, QueryError> {
-        let query = Arc::new(Query {
-            statements: vec![Statement::Select(Box::new(select.clone()))],
-        });
-        let cancelled = context.cancelled.clone();
-        let _guard = self.running.register(
-            RunningText::InfluxQl(query.clone()),
-            &context.database,
-            Identity::Server,
-            cancelled,
-        );
-        let tracker = self
-            .statements
-            .begin(&query.statements[0], &context.database);
-        run_recorded(tracker, context, run)
     }
 
     /// Executes a statement that changes the schema or deletes points.
@@ -418,7 +366,7 @@ fn real_names(database: &str) -> RequestNames<'_> {
 }
 
 /// Records the outcome of `run`, which counts the rows.
-fn run_recorded<T>(
+pub(super) fn run_recorded<T>(
     tracker: StatementTracker<'_>,
     context: &QueryContext,
     run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,

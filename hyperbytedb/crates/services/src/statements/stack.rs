@@ -1,4 +1,5 @@
-//! The read service: the one stack of layers through which InfluxQL, Flux, SQL, remote read and the exports pass.
+//! The read service: the one stack of layers through which InfluxQL, Flux, SQL, remote read, the exports and the
+//! scheduler's runs pass.
 //!
 //! The layers know a request only as a [`Read`]. Each adds its part to the request's [`ReadCall`], and the innermost
 //! service hands the call to the reader of its kind.

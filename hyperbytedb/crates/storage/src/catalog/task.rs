@@ -55,7 +55,7 @@ pub enum TaskSchedule {
     Cron(String),
 }
 
-/// Whoever created or last changed a task. Each run has the rights that the owner has at that time.
+/// Whoever created a task, gave it its script or took it over. Each run has the rights that the owner has at that time.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TaskOwner {
@@ -68,11 +68,14 @@ pub enum TaskOwner {
 }
 
 /// A run outside the schedule that has not finished.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RequestedRun {
     pub id: u64,
     pub scheduled_for_ns: i64,
     pub requested_ns: i64,
+    /// The run has only the rights that this and the task's owner share. Earlier versions neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requester: Option<TaskOwner>,
 }
 
 /// A run that has ended.
@@ -161,7 +164,7 @@ impl TaskChange {
             Self::RequestRun(_) if task.requested.len() >= MAX_REQUESTED_RUNS => {
                 return refused(TaskRefusal::TooManyRuns(MAX_REQUESTED_RUNS));
             }
-            Self::RequestRun(run) => task.requested.push(*run),
+            Self::RequestRun(run) => task.requested.push(run.clone()),
             Self::FinishRuns { runs, completed_ns } => task.finish_runs(runs, *completed_ns),
         }
         Ok(Some(task))

@@ -20,6 +20,7 @@ use tokio::runtime::Handle;
 
 use super::batch::to_batch;
 use super::error::{FluxError, to_flux};
+use super::task::TaskRun;
 use crate::statements::service::QueryService;
 use crate::write::WriteDestination;
 
@@ -29,6 +30,7 @@ pub struct NodeStorage<'a> {
     context: &'a QueryContext,
     /// False if the request was admitted as one that only reads.
     may_write: bool,
+    task: Option<&'a TaskRun>,
 }
 
 /// A bucket, and the names that it had when the rights were checked.
@@ -50,7 +52,17 @@ impl<'a> NodeStorage<'a> {
             identity,
             context,
             may_write,
+            task: None,
         }
+    }
+
+    /// Also checks the rights of the run's requester, and records its footprint.
+    pub fn for_task(self, task: Option<&'a TaskRun>) -> Self {
+        Self { task, ..self }
+    }
+
+    fn requester(&self) -> Option<&Identity> {
+        self.task?.requester.as_ref()
     }
 
     /// The database of a bucket that may be read.
@@ -66,6 +78,9 @@ impl<'a> NodeStorage<'a> {
         }
         let granted = self.service.engine.with_schema(|schema| {
             let bucket = authorize(&self.identity.refreshed(schema), name, access, schema)?;
+            if let Some(requester) = self.requester() {
+                authorize(&requester.refreshed(schema), name, access, schema)?;
+            }
             Ok::<_, FluxError>(GrantedBucket {
                 id: bucket.id(),
                 database: schema.pin(&bucket.database.name),
@@ -73,6 +88,16 @@ impl<'a> NodeStorage<'a> {
             })
         });
         granted.map_err(to_flux)
+    }
+
+    fn grant_read(&self, read: &Read) -> flux::Result<GrantedBucket> {
+        let bucket = self.grant(&read.bucket, Access::Read)?;
+        if let Some(task) = self.task {
+            task.footprint
+                .lock()
+                .add_read((&bucket.database.name, &bucket.policy), read);
+        }
+        Ok(bucket)
     }
 
     fn reader(&self, bucket: &GrantedBucket, read: &Read) -> BucketReader<'a> {
@@ -118,7 +143,7 @@ impl<'a> NodeStorage<'a> {
 }
 
 /// Finds a bucket that may be read or written. Whoever has no right on a bucket cannot tell whether it exists.
-fn authorize<'s>(
+pub fn authorize<'s>(
     identity: &Identity,
     name: &BucketRef,
     access: Access,
@@ -154,7 +179,15 @@ impl Storage for NodeStorage<'_> {
     fn buckets(&self) -> flux::Result<Vec<flux::Bucket>> {
         let mut buckets: Vec<flux::Bucket> = self.service.engine.with_schema(|schema| {
             let organization_id = schema.organization.id().to_string();
-            let visible = self.identity.readable_buckets(schema).into_iter();
+            let requester = self.requester().map(|identity| identity.refreshed(schema));
+            let visible = self
+                .identity
+                .readable_buckets(schema)
+                .into_iter()
+                .filter(|bucket| {
+                    (requester.as_ref())
+                        .is_none_or(|requester| requester.can_use_bucket(Action::Read, bucket))
+                });
             let describe = |bucket: Bucket<'_>| flux::Bucket {
                 name: bucket.name(),
                 id: bucket.id().to_string(),
@@ -179,7 +212,7 @@ impl Storage for NodeStorage<'_> {
     }
 
     fn read(&self, read: &Read) -> flux::Result<SeriesStream<'_>> {
-        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let bucket = self.grant_read(read)?;
         let stream = self.verified(&bucket, self.reader(&bucket, read).read(read))?;
         Ok(self.verified_stream(bucket, stream))
     }
@@ -189,7 +222,7 @@ impl Storage for NodeStorage<'_> {
         read: &Read,
         aggregate: &Aggregate,
     ) -> flux::Result<Option<SeriesStream<'_>>> {
-        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let bucket = self.grant_read(read)?;
         let stream = self.verified(
             &bucket,
             self.reader(&bucket, read).aggregate(read, aggregate),
@@ -198,17 +231,25 @@ impl Storage for NodeStorage<'_> {
     }
 
     fn tag_keys(&self, read: &Read) -> flux::Result<Vec<String>> {
-        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let bucket = self.grant_read(read)?;
         self.verified(&bucket, self.reader(&bucket, read).tag_keys(read))
     }
 
     fn tag_values(&self, read: &Read, key: &str) -> flux::Result<Vec<String>> {
-        let bucket = self.grant(&read.bucket, Access::Read)?;
+        let bucket = self.grant_read(read)?;
         self.verified(&bucket, self.reader(&bucket, read).tag_values(read, key))
     }
 
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
         let bucket = self.grant(bucket, Access::Write)?;
+        if let Some(task) = self.task {
+            task.footprint
+                .lock()
+                .add_write((&bucket.database.name, &bucket.policy), points);
+            if task.is_trial {
+                return Ok(());
+            }
+        }
         let batch = to_batch(points).map_err(to_flux)?;
         let destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
         let identity = self.identity.clone();

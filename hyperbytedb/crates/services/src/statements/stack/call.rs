@@ -29,9 +29,6 @@ pub trait Read: Sized + Send + Sync + 'static {
     /// The right to execute.
     type Slot: Send + 'static;
 
-    /// Whether `server.query_timeout_secs` applies.
-    const HAS_TIMEOUT: bool = true;
-
     fn origin(&self) -> ReadOrigin<'_>;
 
     /// What `SHOW QUERIES` lists.
@@ -42,6 +39,11 @@ pub trait Read: Sized + Send + Sync + 'static {
     /// # Errors
     /// When one is missing.
     fn authorize(&self, running: &RunningQueries) -> Result<(), Forbidden>;
+
+    /// The time limit, given that of `server.query_timeout_secs`.
+    fn timeout(&self, configured: Option<Duration>) -> Option<Duration> {
+        configured
+    }
 
     /// Returns true if the request goes on when its client leaves.
     fn outlasts_client(&self) -> bool {

@@ -46,7 +46,7 @@ impl<S: Service<ReadCall<R>>, R: Read> Service<ReadCall<R>> for Timeout<S> {
     }
 
     fn call(&mut self, mut call: ReadCall<R>) -> S::Future {
-        call.timeout = self.1.filter(|_| R::HAS_TIMEOUT);
+        call.timeout = call.request.timeout(self.1);
         call.deadline = call.timeout.map(|timeout| Instant::now() + timeout);
         self.0.call(call)
     }

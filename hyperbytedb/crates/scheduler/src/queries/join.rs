@@ -1,0 +1,158 @@
+//! Decides whether many runs of a query can be combined into one. Each run costs at least one WAL write, so computing a
+//! year of one-minute intervals with one run each would be slow.
+
+use std::collections::BTreeSet;
+
+use influxql::MATH_FUNCTIONS;
+use influxql::ast::{Expr, Fill, SelectStatement, Source};
+use query::scan::Percent;
+
+use super::schedule::Schedule;
+
+/// The functions whose result depends only on the points of one interval.
+const AGGREGATES: &[&str] = &[
+    "bottom",
+    "count",
+    "distinct",
+    "first",
+    "last",
+    "max",
+    "mean",
+    "median",
+    "min",
+    "mode",
+    "percentile",
+    "spread",
+    "stddev",
+    "sum",
+    "top",
+];
+
+/// Returns true if the query's scheduled runs can be replaced by a single statement with `fill(none)` that spans all of
+/// their intervals. This requires that the statement writes the same points as the runs would.
+#[must_use]
+pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
+    let limits = [select.limit, select.offset, select.slimit, select.soffset];
+    let is_measurement = |source: &Source| matches!(source, Source::Measurement(_));
+    let fields = || select.fields.iter().map(|field| &field.expr);
+    limits == [0; 4]
+        && select.sources.iter().all(is_measurement)
+        && !fields().any(|field| field.any(reads_other_intervals) || field.any(may_end_output))
+        && (!fills_empty_intervals(select)
+            || !schedule.covers_earlier_intervals() && has_one_field(select))
+}
+
+/// Returns true for a function whose result also depends on other intervals.
+fn reads_other_intervals(expr: &Expr) -> bool {
+    let is_per_interval = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
+    matches!(expr, Expr::Call { name, .. } if !is_per_interval(name))
+}
+
+/// Returns true for a percentile that an interval with few points lacks. As in InfluxDB, the output may end there.
+fn may_end_output(expr: &Expr) -> bool {
+    let always_has_value = |percent: f64| Percent::new(percent).always_has_value();
+    match expr {
+        Expr::Call { name, args } if name == "percentile" => match args.last() {
+            Some(Expr::Integer(percent)) => !always_has_value(*percent as f64),
+            Some(Expr::Number(percent)) => !always_has_value(*percent),
+            _ => true,
+        },
+        _ => false,
+    }
+}
+
+/// Returns true if the statement can write values for intervals without points.
+fn fills_empty_intervals(select: &SelectStatement) -> bool {
+    let is_count = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == "count");
+    match select.fill {
+        Fill::None => false,
+        // An empty interval has a count of 0. All other functions return null, which is not written.
+        Fill::Null => select.fields.iter().any(|field| field.expr.any(is_count)),
+        Fill::Number(_) | Fill::Previous | Fill::Linear => true,
+    }
+}
+
+/// Returns true if the statement reads only one field. A run over a single interval then has nothing to fill, because a
+/// series appears in the result only if it has a value for that field.
+fn has_one_field(select: &SelectStatement) -> bool {
+    let (mut names, mut has_wildcard) = (BTreeSet::new(), false);
+    for field in &select.fields {
+        field.expr.walk(&mut |expr| match expr {
+            Expr::VarRef { name, .. } | Expr::Distinct(name) => drop(names.insert(name)),
+            Expr::Wildcard(_) | Expr::Regex(_) => has_wildcard = true,
+            _ => {}
+        });
+    }
+    names.len() == 1 && !has_wildcard
+}
+
+#[cfg(test)]
+mod tests {
+    use influxql::Period;
+    use influxql::ast::Statement;
+
+    use super::*;
+
+    const HOUR: i64 = 3_600_000_000_000;
+
+    fn is_joinable(select: &str, resample_for: Option<i64>) -> bool {
+        let Ok(Statement::Select(select)) = influxql::parse_statement(select) else {
+            panic!("{select}");
+        };
+        let schedule = Schedule {
+            interval: Period::Fixed(HOUR),
+            offset: 0,
+            resample_every: None,
+            resample_for: resample_for.map(Period::Fixed),
+            zone: None,
+            previous_intervals: 0,
+        };
+        can_join(&select, &schedule)
+    }
+
+    #[test]
+    fn runs_are_joined_only_if_intervals_are_independent() {
+        for (fields, joins_without_resample, joins_with_resample) in [
+            ("mean(v)", true, true),
+            ("mean(*), max(*)", true, true),
+            ("abs(mean(v)) * 2, top(v, host, 3)", true, true),
+            ("count(v)", true, false),
+            ("count(distinct(v))", true, false),
+            ("count(v), mean(v)", true, false),
+            ("count(v), mean(w)", false, false),
+            ("count(*)", false, false),
+            ("derivative(mean(v))", false, false),
+            ("percentile(v, 95)", true, true),
+            ("percentile(v, 5)", false, false),
+            ("integral(v)", false, false),
+        ] {
+            let text = format!("SELECT {fields} FROM m GROUP BY time(1h)");
+            assert_eq!(is_joinable(&text, None), joins_without_resample, "{text}");
+            assert_eq!(
+                is_joinable(&text, Some(3 * HOUR)),
+                joins_with_resample,
+                "{text}"
+            );
+            let unfilled = format!("{text} fill(none)");
+            let has_count = fields.contains("count");
+            assert_eq!(
+                is_joinable(&unfilled, Some(3 * HOUR)),
+                joins_with_resample || has_count
+            );
+        }
+        for (text, expected) in [
+            ("SELECT mean(v) FROM m GROUP BY time(1h) fill(0)", true),
+            (
+                "SELECT mean(v), max(w) FROM m GROUP BY time(1h) fill(0)",
+                false,
+            ),
+            ("SELECT mean(v) FROM m GROUP BY time(1h) LIMIT 3", false),
+            (
+                "SELECT mean(v) FROM (SELECT v FROM m) GROUP BY time(1h)",
+                false,
+            ),
+        ] {
+            assert_eq!(is_joinable(text, None), expected, "{text}");
+        }
+    }
+}

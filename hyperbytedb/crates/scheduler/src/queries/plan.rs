@@ -1,0 +1,447 @@
+//! Plans the next run of a continuous query. These are pure functions of its state.
+
+use std::ops::Range;
+
+use super::schedule::Schedule;
+use crate::job::Pending;
+
+/// The state of a query at planning time. Times are nanoseconds since 1970.
+#[derive(Debug, Clone)]
+pub struct RunCandidate {
+    pub schedule: Schedule,
+    pub created: i64,
+    /// The recorded time of the last run; `None` before the first.
+    pub last_run: Option<i64>,
+    /// The number of failures since the last successful run.
+    pub failures: u32,
+    /// The retention cutoff of the sources. Every source still retains its points from this time on.
+    pub retained_since: i64,
+    /// Points before this time may have expired already, under a shorter retention policy that was later lengthened.
+    pub expired_before: i64,
+}
+
+/// A run that may start.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlannedRun {
+    /// The time at which the run was due.
+    pub due: i64,
+    /// The time to record when the run has ended.
+    pub checkpoint: i64,
+    /// The time range to compute; `None` if no interval has ended.
+    pub times: Option<Range<i64>>,
+    /// The time range that is skipped permanently because it is too old.
+    pub skipped: Option<Range<i64>>,
+}
+
+impl RunCandidate {
+    /// When the next run was due, if an interval has ended that it will compute. Readers wait for that run, even while
+    /// it fails.
+    #[must_use]
+    pub fn pending(&self, now: i64, catch_up_max: i64) -> Pending {
+        let due = self.next_due(now, now.saturating_sub(catch_up_max));
+        let due_ns = (due <= now && self.schedule.run_range(due, now).is_some()).then_some(due);
+        Pending {
+            due_ns,
+            holds_back: due_ns.map(|due| due..i64::MAX),
+        }
+    }
+
+    /// Plans the run that may start at `now`. Runs that were due more than `catch_up_max` ago are skipped. The query
+    /// stops waiting for its writers once it is half of `catch_up_max` behind.
+    #[must_use]
+    pub fn plan(&self, wait_from: Option<i64>, now: i64, catch_up_max: i64) -> Option<PlannedRun> {
+        let due = self.next_due(now, now.saturating_sub(catch_up_max));
+        let wait_cutoff = now.saturating_sub(catch_up_max / 2);
+        let until = wait_from.map_or(now, |from| wait_cutoff.max(from.saturating_sub(1)));
+        let run = (due <= until).then(|| self.plan_run(due, until, now));
+        run.filter(|run| run.times.is_some() || Some(run.checkpoint) != self.last_run)
+    }
+
+    /// The time at which the next run is due. It is never much earlier than `catch_up_from`.
+    #[must_use]
+    pub fn next_due(&self, now: i64, catch_up_from: i64) -> i64 {
+        let created = self.created.min(now);
+        match self.last_run {
+            None if created >= catch_up_from => created,
+            // The record of the last run is lost.
+            None => self
+                .schedule
+                .next_due(self.schedule.checkpoint_for(catch_up_from)),
+            // The last run is in the future, because the clock was wrong. Run now, which overwrites that record.
+            Some(last_run) if last_run > now => now,
+            // A last run that predates the query's creation belongs to an earlier query with the same name, so it is
+            // ignored. A creation time in the future comes from a wrong clock, and is ignored too.
+            Some(last_run) => {
+                let created = Some(self.created).filter(|created| *created <= now);
+                let min_checkpoint = self
+                    .schedule
+                    .checkpoint_for(created.unwrap_or(catch_up_from).max(catch_up_from));
+                self.schedule.next_due(last_run.max(min_checkpoint))
+            }
+        }
+    }
+
+    /// Plans the run that was due at `due`. It covers the intervals that have ended by `until`.
+    fn plan_run(&self, due: i64, until: i64, now: i64) -> PlannedRun {
+        // After each failure, compute half as much, in case the run was too large.
+        let until = due + ((until - due) >> self.failures.min(62));
+        let times = self.schedule.run_range(due, until);
+        let readable = times
+            .clone()
+            .and_then(|times| self.readable_range(times, now));
+        // If nothing can be computed, the whole range is skipped.
+        let computed_from = match (&readable, &times) {
+            (Some(readable), _) => Some(readable.start),
+            (None, Some(times)) => Some(times.end),
+            (None, None) => None,
+        };
+        PlannedRun {
+            due,
+            checkpoint: self.schedule.checkpoint_for(until),
+            skipped: computed_from.and_then(|from| self.skipped_range(from)),
+            times: readable,
+        }
+    }
+
+    /// Trims a time range to the part whose source points still exist. This keeps a result that is computed from partly
+    /// expired data from replacing a complete one.
+    fn readable_range(&self, times: Range<i64>, now: i64) -> Option<Range<i64>> {
+        let retention_ns = now.saturating_sub(self.retained_since);
+        let schedule = &self.schedule;
+        let intervals = i64::from(schedule.previous_intervals) + 1;
+        let start = if schedule.interval.mean_nanos().saturating_mul(intervals) <= retention_ns {
+            schedule.first_complete_from(self.retained_since)
+        } else if schedule.interval.mean_nanos() <= retention_ns {
+            schedule.first_start_from(self.retained_since)
+        } else {
+            // The interval is longer than the retention period, so it never has all of its points. Like InfluxDB,
+            // compute it from the points that exist.
+            schedule.interval_start(self.retained_since)
+        };
+        // Intervals that had not ended by the last run have no complete result yet, so computing them loses nothing.
+        let unfinished = schedule.interval_start(self.last_run.unwrap_or(self.created));
+        let intact_from = schedule
+            .first_complete_from(self.expired_before)
+            .min(unfinished);
+        let readable = times.start.max(start).max(intact_from)..times.end;
+        (!readable.is_empty()).then_some(readable)
+    }
+
+    /// The intervals between the last run and `until`.
+    fn skipped_range(&self, until: i64) -> Option<Range<i64>> {
+        let since = self
+            .schedule
+            .interval_start(self.last_run?.max(self.created));
+        (since < until).then_some(since..until)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use influxql::Period;
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::order::{DependencyLink, DependencyOrder};
+
+    const SECOND: i64 = 1_000_000_000;
+    const MINUTE: i64 = 60 * SECOND;
+    const HOUR: i64 = 60 * MINUTE;
+    const DAY: i64 = 24 * HOUR;
+
+    fn minutely(last_run: Option<i64>) -> RunCandidate {
+        RunCandidate {
+            schedule: Schedule {
+                interval: Period::Fixed(MINUTE),
+                offset: 0,
+                resample_every: None,
+                resample_for: None,
+                zone: None,
+                previous_intervals: 0,
+            },
+            created: 0,
+            last_run,
+            failures: 0,
+            retained_since: i64::MIN,
+            expired_before: i64::MIN,
+        }
+    }
+
+    /// The runs of two queries, the second of which reads what the first one writes.
+    fn plan_chain(
+        queries: &[RunCandidate; 2],
+        now: i64,
+        catch_up_max: i64,
+    ) -> [Option<PlannedRun>; 2] {
+        let (writers, readers) = (vec![0], vec![1]);
+        let order = DependencyOrder::from_links(2, vec![DependencyLink { writers, readers }]);
+        let wait_times = order.wait_times(
+            &queries
+                .each_ref()
+                .map(|query| query.pending(now, catch_up_max)),
+        );
+        [0, 1].map(|index| queries[index].plan(wait_times[index], now, catch_up_max))
+    }
+
+    fn single_run(candidate: RunCandidate, now: i64) -> Option<PlannedRun> {
+        candidate.plan(None, now, DAY)
+    }
+
+    #[test]
+    fn query_is_due_when_an_interval_has_ended() {
+        let now = 10 * MINUTE + 5 * SECOND;
+        let run = single_run(minutely(Some(9 * MINUTE)), now).unwrap();
+        assert_eq!(run.times, Some(9 * MINUTE..10 * MINUTE));
+        assert_eq!((run.checkpoint, run.skipped), (10 * MINUTE, None));
+        assert_eq!(single_run(minutely(Some(10 * MINUTE)), now), None);
+        assert_eq!(
+            minutely(Some(9 * MINUTE)).pending(now, DAY).due_ns,
+            Some(10 * MINUTE)
+        );
+    }
+
+    #[test]
+    fn new_query_starts_at_creation_time() {
+        let query = RunCandidate {
+            created: 7 * MINUTE + 1,
+            ..minutely(None)
+        };
+        let run = single_run(query.clone(), 7 * MINUTE + 9 * SECOND).unwrap();
+        assert_eq!((run.times, run.checkpoint), (None, 7 * MINUTE));
+        // If the first planning round is late, the run still starts at the creation time.
+        let run = single_run(query, 9 * MINUTE).unwrap();
+        assert_eq!(run.times, Some(7 * MINUTE..9 * MINUTE));
+    }
+
+    #[test]
+    fn query_created_with_clock_ahead_still_runs() {
+        let future_query = |last_run| RunCandidate {
+            created: 5 * HOUR,
+            ..minutely(last_run)
+        };
+        let first = single_run(future_query(None), 7 * MINUTE + 1).unwrap();
+        assert_eq!((first.times, first.checkpoint), (None, 7 * MINUTE));
+        let next = single_run(future_query(Some(first.checkpoint)), 8 * MINUTE + 1).unwrap();
+        assert_eq!(next.times, Some(7 * MINUTE..8 * MINUTE));
+    }
+
+    #[test]
+    fn ignores_last_run_of_older_query_with_same_name() {
+        let query = RunCandidate {
+            created: 100 * MINUTE + 1,
+            ..minutely(Some(5 * MINUTE))
+        };
+        let run = single_run(query, 101 * MINUTE).unwrap();
+        assert_eq!(run.times, Some(100 * MINUTE..101 * MINUTE));
+        assert_eq!(run.skipped, None);
+    }
+
+    #[test]
+    fn intervals_beyond_catch_up_are_skipped_and_reported() {
+        let now = 3 * DAY;
+        let run = single_run(minutely(Some(DAY)), now).unwrap();
+        assert_eq!(run.times, Some(2 * DAY..now));
+        assert_eq!(run.skipped, Some(DAY..2 * DAY));
+        let run_without_record = single_run(minutely(None), now).unwrap();
+        assert_eq!(
+            (run_without_record.times, run_without_record.skipped),
+            (Some(2 * DAY..now), None)
+        );
+    }
+
+    #[test]
+    fn weekly_query_is_not_skipped_by_catch_up_limit() {
+        let mut weekly = minutely(Some(7 * DAY));
+        weekly.schedule.interval = Period::Fixed(7 * DAY);
+        let run = single_run(weekly, 14 * DAY + 3).unwrap();
+        assert_eq!(run.times, Some(7 * DAY..14 * DAY));
+        assert_eq!(run.skipped, None);
+    }
+
+    #[test]
+    fn future_last_run_is_reset() {
+        let run = single_run(minutely(Some(900 * DAY)), 10 * MINUTE + 5).unwrap();
+        assert_eq!((run.times, run.checkpoint), (None, 10 * MINUTE));
+    }
+
+    #[test]
+    fn partly_expired_intervals_are_not_recomputed() {
+        let with_retention = |last_run, retained_since| RunCandidate {
+            retained_since,
+            ..minutely(Some(last_run))
+        };
+        let now = 20 * HOUR;
+        let run = single_run(with_retention(0, 17 * HOUR), now).unwrap();
+        assert_eq!(run.times, Some(17 * HOUR..now));
+        assert_eq!(run.skipped, Some(0..17 * HOUR));
+        // With `FOR`, the expired intervals were already computed by earlier runs, so none is reported as skipped.
+        let mut resampling = with_retention(now - MINUTE, 17 * HOUR);
+        resampling.schedule.resample_for = Some(Period::Fixed(5 * HOUR));
+        let run = single_run(resampling, now).unwrap();
+        assert_eq!((run.times, run.skipped), (Some(17 * HOUR..now), None));
+        let mut daily = with_retention(0, 0);
+        daily.schedule.interval = Period::Fixed(DAY);
+        let run = single_run(daily.clone(), DAY + HOUR).unwrap();
+        assert_eq!(run.times, Some(0..DAY));
+        daily.retained_since = HOUR;
+        let run = single_run(daily.clone(), DAY + HOUR).unwrap();
+        assert_eq!((run.times, run.skipped), (None, Some(0..DAY)));
+        daily.retained_since = DAY - 2 * HOUR;
+        let run = single_run(daily, DAY + 1).unwrap();
+        assert_eq!(
+            run.times,
+            Some(0..DAY),
+            "as in InfluxDB, since the interval is never complete"
+        );
+    }
+
+    #[test]
+    fn resampling_does_not_recompute_intervals_whose_points_have_expired() {
+        let now = 20 * HOUR;
+        let mut query = minutely(Some(now - MINUTE));
+        query.schedule.resample_for = Some(Period::Fixed(5 * HOUR));
+        query.expired_before = 17 * HOUR + 1;
+        let start =
+            |query: &RunCandidate| single_run(query.clone(), now).unwrap().times.unwrap().start;
+        assert_eq!(start(&query), 17 * HOUR + MINUTE);
+        query.schedule.previous_intervals = 1;
+        assert_eq!(start(&query), 17 * HOUR + 2 * MINUTE);
+        query.expired_before = now;
+        assert_eq!(start(&query), now - MINUTE);
+    }
+
+    #[test]
+    fn query_is_run_after_the_query_that_writes_its_source() {
+        let now = 10 * MINUTE;
+        let planned = |writer, reader| {
+            let runs = plan_chain(&[minutely(Some(writer)), minutely(Some(reader))], now, DAY);
+            runs.map(|run| run?.times)
+        };
+        let (last_run, earlier) = (now - MINUTE, now - 4 * MINUTE);
+        assert_eq!(planned(last_run, last_run), [Some(last_run..now), None]);
+        assert_eq!(planned(now, last_run), [None, Some(last_run..now)]);
+        assert_eq!(planned(last_run, earlier)[1], Some(earlier..last_run));
+    }
+
+    #[test]
+    fn dependent_query_is_delayed_by_at_most_half_of_the_catch_up_limit() {
+        let now = 9 * DAY;
+        let cutoff = now - DAY / 2;
+        let [_, run] = plan_chain(
+            &[minutely(Some(0)), minutely(Some(cutoff - MINUTE))],
+            now,
+            DAY,
+        );
+        assert_eq!(run.unwrap().times, Some(cutoff - MINUTE..cutoff));
+    }
+
+    #[test]
+    fn time_range_of_a_run_is_halved_after_each_failure() {
+        let failed = |failures| RunCandidate {
+            failures,
+            ..minutely(Some(0))
+        };
+        let ends = [0, 1, 2, 10, 99].map(|failures| {
+            let run = single_run(failed(failures), 17 * MINUTE).unwrap();
+            assert_eq!(run.checkpoint, run.times.as_ref().unwrap().end);
+            run.checkpoint / MINUTE
+        });
+        assert_eq!(ends, [17, 9, 5, 1, 1]);
+    }
+
+    /// A simulation with a clock and two queries, the second of which reads the output of the first.
+    struct Simulation {
+        now: i64,
+        queries: [RunCandidate; 2],
+        running: [Option<PlannedRun>; 2],
+        /// For each query, maps the start of each interval to the number of source points that its last computation
+        /// saw. The first query writes one point per interval.
+        points: [BTreeMap<i64, usize>; 2],
+    }
+
+    impl Simulation {
+        /// Finishes the running queries, with success or failure, and starts those that are due.
+        fn poll(&mut self, succeeds: [bool; 2]) {
+            for index in [0, 1] {
+                let Some(run) = self.running[index].take() else {
+                    continue;
+                };
+                let query = &mut self.queries[index];
+                if !succeeds[index] {
+                    query.failures += 1;
+                    continue;
+                }
+                query.failures = 0;
+                self.complete(index, &run);
+            }
+            let runs = plan_chain(&self.queries, self.now, 3650 * DAY)
+                .into_iter()
+                .enumerate();
+            for (index, run) in runs.filter_map(|(index, run)| Some((index, run?))) {
+                if run.times.is_none() {
+                    self.complete(index, &run);
+                    continue;
+                }
+                self.running[index] = Some(run);
+            }
+        }
+
+        fn complete(&mut self, index: usize, run: &PlannedRun) {
+            assert_eq!(run.skipped, None);
+            self.queries[index].last_run = Some(run.checkpoint);
+            let Some(times) = run.times.clone() else {
+                return;
+            };
+            let schedule = self.queries[index].schedule;
+            let mut start = times.start;
+            while start < times.end {
+                let end = schedule.first_start_from(start + 1);
+                let count = match index {
+                    0 => 1,
+                    _ => self.points[0].range(start..end).count(),
+                };
+                self.points[index].insert(start, count);
+                start = end;
+            }
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn failures_leave_no_interval_missing(
+            (minutes, factor) in (1..6_i64, 1..5_usize),
+            created in 0..100_000_i64,
+            polls in vec((1..900_i64, any::<[bool; 2]>()), 1..60),
+        ) {
+            let mut queries = [minutely(None), minutely(None)];
+            queries[0].schedule.interval = Period::Fixed(minutes * MINUTE);
+            queries[1].schedule.interval = Period::Fixed(minutes * factor as i64 * MINUTE);
+            let created = DAY + created * SECOND;
+            queries.iter_mut().for_each(|query| query.created = created);
+            let first_start = queries[1].schedule.first_start_from(created);
+            let mut simulation = Simulation {
+                now: created,
+                queries,
+                running: [None, None],
+                points: Default::default(),
+            };
+            for (seconds, succeeds) in polls {
+                simulation.now += seconds * SECOND;
+                simulation.poll(succeeds);
+            }
+            // From here on, every run succeeds.
+            for _ in 0..200 {
+                simulation.poll([true, true]);
+            }
+            let schedule = simulation.queries[1].schedule;
+            let mut start = first_start;
+            while start + schedule.interval.mean_nanos() <= simulation.now {
+                prop_assert_eq!(simulation.points[1].get(&start), Some(&factor), "from {}", start);
+                start += schedule.interval.mean_nanos();
+            }
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Inspects the source tables of a continuous query: which time ranges have points, how far back their retention
+//! reaches, and when a field changes its type.
+
+use std::collections::HashMap;
+use std::iter::{once, successors};
+use std::ops::Range;
+use std::sync::Arc;
+
+use influxql::ast::{Measurement, MeasurementName};
+use points::FieldType;
+use query::expression::compile_regex;
+use query::shard::type_changes;
+use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan, shard_group};
+
+use super::definition::QueryDefinition;
+use super::schedule::Schedule;
+
+/// The retention cutoffs of a query's sources. Times are nanoseconds since 1970.
+pub struct SourceRetention {
+    /// The latest cutoff among the sources. From this time on, all of them still retain their points.
+    pub retained_since: i64,
+    /// Points before this time may be missing, because they expired before a policy's duration was extended.
+    pub expired_before: i64,
+}
+
+impl SourceRetention {
+    #[must_use]
+    pub fn new(definition: &QueryDefinition, engine: &Engine) -> Self {
+        let sources = definition.sources();
+        engine.with_schema(|schema| {
+            let policies = || {
+                sources
+                    .iter()
+                    .filter_map(|source| find_policy(source, schema))
+            };
+            let retained_since = policies().map(|policy| engine.retained_since(policy)).max();
+            let expired_before = policies()
+                .filter_map(|policy| policy.expired_before_ns)
+                .max();
+            Self {
+                retained_since: retained_since.unwrap_or(i64::MIN),
+                expired_before: expired_before.unwrap_or(i64::MIN),
+            }
+        })
+    }
+}
+
+/// Finds the retention policy of a measurement. Stored queries always name both the database and the policy.
+pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<&'a Policy> {
+    let database = schema.databases.get(measurement.database.as_deref()?)?;
+    database
+        .policy(measurement.retention_policy.as_deref())
+        .ok()
+}
+
+/// The tables that a query reads, each with the duration of its shard groups.
+pub struct SourceTables(Vec<(Arc<Table>, i64)>);
+
+/// The index of a table and the name of a field in it. The index `None` stands for the field across all tables.
+type SourceField = (Option<usize>, String);
+
+impl SourceTables {
+    #[must_use]
+    pub fn new(definition: &QueryDefinition, engine: &Engine) -> Self {
+        let sources = definition.sources().into_iter();
+        Self(
+            sources
+                .filter_map(|source| source_tables(source, engine))
+                .flatten()
+                .collect(),
+        )
+    }
+
+    pub fn table_names(&self) -> impl Iterator<Item = Arc<TableName>> {
+        self.0.iter().map(|(table, _)| table.name())
+    }
+
+    /// The tables to which the query writes.
+    #[must_use]
+    pub fn target_tables(&self, definition: &QueryDefinition) -> Vec<TableName> {
+        let Some(target) = definition.target() else {
+            return Vec::new();
+        };
+        let table = |measurement: &String| TableName {
+            database: target.database.clone().unwrap_or_default(),
+            policy: target.retention_policy.clone().unwrap_or_default(),
+            measurement: measurement.clone(),
+        };
+        match &target.name {
+            MeasurementName::Name(name) => vec![table(name)],
+            _ => self
+                .table_names()
+                .map(|source| table(&source.measurement))
+                .collect(),
+        }
+    }
+
+    /// The earliest time at or after `time` at which there may be a point.
+    #[must_use]
+    pub fn next_time(&self, time: i64) -> Option<i64> {
+        self.0
+            .iter()
+            .filter_map(|(table, _)| table.next_time(time))
+            .min()
+    }
+
+    /// Returns true if a field name has several types, at different times or in different tables.
+    #[must_use]
+    pub fn has_mixed_types(&self) -> bool {
+        let mut types = HashMap::new();
+        let mut fields = self.0.iter().flat_map(|(table, _)| table.field_types());
+        fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
+    }
+
+    /// Splits a range of intervals wherever a field changes its type. A statement reads each field as a single type. If
+    /// it spanned such a change, it would skip or convert values that separate runs per interval would read unchanged.
+    #[must_use]
+    pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
+        if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
+            return vec![times];
+        }
+        // All intervals within the same shard groups see the same types.
+        let period_from = |start: i64| {
+            let group_ends = self
+                .0
+                .iter()
+                .map(|(_, duration)| shard_group(start, *duration).last);
+            let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
+            let end = schedule
+                .interval_start(next_group)
+                .max(schedule.interval_end(start));
+            start..end.min(times.end)
+        };
+        let periods = successors(Some(period_from(times.start)), |period| {
+            (period.end < times.end).then(|| period_from(period.end))
+        });
+        let changes = type_changes(periods.map(|period| (period.start, self.field_types(period))));
+        let starts = once(times.start).chain(changes.iter().copied());
+        let ends = changes.iter().copied().chain([times.end]);
+        starts.zip(ends).map(|(start, end)| start..end).collect()
+    }
+
+    /// The type with which a statement reads each field.
+    fn field_types(&self, times: Range<i64>) -> Vec<(SourceField, FieldType)> {
+        let mut types: HashMap<SourceField, FieldType> = HashMap::new();
+        for (index, (table, duration)) in self.0.iter().enumerate() {
+            let from = shard_group(times.start, *duration).first;
+            let to = shard_group(times.end - 1, *duration).last;
+            for (name, field_type) in table.fields_in(TimeSpan::new(from, to)) {
+                let common_type = types.entry((None, name.clone())).or_insert(field_type);
+                *common_type = field_type.min(*common_type);
+                types.insert((Some(index), name), field_type);
+            }
+        }
+        types.into_iter().collect()
+    }
+}
+
+/// Returns the tables that a source refers to. Regexes are matched after the schema lock is released.
+fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
+    let database = source.database.as_deref()?;
+    let (policy, mut tables) = engine.with_schema(|schema| {
+        let tables = match &source.name {
+            MeasurementName::Name(name) => schema.measurement_tables(database, name),
+            _ => schema.tables(Some(database)),
+        };
+        Some((find_policy(source, schema)?.clone(), tables))
+    })?;
+    tables.retain(|table| table.policy() == policy.name);
+    if let MeasurementName::Regex(pattern) = &source.name {
+        let pattern = compile_regex(pattern).ok()?;
+        tables.retain(|table| pattern.is_match(&table.name().measurement));
+    }
+    let tables = tables
+        .into_iter()
+        .map(|table| (table, policy.shard_duration_ns));
+    Some(tables.collect())
+}

@@ -1,0 +1,143 @@
+//! Executes one run of a task with the rights of its owner.
+
+use std::sync::Arc;
+
+use auth::Identity;
+use parking_lot::Mutex;
+use query::error::QueryError;
+use services::statements::{FluxError, FluxScript, Footprint, TaskRun};
+use storage::{RequestedRun, TaskDefinition, TaskOwner};
+
+use crate::job::JobContext;
+use crate::late_points::Arrivals;
+
+/// Why a run is made.
+pub enum RunCause {
+    /// `skipped` earlier runs are left out.
+    Schedule {
+        skipped: u64,
+    },
+    Request(RequestedRun),
+    /// The run has been made, and may have missed these points; any points for `None`.
+    LatePoints(Option<Arrivals>),
+}
+
+pub struct PlannedRun {
+    /// The value of `now()`.
+    pub scheduled_for_ns: i64,
+    pub cause: RunCause,
+}
+
+pub struct RunFailure {
+    pub message: String,
+    pub may_succeed_later: bool,
+}
+
+pub type RunResult = (Footprint, Result<(), RunFailure>);
+
+/// Returns `None` if the run was to be repeated, but must not or need not be.
+pub async fn run(
+    task: &TaskDefinition,
+    run: &PlannedRun,
+    context: &JobContext,
+) -> Option<RunResult> {
+    if let RunCause::LatePoints(arrivals) = &run.cause {
+        // The first run may have been made by another node, so a trial finds out what it read and wrote.
+        match execute(task, run, true, context).await {
+            (footprint, Ok(())) if is_worth_repeating(&footprint, arrivals.as_ref(), context) => {}
+            (_, Err(failure)) if failure.may_succeed_later => {
+                return Some((Footprint::default(), Err(failure)));
+            }
+            _ => return None,
+        }
+    }
+    Some(execute(task, run, false, context).await)
+}
+
+/// A run that reads its own results would apply itself twice, and one with expired sources would replace a complete
+/// result with a partial one.
+fn is_worth_repeating(
+    footprint: &Footprint,
+    arrivals: Option<&Arrivals>,
+    context: &JobContext,
+) -> bool {
+    let has_missed_points = arrivals.map_or(footprint.has_reads(), |arrivals| {
+        let mut arrivals = arrivals.iter();
+        arrivals.any(|(table, arrival)| {
+            footprint
+                .read_times(table)
+                .any(|times| times.overlaps(arrival.times))
+        })
+    });
+    let now_ns = context.engine.now_ns();
+    has_missed_points
+        && !footprint.reads_its_results()
+        && !context
+            .engine
+            .with_schema(|schema| footprint.reads_expired_points(schema, now_ns))
+}
+
+async fn execute(
+    task: &TaskDefinition,
+    run: &PlannedRun,
+    is_trial: bool,
+    context: &JobContext,
+) -> RunResult {
+    let footprint = Arc::<Mutex<Footprint>>::default();
+    let requester = match &run.cause {
+        RunCause::Request(request) => request.requester.as_ref(),
+        _ => None,
+    };
+    let result = async {
+        let advice = "its owner; take the task over with an empty PATCH";
+        let request = TaskRun {
+            owner: find_identity(&task.owner, advice, context)?,
+            requester: requester
+                .map(|requester| find_identity(requester, "its requester", context))
+                .transpose()?,
+            script: FluxScript::parse(&task.flux, None)?,
+            now_ns: run.scheduled_for_ns,
+            timeout: context.settings.timeout,
+            is_trial,
+            footprint: footprint.clone(),
+        };
+        context.reads.read(request).await?;
+        Ok(())
+    };
+    let result = result.await;
+    (std::mem::take(&mut *footprint.lock()), result)
+}
+
+/// An owner that is gone may come back, or another one may take the task.
+fn find_identity(
+    owner: &TaskOwner,
+    role: &str,
+    context: &JobContext,
+) -> Result<Identity, RunFailure> {
+    let cause = match owner {
+        TaskOwner::Token(_) => "the token was deleted or is inactive",
+        _ => "the user no longer exists",
+    };
+    context
+        .authenticator
+        .identity_of_owner(owner)
+        .map_err(|_| RunFailure {
+            message: format!("{cause}, so the run lacks the rights of {role}"),
+            may_succeed_later: true,
+        })
+}
+
+impl From<FluxError> for RunFailure {
+    fn from(error: FluxError) -> Self {
+        Self {
+            may_succeed_later: error.may_succeed_later(),
+            message: match error {
+                // Its own text names the limit of clients' queries.
+                FluxError::Query(QueryError::Timeout) => {
+                    "the run exceeded its timeout (continuous_queries.timeout)".to_string()
+                }
+                other => other.to_string(),
+            },
+        }
+    }
+}

@@ -1,0 +1,267 @@
+//! Checks and applies the changes of tasks that clients ask for. The routes check the rights on the tasks themselves.
+
+use std::sync::Arc;
+
+use auth::{Authenticator, Identity, generate_id};
+use flux::Access;
+use replication::{ReplicationError, SchemaChanger};
+use services::statements::{FluxError, QueryService};
+use storage::{
+    Action, Engine, RequestedRun, ResourceType, SchemaChange, Task, TaskChange, TaskDefinition,
+    TaskOwner, TaskSchedule,
+};
+use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError};
+
+/// Why a request about a task is refused.
+#[derive(Debug, thiserror::Error)]
+pub enum TaskError {
+    #[error("task not found")]
+    NotFound,
+    #[error("{0}")]
+    Script(#[from] ScriptError),
+    #[error("the task is inactive: set its status to active first")]
+    Inactive,
+    #[error("this node runs no tasks: set continuous_queries.enabled = true")]
+    Disabled,
+    #[error("a task needs an owner: create an administrator, and sign in")]
+    NoOwner,
+    #[error("{0}")]
+    Bucket(#[from] FluxError),
+    #[error(
+        "the script finds buckets while it runs, so only its owner or a client with rights on all buckets may change its name or schedule"
+    )]
+    UnknownBuckets,
+    #[error("{0}")]
+    Change(#[from] ReplicationError),
+}
+
+/// The values that a client sets. Those that are absent stay as they are.
+#[derive(Debug, Clone, Default)]
+pub struct TaskPatch {
+    pub flux: Option<String>,
+    pub option: OptionPatch,
+    pub description: Option<String>,
+    pub is_active: Option<bool>,
+    /// Makes the client the owner, also without a new script.
+    pub takes_over: bool,
+}
+
+/// Reads and changes tasks. Cheap to clone. Changes block the calling thread.
+#[derive(Clone)]
+pub struct TaskService {
+    pub engine: Arc<Engine>,
+    pub changes: SchemaChanger,
+    pub queries: QueryService,
+    pub authenticator: Arc<Authenticator>,
+    /// `continuous_queries.enabled`.
+    pub is_enabled: bool,
+}
+
+impl TaskService {
+    /// # Errors
+    /// When there is no such task.
+    pub fn get(&self, id: u64) -> Result<Task, TaskError> {
+        let task = self
+            .engine
+            .with_schema(|schema| schema.organization.tasks.get(&id).cloned());
+        task.ok_or(TaskError::NotFound)
+    }
+
+    /// Creates a task that runs with the rights of `identity`. It is active unless `patch` says otherwise.
+    ///
+    /// # Errors
+    /// When the script is missing or invalid, or there are too many tasks.
+    pub fn create(&self, identity: &Identity, mut patch: TaskPatch) -> Result<Task, TaskError> {
+        let blank = TaskDefinition {
+            flux: String::new(),
+            name: String::new(),
+            schedule: TaskSchedule::Every(String::new()),
+            offset_ns: 0,
+            description: String::new(),
+            is_active: true,
+            owner: TaskOwner::Server,
+        };
+        patch.takes_over = true;
+        let (id, created_ns) = (generate_id().0, self.current_second_ns());
+        let change = TaskChange::Create {
+            definition: self.patched(blank, identity, patch)?,
+            created_ns,
+            latest_completed_ns: created_ns,
+        };
+        self.apply(id, change)?;
+        self.get(id)
+    }
+
+    /// Changes a task. It keeps its owner, unless `identity` gives it a new script or asks to take it over.
+    ///
+    /// # Errors
+    /// When the result is invalid, or the task has changed since it was read.
+    pub fn update(
+        &self,
+        identity: &Identity,
+        task: Task,
+        patch: TaskPatch,
+    ) -> Result<Task, TaskError> {
+        let change = TaskChange::Update {
+            definition: self.patched(task.definition, identity, patch)?,
+            revision: task.revision,
+            updated_ns: self.current_second_ns(),
+        };
+        self.apply(task.id, change)?;
+        self.get(task.id)
+    }
+
+    /// # Errors
+    /// When there is no such task.
+    pub fn delete(&self, id: u64) -> Result<(), TaskError> {
+        Ok(self.apply(id, TaskChange::Drop)?)
+    }
+
+    /// Requests a run in which `now()` is `scheduled_for_ns`, by default the present. It has the rights that `identity`
+    /// shares with the task's owner.
+    ///
+    /// # Errors
+    /// When the task or the scheduler is off, `identity` lacks a right, or too many runs are waiting.
+    pub fn request_run(
+        &self,
+        identity: &Identity,
+        task: &Task,
+        scheduled_for_ns: Option<i64>,
+    ) -> Result<RequestedRun, TaskError> {
+        if !self.is_enabled {
+            return Err(TaskError::Disabled);
+        }
+        if !task.definition.is_active {
+            return Err(TaskError::Inactive);
+        }
+        let run = RequestedRun {
+            id: generate_id().0,
+            scheduled_for_ns: scheduled_for_ns.unwrap_or_else(|| self.current_second_ns()),
+            requested_ns: self.engine.now_ns(),
+            requester: Some(identity.task_owner().ok_or(TaskError::NoOwner)?),
+        };
+        self.check_rights(
+            identity,
+            &ScriptBuckets::find(&task.definition.flux, run.scheduled_for_ns)?,
+        )?;
+        self.apply(task.id, TaskChange::RequestRun(run.clone()))?;
+        Ok(run)
+    }
+
+    fn apply(&self, id: u64, change: TaskChange) -> Result<(), ReplicationError> {
+        apply(id, change, &self.engine, &self.changes)
+    }
+
+    /// InfluxDB's times of tasks are whole seconds.
+    fn current_second_ns(&self) -> i64 {
+        self.engine.now_ns().div_euclid(SECOND_NS) * SECOND_NS
+    }
+
+    fn patched(
+        &self,
+        old: TaskDefinition,
+        identity: &Identity,
+        patch: TaskPatch,
+    ) -> Result<TaskDefinition, TaskError> {
+        // Clients send the script back with every change, and shells drop its last line break.
+        let new_script = patch
+            .flux
+            .as_ref()
+            .filter(|flux| flux.trim() != old.flux.trim());
+        let is_only_script =
+            patch.flux.is_some() && patch.is_active.is_none() && patch.description.is_none();
+        let takes_over = patch.takes_over || new_script.is_some();
+        let mut task = TaskDefinition {
+            flux: new_script.unwrap_or(&old.flux).clone(),
+            description: patch.description.unwrap_or_else(|| old.description.clone()),
+            is_active: patch.is_active.unwrap_or(old.is_active),
+            ..old.clone()
+        };
+        if patch.option != OptionPatch::default() {
+            task.flux = patch.option.apply(&task.flux).map_err(ScriptError::from)?;
+        }
+        let needs_rights = takes_over || is_only_script || task.flux != old.flux;
+        // It must be possible to describe and to turn off a task that cannot run.
+        if !needs_rights && (old.is_active || !task.is_active) {
+            return Ok(task);
+        }
+        let (option, buckets) = task_script::check(&task.flux, self.engine.now_ns())?;
+        let client = identity.task_owner().ok_or(TaskError::NoOwner)?;
+        if takes_over || needs_rights && client == old.owner {
+            // Only for the stored script, so that a client cannot probe for buckets with the rights of the previous owner.
+            let previous = Some(&old.owner).filter(|_| task.flux == old.flux);
+            self.check_owner(identity, previous, &buckets)?;
+            task.owner = client;
+        } else if needs_rights {
+            self.check_editor(identity, &old.flux, &buckets)?;
+        }
+        Ok(TaskDefinition {
+            name: option.name,
+            schedule: option.schedule,
+            offset_ns: option.offset_ns,
+            ..task
+        })
+    }
+
+    /// As in InfluxDB, a task may be created before its buckets. But a bucket that the client may not read looks missing
+    /// too, and taking the task from the `previous` owner would then stop a task that works.
+    fn check_owner(
+        &self,
+        identity: &Identity,
+        previous: Option<&TaskOwner>,
+        buckets: &ScriptBuckets,
+    ) -> Result<(), FluxError> {
+        let could_run = || {
+            let owner = previous.and_then(|owner| self.authenticator.identity_of_owner(owner).ok());
+            owner.is_some_and(|owner| self.check_rights(&owner, buckets).is_ok())
+        };
+        match self.check_rights(identity, buckets) {
+            Err(FluxError::BucketNotFound(_)) if !could_run() => Ok(()),
+            result => result,
+        }
+    }
+
+    /// A script can read its name and schedule, so whoever changes them steers the rights of the owner. That needs the
+    /// rights on the buckets before and after the change.
+    fn check_editor(
+        &self,
+        identity: &Identity,
+        old_script: &str,
+        buckets: &ScriptBuckets,
+    ) -> Result<(), TaskError> {
+        let has_right = |action| identity.can_manage(action, ResourceType::Buckets, None);
+        if has_right(Action::Read) && has_right(Action::Write) {
+            return Ok(());
+        }
+        self.check_rights(
+            identity,
+            &ScriptBuckets::find(old_script, self.engine.now_ns())?,
+        )?;
+        self.check_rights(identity, buckets)?;
+        buckets
+            .is_complete
+            .then_some(())
+            .ok_or(TaskError::UnknownBuckets)
+    }
+
+    fn check_rights(&self, identity: &Identity, buckets: &ScriptBuckets) -> Result<(), FluxError> {
+        self.queries
+            .check_buckets(identity, &buckets.reads, Access::Read)?;
+        self.queries
+            .check_buckets(identity, &buckets.writes, Access::Write)
+    }
+}
+
+pub(super) fn apply(
+    id: u64,
+    change: TaskChange,
+    engine: &Engine,
+    changes: &SchemaChanger,
+) -> Result<(), ReplicationError> {
+    // A cluster reports its refusals only as text.
+    engine.with_schema(|schema| {
+        let tasks = &schema.organization.tasks;
+        change.apply(id, tasks.get(&id).cloned(), tasks.len())
+    })?;
+    changes.apply(&SchemaChange::Task { id, change })
+}

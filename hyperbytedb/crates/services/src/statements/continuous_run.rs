@@ -1,0 +1,100 @@
+//! A run of a continuous query as a request to the read service.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use auth::{Forbidden, Identity, authorize};
+use bytes::Bytes;
+use influxql::ast::{Query, SelectStatement, Statement};
+use query::context::QueryContext;
+use query::error::QueryError;
+use query::scan_budget::ScanBudget;
+use tokio::runtime::Handle;
+
+use super::error::StatementError;
+use super::into::IntoWriter;
+use super::query_thread;
+use super::response::ReadResponse;
+use super::running::{RunningQueries, RunningText};
+use super::service::{QueryService, run_recorded};
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+
+/// `SELECT … INTO` statements that differ only in their time ranges. They share write batches, so their writes are
+/// unordered. Unlike other queries, they can still read points that have only just expired.
+pub struct ContinuousRun {
+    pub owner: Identity,
+    pub database: String,
+    pub selects: Vec<SelectStatement>,
+    /// The time limit of all statements together.
+    pub timeout: Option<Duration>,
+    /// Receives the number of points written.
+    pub written: Arc<AtomicUsize>,
+}
+
+fn to_query(select: Option<&SelectStatement>) -> Query {
+    let statement = select.map(|select| Statement::Select(Box::new(select.clone())));
+    Query {
+        statements: statement.into_iter().collect(),
+    }
+}
+
+impl Read for ContinuousRun {
+    type Error = StatementError;
+    /// The scheduler has its own limit, so that dashboards cannot delay roll-ups.
+    type Slot = ();
+
+    fn origin(&self) -> ReadOrigin<'_> {
+        ReadOrigin {
+            identity: &self.owner,
+            id: None,
+            database: &self.database,
+        }
+    }
+
+    fn text(&self) -> RunningText {
+        RunningText::InfluxQl(Arc::new(to_query(self.selects.first())))
+    }
+
+    fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
+        authorize(&self.owner, &to_query(self.selects.first()), &self.database)
+    }
+
+    fn timeout(&self, _configured: Option<Duration>) -> Option<Duration> {
+        self.timeout
+    }
+
+    async fn reserve(&self, _pools: &SlotPools) -> Result<Option<()>, StatementError> {
+        Ok(None)
+    }
+
+    async fn execute(
+        running: RunningRead<Self>,
+        _slot: Option<()>,
+        service: Arc<QueryService>,
+    ) -> Result<ReadResponse, StatementError> {
+        let thread = query_thread::spawn_in_span(move || run(&running, &service));
+        thread.await.map_err(|_| StatementError::Panicked)??;
+        Ok(ReadResponse::Complete(Bytes::new()))
+    }
+}
+
+fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(), QueryError> {
+    let (request, runtime) = (&running.request, Handle::current());
+    let mut writer = IntoWriter::new(service, &runtime, None);
+    for select in &request.selects {
+        let context = QueryContext {
+            deadline: running.deadline,
+            scan_budget: Arc::new(ScanBudget::for_continuous_query()),
+            ..running.context(service)
+        };
+        let query = Arc::new(to_query(Some(select)));
+        running.list_as(RunningText::InfluxQl(query.clone()));
+        let tracker = running
+            .recorder
+            .begin(&query.statements[0], &request.database);
+        run_recorded(tracker, &context, |rows| writer.add(select, &context, rows))?;
+    }
+    request.written.store(writer.finish()?, Ordering::Relaxed);
+    Ok(())
+}

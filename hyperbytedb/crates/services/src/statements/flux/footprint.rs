@@ -1,0 +1,111 @@
+//! The tables and times that a run of a task has read and written. A script does not state them, since it computes its
+//! ranges, and takes the measurements that it writes from its rows.
+
+use std::collections::HashMap;
+
+use flux::{MEASUREMENT, Points, Predicate, Read};
+use storage::{Schema, TableName, TimeSpan};
+
+#[derive(Debug, Default)]
+pub struct Footprint {
+    reads: Vec<BucketRead>,
+    /// The first and the last timestamp in each table.
+    pub writes: HashMap<TableName, TimeSpan>,
+}
+
+#[derive(Debug)]
+struct BucketRead {
+    database: String,
+    policy: String,
+    /// Tests only `_measurement`.
+    measurements: Predicate,
+    times: TimeSpan,
+}
+
+/// Leaves out all tests but those of the measurement. A predicate has no negation, so the result selects no less.
+fn measurement_tests(predicate: &Predicate) -> Predicate {
+    match predicate {
+        Predicate::And(operands) => Predicate::all(operands.iter().map(measurement_tests)),
+        Predicate::Or(operands) => Predicate::any(operands.iter().map(measurement_tests)),
+        Predicate::Tag { key, .. } if &**key == MEASUREMENT => predicate.clone(),
+        Predicate::Constant(value) => Predicate::Constant(*value),
+        _ => Predicate::Constant(true),
+    }
+}
+
+impl Footprint {
+    pub(super) fn add_read(&mut self, (database, policy): (&str, &str), read: &Read) {
+        let measurements = measurement_tests(&read.predicate);
+        let times = TimeSpan::new(read.start_ns, read.stop_ns.saturating_sub(1));
+        let same = self.reads.iter_mut().find(|other| {
+            other.database == database
+                && other.policy == policy
+                && other.measurements == measurements
+        });
+        match same {
+            Some(same) => same.times = same.times.hull(times),
+            None => self.reads.push(BucketRead {
+                database: database.to_string(),
+                policy: policy.to_string(),
+                measurements,
+                times,
+            }),
+        }
+    }
+
+    pub(super) fn add_write(&mut self, (database, policy): (&str, &str), written: &[Points]) {
+        for points in written {
+            let times = points.times.values().iter();
+            let Some(times) = times
+                .map(|time| TimeSpan::new(*time, *time))
+                .reduce(TimeSpan::hull)
+            else {
+                continue;
+            };
+            let table = TableName {
+                database: database.to_string(),
+                policy: policy.to_string(),
+                measurement: points.measurement.to_string(),
+            };
+            let all_times = self.writes.entry(table).or_insert(times);
+            *all_times = all_times.hull(times);
+        }
+    }
+
+    /// The ranges in which the run has asked for points of a table, whether or not there were any.
+    pub fn read_times<'a>(&'a self, table: &'a TableName) -> impl Iterator<Item = TimeSpan> + 'a {
+        let reads = self.reads.iter().filter(move |read| {
+            read.database == table.database
+                && read.policy == table.policy
+                && read
+                    .measurements
+                    .with_tags(|_| Some(table.measurement.as_str()))
+                    != Predicate::Constant(false)
+        });
+        reads.map(|read| read.times)
+    }
+
+    #[must_use]
+    pub fn has_reads(&self) -> bool {
+        !self.reads.is_empty()
+    }
+
+    /// Returns true if a second run would read what the first one has written.
+    #[must_use]
+    pub fn reads_its_results(&self) -> bool {
+        (self.writes.keys()).any(|table| self.read_times(table).next().is_some())
+    }
+
+    /// Returns true if a range begins so early that some of its points may have expired.
+    #[must_use]
+    pub fn reads_expired_points(&self, schema: &Schema, now_ns: i64) -> bool {
+        self.reads.iter().any(|read| {
+            let database = schema.databases.get(&read.database);
+            let policy = database.and_then(|database| database.policy(Some(&read.policy)).ok());
+            policy.is_none_or(|policy| {
+                let expired_before_ns = policy.expired_before_ns.unwrap_or(i64::MIN);
+                read.times.first < policy.cutoff(now_ns).max(expired_before_ns)
+            })
+        })
+    }
+}
