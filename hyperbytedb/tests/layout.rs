@@ -129,7 +129,9 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     ("client", &["config", "http-client", "influxql"]),
     ("import", &["client", "file-formats", "influxql", "points"]),
-    ("migrate", &["client", "influxdb-files", "influxql", "migration-protocol", "points", "storage"]),
+    ("migrate", &[
+        "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",
+    ]),
     ("commands", &[
         "client", "compare", "config", "export-formats", "file-formats", "file-store", "iceberg", "import",
         "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "points", "s3", "storage",

@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use config::Config;
+use config::influxdb2::FOLLOWS_FILE_MARKER;
 use daemon::throttle::SOCKET_ERROR_PAUSE;
 use http_server::server::{Listeners, Server, listen, raise_open_file_limit};
 use services::bootstrap::{FirstStart, FirstStartError};
@@ -38,6 +39,11 @@ pub(super) async fn run(
     if !engine.is_new()? {
         return Ok(servers);
     }
+    let meta_dir = Path::new(&config.storage.meta_dir);
+    if config.influxdb2.is_replaced {
+        let path = meta_dir.join(FOLLOWS_FILE_MARKER);
+        std::fs::write(&path, "").map_err(|error| FirstStartError::Io { path, error })?;
+    }
     let cluster = services.components.cluster.clone();
     let first_start = FirstStart::from_environment(with_users, cluster.is_some())?;
     if let Some(cluster) = cluster {
@@ -45,7 +51,6 @@ pub(super) async fn run(
         first_start.spawn_in_cluster(services.query.clone(), authenticator, cluster)?;
         return Ok(servers);
     }
-    let meta_dir = Path::new(&config.storage.meta_dir);
     if !first_start.has_scripts() {
         first_start
             .run_standalone(engine, &services.query, meta_dir, 0)

@@ -6,6 +6,7 @@
 
 mod layout;
 mod migrate;
+mod passage;
 
 use std::fs;
 use std::io::ErrorKind;
@@ -14,7 +15,7 @@ use std::path::{Path, PathBuf};
 
 use client::output::format_time;
 use config::Config;
-use config::influxdb2::{IMAGE_DATA_ROOT, bolt_path};
+use config::influxdb2::IMAGE_DATA_ROOT;
 use rustix::process::{getegid, geteuid};
 
 use layout::{DirectoryKind, InfluxDbDirectories, InfluxDbLayout};
@@ -58,8 +59,11 @@ pub fn check(config: &Config, influxdb_conf: Option<&Path>) -> Result<(), Volume
     let shares_directory = shares_meta || layout.shares_directory();
     let is_ignored = std::env::var(IGNORE_VARIABLE).is_ok_and(|value| value == "true");
     // This comes first, because a server that was upgraded to 2.x still has its files of 1.x.
-    if let Some(bolt) = find_bolt(&layout).filter(|_| !is_ignored) {
-        return Err(VolumeError::InfluxDbFiles(v2_advice(&bolt)));
+    if let Some(bolt) = find_bolt(config, &layout).filter(|_| !is_ignored) {
+        return Err(VolumeError::InfluxDbFiles(v2_advice(
+            &bolt,
+            config.influxdb2.engine_path.as_deref(),
+        )));
     }
     if let Some(found) = layout.find_files()
         && (shares_directory || !is_ignored)
@@ -101,8 +105,8 @@ fn device(path: &Path) -> Option<u64> {
 }
 
 /// The Bolt file of an InfluxDB 2.x on its usual volume, or beside this node's directories.
-fn find_bolt(layout: &InfluxDbLayout) -> Option<PathBuf> {
-    let usual = bolt_path(&|name| std::env::var(name).ok().filter(|value| !value.is_empty()));
+fn find_bolt(config: &Config, layout: &InfluxDbLayout) -> Option<PathBuf> {
+    let usual = config.influxdb2.bolt_path.clone();
     // InfluxDB's image makes its volume private.
     let is_private = |bolt: &PathBuf| {
         fs::metadata(bolt).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
@@ -114,7 +118,7 @@ fn find_bolt(layout: &InfluxDbLayout) -> Option<PathBuf> {
     usual.or_else(|| beside.find(|bolt| bolt.exists()))
 }
 
-fn v2_advice(bolt: &Path) -> String {
+fn v2_advice(bolt: &Path, engine: Option<&Path>) -> String {
     let volume = bolt.parent().unwrap_or(bolt);
     let remark = if bolt.exists() {
         String::new()
@@ -125,9 +129,15 @@ fn v2_advice(bolt: &Path) -> String {
             geteuid().as_raw()
         )
     };
+    let engine = engine.filter(|engine| *engine != volume.join("engine"));
+    let engine = engine.map(|engine| format!(" --engine-path {}", shell_quote(engine)));
     MigrationAdvice {
         found: volume.display().to_string(),
-        source: format!("--bolt-path {}", shell_quote(bolt)),
+        source: format!(
+            "--bolt-path {}{}",
+            shell_quote(bolt),
+            engine.unwrap_or_default()
+        ),
         target: volume.join(TARGET_NAME),
         remark,
         is_v2: true,

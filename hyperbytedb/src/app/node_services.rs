@@ -217,6 +217,7 @@ impl NodeServices {
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             auth_enabled: config.auth.enabled,
             console_enabled: config.console.enabled,
+            replaces_v2: config.influxdb2.is_replaced,
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             max_row_limit: config.query.max_row_limit,
         }))

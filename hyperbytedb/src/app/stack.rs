@@ -65,7 +65,9 @@ where
         // Draining sits above all layers that may respond before the request body has been fully received.
         .layer(DrainLayer::new(body_limits))
         // The only place where errors of the layers below become responses.
-        .layer(HandleErrorLayer)
+        .layer(HandleErrorLayer {
+            replaces_v2: config.influxdb2.is_replaced,
+        })
         // The origin check precedes the limits, so that a cross-origin web page cannot exhaust them.
         .layer(CheckOriginLayer::new(
             settings::origin_policy(config),

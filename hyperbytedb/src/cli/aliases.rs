@@ -21,7 +21,7 @@ impl InfluxProgram {
     /// Returns the program that a whole command line addresses, with its arguments.
     ///
     /// The name is that of a link to this program, or the first argument, where a container's command ends up. As in
-    /// InfluxDB's image, a command that begins with a flag of `influxd` needs no name.
+    /// InfluxDB's image, a command that begins with `run` or a flag of `influxd` needs no name.
     pub(super) fn detect(command_line: &[OsString]) -> Option<(Self, &[OsString])> {
         let (name, arguments) = command_line.split_first()?;
         if let Some(program) = Self::from_path(name) {
@@ -29,9 +29,18 @@ impl InfluxProgram {
         }
         let (first, rest) = arguments.split_first()?;
         match first.to_str()?.split('=').next()? {
-            "-config" | "-pidfile" => Some((Self::Server, arguments)),
+            "-config" | "-pidfile" | "run" => Some((Self::Server, arguments)),
+            text if text.strip_prefix("--").is_some_and(is_v2_setting) => {
+                Some((Self::Server, arguments))
+            }
             text if text.starts_with('-') => None,
             _ => Some((Self::from_path(first)?, rest)),
         }
     }
+}
+
+fn is_v2_setting(flag: &str) -> bool {
+    config::influxdb2::SETTINGS
+        .iter()
+        .any(|(name, ..)| *name == flag)
 }

@@ -76,11 +76,30 @@ pub fn page(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpRespons
     Ok(response)
 }
 
+/// `/`. Health checks expect it to succeed on InfluxDB 2.x, whose web interface is there.
+///
+/// # Errors
+/// Like `redirect`, unless the node replaces such a server.
+pub fn root(
+    request_headers: &HeaderMap,
+    is_enabled: bool,
+    replaces_v2: bool,
+) -> Result<HttpResponse, HttpError> {
+    match redirect(request_headers, is_enabled) {
+        Err(_) if replaces_v2 => Ok(respond(
+            StatusCode::OK,
+            "text/plain; charset=utf-8",
+            ResponseBody::from(Bytes::from_static(b"HyperbyteDB\n")),
+        )),
+        result => result,
+    }
+}
+
 /// Redirects browsers from `/` and `/console` to the page. Other clients get 404, as in InfluxDB.
 ///
 /// # Errors
 /// When the page is turned off, or the client is not a browser.
-pub fn redirect(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpResponse, HttpError> {
+fn redirect(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpResponse, HttpError> {
     let accepted = request_headers
         .get(ACCEPT)
         .and_then(|value| value.to_str().ok());

@@ -77,6 +77,8 @@ pub struct RouteBackends {
     pub auth_enabled: bool,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
+    /// Whether the node takes the place of an InfluxDB 2.x.
+    pub replaces_v2: bool,
     /// `None` if metrics are off.
     pub scrape: Option<ScrapeHandler>,
     /// The directory of the data files.
@@ -320,7 +322,9 @@ impl RouteBackends {
                 Box::pin(migration::handle(&self.migration, engine, request)).await
             }
             RouteAction::Console => console::page(&request.headers, self.console_enabled),
-            RouteAction::Root => console::redirect(&request.headers, self.console_enabled),
+            RouteAction::Root => {
+                console::root(&request.headers, self.console_enabled, self.replaces_v2)
+            }
             RouteAction::Cardinality => cardinality::count(engine, parameters),
             RouteAction::Files => files::list(engine, &self.data_dir, request),
             RouteAction::Cluster(operation) => {

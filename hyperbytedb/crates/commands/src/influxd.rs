@@ -1,7 +1,7 @@
 //! `influxd`: the command line of InfluxDB 1.x's server.
 //!
-//! The configuration is loaded from the environment, which safe code cannot change. To apply `-config FILE`, the
-//! program therefore executes itself again, with the same arguments and with the variable that names the file.
+//! The configuration is loaded from the environment, which safe code cannot change. To apply `-config FILE` or the
+//! flags of 2.x, the program therefore executes itself again, with the same arguments and with their variables.
 
 mod influxdb_backup;
 mod restore;
@@ -14,6 +14,7 @@ use std::process::{Command, ExitCode};
 use std::{env, fs};
 
 use client::output::{CommandError, print, report_outcome, warn};
+use config::influxdb2::{self, Effect};
 use config::{Config, ConfigError};
 use daemon::private_files::set_private_umask;
 
@@ -26,11 +27,9 @@ use crate::store::FileStore;
 const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 
 const NO_PROFILER: FlagKind = FlagKind::Unsupported("HyperbyteDB is not a Go program; use perf");
-const RUN_FLAGS: [(&str, FlagKind); 6] = [
+const RUN_FLAGS: [(&str, FlagKind); 5] = [
     ("config", FlagKind::Value),
     ("pidfile", FlagKind::Value),
-    // A flag of 2.x. The node never reports anything.
-    ("reporting-disabled", FlagKind::Switch),
     (
         "hostname",
         FlagKind::Unsupported("InfluxDB ignores it too; remove it"),
@@ -81,6 +80,7 @@ const RESTORE_FLAGS: [(&str, FlagKind); 9] = [
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]
         Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH).
+        Flags of 2.x are accepted for its paths, its address and TLS, or if they repeat a default.
   influxd init [-config FILE]
         Create the database and users of a new node, run its init scripts, and exit.
   influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
@@ -152,10 +152,13 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
     };
     let only_flags = |known| GoFlags::parse(known, arguments)?.without_operands();
     Ok(match name {
-        Some("run") => (InfluxdCommand::Run(RunMode::Serve), only_flags(&RUN_FLAGS)?),
+        Some("run") => (
+            InfluxdCommand::Run(RunMode::Serve),
+            parse_run_flags(arguments)?,
+        ),
         Some("init") => (
             InfluxdCommand::Run(RunMode::Initialize),
-            only_flags(&RUN_FLAGS)?,
+            parse_run_flags(arguments)?,
         ),
         Some("config") => (
             InfluxdCommand::Config,
@@ -182,6 +185,34 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
     })
 }
 
+/// Accepts the flags of 1.x, and those of 2.x that take effect or repeat a default.
+fn parse_run_flags(arguments: &[OsString]) -> Result<GoFlags, FlagError> {
+    let v2_flags = influxdb2::SETTINGS
+        .iter()
+        .map(|&(name, default, _)| match default {
+            "false" => (name, FlagKind::Switch),
+            _ => (name, FlagKind::Value),
+        });
+    let known: Vec<_> = RUN_FLAGS.into_iter().chain(v2_flags).collect();
+    let flags = GoFlags::parse(&known, arguments)?.without_operands()?;
+    let is_unmet = |name: &&str| {
+        flags
+            .get(name)
+            .is_some_and(|value| influxdb2::is_unmet(name, value))
+    };
+    match influxdb2::SETTINGS
+        .iter()
+        .map(|(name, ..)| *name)
+        .find(is_unmet)
+    {
+        Some(name) => Err(FlagError::Unsupported(
+            name,
+            "the node follows only the default of this setting; remove the flag, and see docs/configuration.md",
+        )),
+        None => Ok(flags),
+    }
+}
+
 /// Makes `path` the `influxdb.conf` of this process. Returns only if it already is, or on failure.
 fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
     let Some(path) = path else {
@@ -190,20 +221,33 @@ fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
     if let Err(error) = fs::metadata(path) {
         return Err(ConfigError(vec![format!("-config: {}: {error}", path.display())]).into());
     }
-    if env::var_os(CONFIG_PATH_VARIABLE).is_some_and(|current| current == path.as_os_str()) {
+    use_variables(&[(CONFIG_PATH_VARIABLE.to_string(), path.into())])
+}
+
+/// Gives this process the variables that its flags stand for. Returns only if it already has them, or on failure.
+fn use_variables(variables: &[(String, OsString)]) -> Result<(), CommandError> {
+    let is_missing =
+        |(name, value): &&(String, OsString)| env::var_os(name).as_ref() != Some(value);
+    let Some((missing, _)) = variables.iter().find(is_missing) else {
         return Ok(());
-    }
+    };
     let mut arguments = env::args_os();
     let error = Command::new(env::current_exe()?)
         .arg0(arguments.next().unwrap_or_default())
         .args(arguments)
-        .env(CONFIG_PATH_VARIABLE, path)
+        .envs(variables.iter().cloned())
         .exec();
-    Err(format!("cannot apply -config: {error}; set {CONFIG_PATH_VARIABLE} instead").into())
+    Err(format!("cannot apply the flags: {error}; set {missing} instead").into())
 }
 
 fn run_node(flags: &GoFlags, serve: impl FnOnce() -> ExitCode) -> Result<ExitCode, CommandError> {
     use_influxdb_config(flags.get("config").map(Path::new))?;
+    let effective = influxdb2::SETTINGS
+        .iter()
+        .filter(|(.., effect)| *effect == Effect::Read);
+    let variables = effective
+        .filter_map(|(name, ..)| Some((influxdb2::variable_name(name), flags.get(name)?.into())));
+    use_variables(&variables.collect::<Vec<_>>())?;
     // The file is created before the umask changes, because other users must be able to read it.
     let _pid_file = flags.get("pidfile").map(PidFile::create).transpose()?;
     set_private_umask();

@@ -37,12 +37,10 @@ const AUTH_ADVICE: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLE
 const TLS_ADVICE: &str =
     "set server.tls_enabled, server.tls_cert_path and server.tls_key_path instead";
 
-/// The prefixes of the InfluxDB 2 and 3 variables that restrict access, each with advice on what to set instead.
-const V2_V3_VARIABLES: [(&str, &str); 4] = [
+/// The prefixes of the InfluxDB 3 variables that restrict access, each with advice on what to set instead.
+const V3_VARIABLES: [(&str, &str); 2] = [
     ("INFLUXDB3_ADMIN_TOKEN", AUTH_ADVICE),
-    ("INFLUXD_TLS_", TLS_ADVICE),
     ("INFLUXDB3_TLS_", TLS_ADVICE),
-    ("INFLUXD_CONFIG_PATH", "use --config instead"),
 ];
 
 /// InfluxDB's settings for this process.
@@ -52,21 +50,24 @@ pub struct InfluxDbSettings {
     keys: InfluxDbKeys,
     /// The keys and variables that InfluxDB lacks, but that spell a key of ours.
     unread: Vec<UnreadSetting>,
-    v2: V2Container,
+    pub v2: V2Container,
     environment: BTreeMap<String, String>,
 }
 
 impl InfluxDbSettings {
-    /// Reads the environment of this process and the file that it names.
+    /// Reads the environment of this process and the file that it names. `v2_address` takes the place of the variable for
+    /// the address of InfluxDB 2.x.
     ///
     /// # Errors
     /// When the file cannot be read or is not TOML.
-    pub fn load() -> Result<Self, String> {
+    pub fn load(v2_address: Option<&str>) -> Result<Self, String> {
         let to_string = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
-        let environment: BTreeMap<String, String> = std::env::vars_os()
+        let mut environment: BTreeMap<String, String> = std::env::vars_os()
             .map(|(name, value)| (to_string(name), to_string(value)))
             .filter(|(_, value)| !value.is_empty())
             .collect();
+        environment
+            .extend(v2_address.map(|address| (BIND_VARIABLE.to_string(), address.to_string())));
         let file = match environment.get(CONFIG_PATH_VARIABLE) {
             Some(path) => read_file(path)
                 .map_err(|error| format!("{CONFIG_PATH_VARIABLE}: {path}: {error}"))?,
@@ -144,7 +145,7 @@ impl InfluxDbSettings {
     /// Warnings about settings that have no effect.
     pub fn warnings(&self, config: &Config) -> Vec<String> {
         let mut warnings = self.converted.unsupported.clone();
-        warnings.extend(self.v2.warnings(&self.environment));
+        warnings.extend(self.v2.warnings());
         if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
             warnings.push(
                 "INFLUXDB_ADMIN_USER: `influxd run` and `serve` create no user and anybody has access, as in \
@@ -211,7 +212,7 @@ impl InfluxDbSettings {
         failed
             .chain(unread)
             .chain(self.v2.errors(config))
-            .chain(self.v2_v3_variable_errors())
+            .chain(self.v3_variable_errors())
             .collect()
     }
 
@@ -236,13 +237,13 @@ impl InfluxDbSettings {
             && is_wildcard(&config.server.bind_address)
     }
 
-    fn v2_v3_variable_errors(&self) -> Vec<String> {
-        let messages = V2_V3_VARIABLES.iter().filter_map(|(prefix, advice)| {
+    fn v3_variable_errors(&self) -> Vec<String> {
+        let messages = V3_VARIABLES.iter().filter_map(|(prefix, advice)| {
             let names = self.environment.keys().map(String::as_str);
             let names: Vec<&str> = names.filter(|name| name.starts_with(prefix)).collect();
             (!names.is_empty()).then(|| {
                 let names = names.join(", ");
-                format!("{names}: these settings of InfluxDB 2 and 3 are not supported; {advice}")
+                format!("{names}: these settings of InfluxDB 3 are not supported; {advice}")
             })
         });
         messages.collect()

@@ -3,14 +3,19 @@
 //! InfluxDB 2.x always requires credentials, so a node in its place does too. `DOCKER_INFLUXDB_INIT_*` shows that, and so
 //! does a mount on its volume's path, which is all there is if the server was set up in the browser.
 
+mod settings;
+
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use toml::Table;
 
+use self::settings::{
+    BIND_ADDRESS, BOLT_PATH, CONFIG_VARIABLE, ENGINE_PATH, TLS_FILES, TLS_MIN_VERSION, V2Settings,
+};
+pub use self::settings::{Effect, SETTINGS, is_unmet, variable_name};
 use super::Config;
 use super::convert::set_key;
 
@@ -18,11 +23,12 @@ use super::convert::set_key;
 pub const INIT_PREFIX: &str = "DOCKER_INFLUXDB_INIT_";
 /// The directory under which our image keeps its data.
 pub const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
-const BOLT_VARIABLE: &str = "INFLUXD_BOLT_PATH";
+/// A file in the catalog's directory. It marks a node that has followed the address in InfluxDB's file from its first
+/// start. Earlier versions ignored that address, and their nodes must stay where their clients find them.
+pub const FOLLOWS_FILE_MARKER: &str = "follows-influxdb2-address";
 pub(crate) const BIND_VARIABLE: &str = "INFLUXD_HTTP_BIND_ADDRESS";
-const IMAGE_BOLT_PATH: &str = "/var/lib/influxdb2/influxd.bolt";
-/// The configuration file of InfluxDB's image, without its extension.
-const IMAGE_CONFIG_STEM: &str = "/etc/influxdb2/config";
+const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
+const IMAGE_CONFIG_DIRECTORY: &str = "/etc/influxdb2";
 /// The variable that our image sets, the directory in it, and the key.
 const DIRECTORIES: [(&str, &str, &str); 3] = [
     ("INFLUXDB_META_DIR", "meta", "storage.meta_dir"),
@@ -30,20 +36,25 @@ const DIRECTORIES: [(&str, &str, &str); 3] = [
     ("INFLUXDB_DATA_WAL_DIR", "wal", "storage.wal_dir"),
 ];
 
-type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
-
-/// Where an InfluxDB 2.x with these variables would have its Bolt file. Outside our image, the usual path belongs to an
-/// InfluxDB on the same machine, and does not count.
-#[must_use]
-pub fn bolt_path(variable: Variables<'_>) -> Option<PathBuf> {
-    let usual = || has_image_directories(variable).then(|| IMAGE_BOLT_PATH.to_string());
-    variable(BOLT_VARIABLE).or_else(usual).map(PathBuf::from)
+/// The InfluxDB 2.x that the environment describes.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct V2Server {
+    /// True if the node takes its place, and so behaves like it where 1.x differs.
+    pub is_replaced: bool,
+    /// Outside our image, the usual path belongs to an InfluxDB on the same machine, and does not count.
+    pub bolt_path: Option<PathBuf>,
+    /// `None` if nothing says that the engine is not beside the Bolt file.
+    pub engine_path: Option<PathBuf>,
 }
 
-fn has_image_directories(variable: Variables<'_>) -> bool {
+fn has_image_directories(environment: &BTreeMap<String, String>) -> bool {
     DIRECTORIES.iter().all(|(name, directory, _)| {
-        variable(name) == Some(format!("{IMAGE_DATA_ROOT}/{directory}"))
+        environment.get(*name) == Some(&format!("{IMAGE_DATA_ROOT}/{directory}"))
     })
+}
+
+fn has_catalog(meta_dir: &Path) -> bool {
+    meta_dir.join("CURRENT").exists()
 }
 
 /// Returns true if a path is, or would be, on another file system than the image's own directories.
@@ -62,27 +73,86 @@ pub(crate) struct V2Container {
     has_volume: bool,
     /// The volume, if the node's directories would otherwise be lost with the container.
     data_root: Option<PathBuf>,
+    pub server: V2Server,
+    settings: V2Settings,
+    /// Why the file cannot be read.
+    file_error: Option<String>,
 }
 
 impl V2Container {
     pub fn detect(environment: &BTreeMap<String, String>) -> Self {
-        Self::from_mounts(environment, &is_on_volume)
+        let is_in_container = has_image_directories(environment)
+            || environment.keys().any(|name| name.starts_with(INIT_PREFIX));
+        let path = environment.get(CONFIG_VARIABLE).map(String::as_str);
+        let path = path.or(is_in_container.then_some(IMAGE_CONFIG_DIRECTORY));
+        let file = path
+            .map(|path| settings::from_file(Path::new(path)))
+            .transpose();
+        let file_error = file.as_ref().err().cloned();
+        let file = file.ok().flatten().unwrap_or_default();
+        Self {
+            file_error,
+            ..Self::from_mounts(environment, file, &is_on_volume, &has_catalog)
+        }
     }
 
     fn from_mounts(
         environment: &BTreeMap<String, String>,
+        mut settings: V2Settings,
         is_on_volume: &dyn Fn(&Path) -> bool,
+        has_catalog: &dyn Fn(&Path) -> bool,
     ) -> Self {
-        let variable = |name: &str| environment.get(name).cloned();
-        let bolt = bolt_path(&variable).filter(|_| has_image_directories(&variable));
-        let volume = bolt.as_deref().and_then(Path::parent);
-        let volume = volume.filter(|volume| is_on_volume(volume));
-        let has_own_volume = || is_on_volume(&Path::new(IMAGE_DATA_ROOT).join("meta"));
+        let has_file = !settings.is_empty();
+        settings.extend(settings::from_variables(environment));
+        let path = |name: &str| {
+            settings
+                .get(name)
+                .map(|setting| PathBuf::from(&setting.value))
+        };
+        let (is_in_image, usual) = (has_image_directories(environment), Path::new(IMAGE_VOLUME));
+        let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join("influxd.bolt")));
+        let configured = bolt_path.as_deref().and_then(Path::parent);
+        let candidates = configured.into_iter().chain([usual]);
+        let volumes: Vec<&Path> = candidates
+            .filter(|volume| is_in_image && is_on_volume(volume))
+            .collect();
+        let own_meta = Path::new(IMAGE_DATA_ROOT).join("meta");
+        // A node that has data keeps its directories, wherever the settings point now.
+        let with_data = volumes
+            .iter()
+            .find(|volume| has_catalog(&volume.join("meta")));
+        let data_root = with_data.or(volumes.first().filter(|_| !has_catalog(&own_meta)));
+        let has_init_variables = environment.keys().any(|name| name.starts_with(INIT_PREFIX));
+        // The image's own configuration keeps the engine on its volume, also if the Bolt file is moved.
+        let usual_engine =
+            Some(usual.join("engine")).filter(|engine| is_in_image && engine.exists());
         Self {
-            has_init_variables: environment.keys().any(|name| name.starts_with(INIT_PREFIX)),
-            has_volume: volume.is_some(),
-            data_root: volume.filter(|_| !has_own_volume()).map(PathBuf::from),
+            has_init_variables,
+            has_volume: !volumes.is_empty(),
+            data_root: data_root
+                .filter(|_| !is_on_volume(&own_meta))
+                .map(PathBuf::from),
+            server: V2Server {
+                is_replaced: has_init_variables
+                    || !volumes.is_empty()
+                    || settings.contains_key(BOLT_PATH)
+                    || has_file,
+                engine_path: path(ENGINE_PATH).or(usual_engine),
+                bolt_path: bolt_path.clone(),
+            },
+            settings,
+            file_error: None,
         }
+    }
+
+    /// The address in InfluxDB's file, unless the node with this catalog has always ignored it.
+    pub fn address_in_file(&self, meta_dir: &Path) -> Option<&str> {
+        let setting = self
+            .settings
+            .get(BIND_ADDRESS)
+            .filter(|setting| setting.is_from_file)?;
+        (!has_catalog(meta_dir) || meta_dir.join(FOLLOWS_FILE_MARKER).exists())
+            .then_some(&setting.value)
     }
 
     /// Overrides what the settings of 1.x say, which InfluxDB 2.x has ignored.
@@ -109,59 +179,52 @@ impl V2Container {
                 "{INIT_PREFIX}* requires credentials, but auth.enabled = false overrides it; remove one of the two"
             ));
         }
-        let files = self.config_files().filter(|_| !config.server.tls_enabled);
-        let restricting = files.filter(|(_, text)| text.as_deref().is_none_or(names_certificate));
-        errors.extend(restricting.map(|(path, _)| {
+        errors.extend(self.file_error.clone());
+        let is_encrypted = config.server.tls_enabled;
+        let files = TLS_FILES.iter().filter_map(|name| self.settings.get(*name));
+        errors.extend(files.filter(|_| !is_encrypted).map(|setting| {
             format!(
-                "{path} asks for TLS or cannot be read, and the node does not use this file; set server.tls_enabled, \
-                 server.tls_cert_path and server.tls_key_path, or remove the file"
+                "{} asks for TLS, which the node does not take from this setting; set server.tls_enabled, \
+                 server.tls_cert_path and server.tls_key_path",
+                setting.origin
             )
+        }));
+        let version = self.settings.get(TLS_MIN_VERSION);
+        errors.extend(version.filter(|setting| is_encrypted && setting.value.ends_with("1.3")).map(|setting| {
+            format!("{}: TLS 1.2 cannot be turned off; remove the setting, or terminate TLS in a proxy", setting.origin)
         }));
         errors
     }
 
     /// Warnings about settings of 2.x that have no effect.
-    pub fn warnings(&self, environment: &BTreeMap<String, String>) -> Vec<String> {
-        let variables = environment.keys().filter(|name| {
-            name.starts_with("INFLUXD_") && ![BOLT_VARIABLE, BIND_VARIABLE].contains(&name.as_str())
-        });
-        let files = self.config_files().map(|(path, _)| path);
-        let unread = variables.cloned().chain(files);
-        unread
-            .filter(|_| self.has_init_variables || self.has_volume)
-            .map(|name| format!("{name}: the node does not read this setting of InfluxDB 2.x"))
-            .collect()
-    }
-
-    /// The configuration files in the container, each with its text if it can be read.
-    fn config_files(&self) -> impl Iterator<Item = (String, Option<String>)> {
-        let extensions = ["json", "toml", "yaml", "yml"].into_iter();
-        let extensions = extensions.filter(|_| self.has_init_variables || self.has_volume);
-        extensions.filter_map(|extension| {
-            let path = format!("{IMAGE_CONFIG_STEM}.{extension}");
-            match fs::read_to_string(&path) {
-                Err(error) if error.kind() == ErrorKind::NotFound => None,
-                text => Some((path, text.ok())),
+    pub fn warnings(&self) -> Vec<String> {
+        let settings = self.settings.iter().filter(|_| self.server.is_replaced);
+        let warnings = settings.filter_map(|(name, setting)| {
+            let origin = &setting.origin;
+            // An address that is followed has become a variable.
+            if name == BIND_ADDRESS && setting.is_from_file && setting.value != ":8086" {
+                return Some(format!("{origin}: this node already has data and keeps its port; set {BIND_VARIABLE} to change it"));
             }
-        })
+            is_unmet(name, &setting.value).then(|| format!("{origin}: the node does not read this setting of InfluxDB 2.x"))
+        });
+        warnings.collect()
     }
-}
-
-/// Returns true if a file in JSON, TOML or YAML gives `tls-cert` a value.
-fn names_certificate(text: &str) -> bool {
-    let lines = text
-        .lines()
-        .filter(|line| !line.trim_start().starts_with('#'));
-    let mut values = lines.filter_map(|line| line.split_once("tls-cert")?.1.split(',').next());
-    values.any(|value| value.contains(char::is_alphanumeric))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Whether authentication is on, and the catalog's directory if it moves.
     fn settings_for(variables: &[(&str, &str)], mounts: &[&str]) -> (bool, Option<String>) {
+        settings_with_data(variables, mounts, "/nowhere")
+    }
+
+    /// Whether authentication is on, and the catalog's directory if it moves.
+    fn settings_with_data(
+        variables: &[(&str, &str)],
+        mounts: &[&str],
+        data: &str,
+    ) -> (bool, Option<String>) {
         let image = DIRECTORIES
             .map(|(name, directory, _)| (name.into(), format!("{IMAGE_DATA_ROOT}/{directory}")));
         let mut environment = BTreeMap::from(image);
@@ -172,7 +235,9 @@ mod tests {
         );
         let is_on_volume = |path: &Path| mounts.iter().any(|mount| path.starts_with(mount));
         let mut settings = Table::new();
-        V2Container::from_mounts(&environment, &is_on_volume).apply(&mut settings);
+        let has_catalog = |path: &Path| path.starts_with(data);
+        V2Container::from_mounts(&environment, V2Settings::new(), &is_on_volume, &has_catalog)
+            .apply(&mut settings);
         let directory = settings
             .get("storage")
             .and_then(|keys| keys["meta_dir"].as_str());
@@ -187,23 +252,22 @@ mod tests {
         assert_eq!(settings_for(&[], &[IMAGE_DATA_ROOT]), (false, None));
         assert_eq!(settings_for(&[], &[volume]), moved(volume));
         assert_eq!(settings_for(&[], &[volume, IMAGE_DATA_ROOT]), (true, None));
-        let elsewhere = [(BOLT_VARIABLE, "/data/influxd.bolt")];
+        let elsewhere = [("INFLUXD_BOLT_PATH", "/data/influxd.bolt")];
         assert_eq!(settings_for(&elsewhere, &["/data"]), moved("/data"));
         let init = [("DOCKER_INFLUXDB_INIT_MODE", "setup")];
         assert_eq!(settings_for(&init, &[]), (true, None));
     }
 
     #[test]
-    fn certificate_is_noticed_in_every_format_unless_it_is_empty() {
-        for text in ["tls-cert: /a.pem", "tls-cert = 'a'", r#"{"tls-cert":"a"}"#] {
-            assert!(names_certificate(text), "{text}");
-        }
-        for text in [
-            "tls-cert: \"\"",
-            "# tls-cert = 'a'",
-            r#"{"tls-cert":"","a":1}"#,
+    fn node_with_data_keeps_its_directories_and_still_requires_credentials() {
+        let elsewhere = [("INFLUXD_BOLT_PATH", "/data/influxd.bolt")];
+        for (data, expected) in [
+            ("/nowhere", Some("/data/meta")),
+            (IMAGE_VOLUME, Some("/var/lib/influxdb2/meta")),
+            (IMAGE_DATA_ROOT, None),
         ] {
-            assert!(!names_certificate(text), "{text}");
+            let settings = settings_with_data(&elsewhere, &["/data", IMAGE_VOLUME], data);
+            assert_eq!(settings, (true, expected.map(str::to_string)));
         }
     }
 }

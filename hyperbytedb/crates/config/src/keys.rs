@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use proto::config::{Cluster, HintedHandoff};
 
 use super::iceberg::Iceberg;
+use super::influxdb2::V2Server;
 use super::listeners::{Collectd, Graphite, Udp};
 use super::monitoring::{Logging, Metrics, StatementSummary};
 use super::repeated;
@@ -44,6 +45,9 @@ pub struct Config {
     pub rate_limit: RateLimit,
     pub metrics: Metrics,
     pub logging: Logging,
+    /// Follows from InfluxDB's settings, and has no keys.
+    #[serde(skip)]
+    pub influxdb2: V2Server,
 }
 
 impl Default for Config {
@@ -74,6 +78,7 @@ impl Default for Config {
             rate_limit: RateLimit::default(),
             metrics: Metrics::default(),
             logging: Logging::default(),
+            influxdb2: V2Server::default(),
         }
     }
 }
@@ -411,7 +416,8 @@ section! {
     pub struct Cardinality {
         /// Maximum number of measurements in a database. 0 = no limit.
         pub max_measurements_per_database: usize = 0,
-        /// Maximum number of distinct values per tag key in a measurement. 0 = no limit.
+        /// Maximum number of distinct values per tag key in a measurement. 0 = no limit, which is the default in place
+        /// of InfluxDB 2.x.
         pub max_tag_values_per_measurement: usize = 100_000,
         /// Maximum number of series in a database. 0 = no limit.
         pub max_series_per_database: usize = 10_000_000,

@@ -101,10 +101,21 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
 /// # Errors
 /// Like [`load`].
 pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
-    let influxdb = InfluxDbSettings::load().map_err(|error| ConfigError(vec![error]))?;
-    let settings = Settings::load(&influxdb, file).map_err(ConfigError)?;
+    let (mut influxdb, mut settings, mut config) = read_sources(file, None)?;
+    // Whether the address counts depends on the node's directory, which all sources together decide.
+    if let Some(address) = influxdb
+        .v2
+        .address_in_file(Path::new(&config.storage.meta_dir))
+    {
+        (influxdb, settings, config) = read_sources(file, Some(address))?;
+    }
     let mut warnings = settings.ignored_key_warnings();
-    let mut config = deserialize::to_config(&settings).map_err(ConfigError)?;
+    config.influxdb2 = influxdb.v2.server.clone();
+    if config.influxdb2.is_replaced
+        && !settings.contains("cardinality.max_tag_values_per_measurement")
+    {
+        config.cardinality.max_tag_values_per_measurement = 0;
+    }
     influxdb.bind_listeners_like_http(&mut config, &settings);
     let machine = config.memory();
     let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
@@ -134,6 +145,16 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
         limits,
         files: files.map(PathBuf::from).collect(),
     })
+}
+
+fn read_sources(
+    file: Option<&Path>,
+    v2_address: Option<&str>,
+) -> Result<(InfluxDbSettings, Settings, Config), ConfigError> {
+    let influxdb = InfluxDbSettings::load(v2_address).map_err(|error| ConfigError(vec![error]))?;
+    let settings = Settings::load(&influxdb, file).map_err(ConfigError)?;
+    let config = deserialize::to_config(&settings).map_err(ConfigError)?;
+    Ok((influxdb, settings, config))
 }
 
 impl Config {

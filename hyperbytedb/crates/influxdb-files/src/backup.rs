@@ -79,6 +79,7 @@ pub(crate) fn open(path: &Path, scratch_dir: &Path, is_restore: bool) -> Result<
         unread: contents.unread,
         taken_at: Some(taken_at),
         running_server: None,
+        is_locked: false,
         warnings: contents.warnings,
         installation: None,
         incomplete_policies,

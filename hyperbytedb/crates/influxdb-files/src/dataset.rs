@@ -24,6 +24,8 @@ pub struct Dataset {
     pub taken_at: Option<i64>,
     /// The process ID of an InfluxDB that was found to be using the directories.
     pub running_server: Option<u32>,
+    /// True if the Bolt file is locked. That shows a running InfluxDB 2.x also in another container.
+    pub is_locked: bool,
     /// Warnings for the user that do not indicate a known loss.
     pub warnings: Vec<String>,
     /// Set for InfluxDB 2.x. Its databases are named by bucket ids until [`Dataset::place_buckets`] is called.

@@ -65,6 +65,7 @@ pub(crate) fn find_dataset(
         unread,
         taken_at: None,
         running_server,
+        is_locked: false,
         warnings: Vec::from_iter(running_server.map(|process| format!(
             "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: stop it before the final run",
             data.display()

@@ -18,6 +18,8 @@ const SYSTEM_CONFIG: &str = "/etc/influxdb/influxdb.conf";
 pub struct FindOptions {
     /// The WAL directory, if it is neither the one in influxdb.conf nor the one next to `meta`.
     pub wal_dir: Option<PathBuf>,
+    /// The directory of InfluxDB 2.x with `data` and `wal`, if it is not beside the Bolt file.
+    pub engine_dir: Option<PathBuf>,
     /// The influxdb.conf of the server.
     pub config: Option<PathBuf>,
     /// Where shards of a backup are unpacked. The default is the system's temporary directory.
@@ -63,6 +65,13 @@ impl InfluxSource {
             && let Some(source) = later_versions::find_v2(&path, options)?
         {
             return Ok(source);
+        }
+        if options.engine_dir.is_some() {
+            return Err(Error::UnusedOption {
+                option: "an engine directory",
+                path,
+                kind: "neither the Bolt file of InfluxDB 2.x nor its directory",
+            });
         }
         if path.is_file() {
             return Self::from_config_file(path, options);

@@ -6,7 +6,7 @@ mod records;
 pub(crate) mod tests;
 
 use std::collections::{BTreeMap, HashMap};
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{BufRead, BufReader, Read};
 use std::path::Path;
 
@@ -31,7 +31,7 @@ pub const BUCKET_POLICY: &str = "autogen";
 const MAX_BOLT_BYTES: u64 = 2 << 30;
 
 /// The tables that have no equivalent, each with the name of a row.
-const UNUSED_TABLES: [(&str, &str); 10] = [
+const UNUSED_TABLES: [(&str, &str); 9] = [
     ("dashboardsv2", "dashboard"),
     ("variablesv1", "variable"),
     ("labelsv1", "label"),
@@ -41,8 +41,9 @@ const UNUSED_TABLES: [(&str, &str); 10] = [
     ("scraperv2", "scraper"),
     ("secretsv1", "secret"),
     ("telegrafv1", "Telegraf configuration"),
-    ("replicationsv2", "replication stream"),
 ];
+/// Has a row for each organization, with the number of its replication streams as 8 bytes in big-endian order.
+const STREAM_COUNTS_TABLE: &str = "replicationsv2";
 
 /// What an InfluxDB 2.x has besides its points. All lists are sorted by id.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -62,6 +63,20 @@ pub struct Installation {
     pub tasks: Vec<Task>,
     /// The number of things of each kind that are not read, such as `dashboard`. No number is 0.
     pub unused: Vec<(&'static str, usize)>,
+    pub extras: Extras,
+}
+
+/// The rows of a table by their keys. They are not parsed, so that none of them can stop a migration.
+pub type JsonRows = BTreeMap<String, Vec<u8>>;
+
+/// What the node has no use for, but other programs have. The keys are ids.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Extras {
+    pub dashboards: JsonRows,
+    /// By the id of the dashboard, followed by that of the cell.
+    pub views: JsonRows,
+    pub variables: JsonRows,
+    pub telegraf_configs: JsonRows,
 }
 
 /// Messages never quote a value, which may hold a token.
@@ -128,16 +143,47 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<(Installation, MetaDb), ContentError
         mapping.is_default =
             index.is_ok_and(|index| Id::parse(defaults[index].value) == Some(mapping.id));
     }
-    for (table, name) in UNUSED_TABLES {
-        let count = file.table(table)?.map_or(0, |rows| rows.len());
-        installation
-            .unused
-            .extend((count > 0).then_some((name, count)));
-    }
+    installation.unused = count_unused(&file)?;
+    installation.extras = Extras::read(&file)?;
     let meta = rows(&file, META_TABLE)?;
     let meta = meta.iter().find(|row| row.key == b"meta.db");
     let meta = schema::read(meta.ok_or(ContentError::InvalidRow(META_TABLE))?.value)?;
     Ok((installation, meta))
+}
+
+fn count_unused(file: &BoltFile<'_>) -> Result<Vec<(&'static str, usize)>, BoltError> {
+    let mut counts = Vec::new();
+    for (table, name) in UNUSED_TABLES {
+        counts.push((name, file.table(table)?.map_or(0, |rows| rows.len())));
+    }
+    let rows = file.table(STREAM_COUNTS_TABLE)?.into_iter().flatten();
+    let streams =
+        rows.filter_map(|row| usize::try_from(u64::from_be_bytes(row.value.try_into().ok()?)).ok());
+    counts.push(("replication stream", streams.fold(0, usize::saturating_add)));
+    counts.retain(|(_, count)| *count > 0);
+    Ok(counts)
+}
+
+impl Extras {
+    fn read(file: &BoltFile<'_>) -> Result<Self, BoltError> {
+        let table = |name| -> Result<JsonRows, BoltError> {
+            let rows = file.table(name)?.into_iter().flatten();
+            Ok(rows
+                .map(|row| {
+                    (
+                        String::from_utf8_lossy(row.key).into_owned(),
+                        row.value.to_vec(),
+                    )
+                })
+                .collect())
+        };
+        Ok(Self {
+            dashboards: table("dashboardsv2")?,
+            views: table("dashboardcellviewsv1")?,
+            variables: table("variablesv1")?,
+            telegraf_configs: table("telegrafv1")?,
+        })
+    }
 }
 
 /// Every release of 2.x creates these tables at its first start, so a missing one is corruption.
@@ -162,8 +208,20 @@ fn records<T: DeserializeOwned>(
 pub(crate) fn open_directory(bolt: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let (installation, meta) = read_file(bolt)?;
     let changed_at = modified_at(&fs::metadata(bolt).map_err(Error::read(bolt))?);
-    let dataset = directory::find_dataset((bolt, meta, changed_at), data, wal)?;
+    let mut dataset = directory::find_dataset((bolt, meta, changed_at), data, wal)?;
+    // The lock ends with the file, long before a server that is starting would give up waiting for it.
+    let lock = File::open(bolt)
+        .map_err(Error::read(bolt))?
+        .try_lock_shared();
+    let is_locked = matches!(lock, Err(TryLockError::WouldBlock));
+    if is_locked && dataset.running_server.is_none() {
+        dataset.warnings.push(format!(
+            "{} is locked by a running InfluxDB, so later writes and deletes are not read: stop it before the final run",
+            bolt.display()
+        ));
+    }
     Ok(Dataset {
+        is_locked,
         installation: Some(installation),
         ..dataset
     })

@@ -20,6 +20,8 @@ use super::{
 
 const STILL_RUNNING: &str =
     "InfluxDB must not accept further writes: stop it, and give its data directory with --from";
+const OPEN_NODE_NOTE: &str = "note: InfluxDB 2.x required credentials, but authentication is off on this node, so \
+    anybody has access and the tokens protect nothing; set auth.enabled = true and restart it\n";
 
 #[derive(Debug, Clone, Args)]
 pub struct FinishCommand {
@@ -270,6 +272,10 @@ impl FinishCommand {
         }
         self.close(api, Some(&run))?;
         run.state.add(ReportEntry::Finished(now_ns()))?;
+        // `migrate-volume` uses a temporary node, and prints the variable itself.
+        if run.source.v2().is_some() && !self.no_clients && api.is_open_to_anybody() {
+            print(OPEN_NODE_NOTE);
+        }
         print(if outcome.is_ok() {
             "migration finished\n"
         } else {
@@ -335,7 +341,7 @@ fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationS
 }
 
 fn start_tasks(api: &mut NodeApi, source: V2Source<'_>) -> Result<(), CommandError> {
-    let (tasks, notes) = source.tasks(&api.status(None)?);
+    let (tasks, notes) = source.tasks(&api.status(None)?, now_ns());
     let response: SyncResponse = api.call("tasks", &tasks)?;
     for note in notes.iter().chain(&response.notes) {
         print(&format!("note: {}\n", escape_line(note)));

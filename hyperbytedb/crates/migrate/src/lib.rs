@@ -61,7 +61,7 @@ pub struct MigrateCommand {
 
 #[derive(Debug, Clone, Subcommand)]
 enum MigrateSubcommand {
-    /// Show what would be copied and list unreadable data, without writing anything
+    /// Show what would be copied and list unreadable data, without writing to the node
     Plan(plan::PlanCommand),
     /// Copy the schema, the users and all points, and verify them.
     ///

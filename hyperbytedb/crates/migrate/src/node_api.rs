@@ -33,6 +33,18 @@ impl NodeApi {
         self.call("status", &StatusRequest { as_of_ns })
     }
 
+    /// Returns true if the node says that authentication is off.
+    pub fn is_open_to_anybody(&mut self) -> bool {
+        let mut describe = || -> Result<serde_json::Value, CommandError> {
+            let response =
+                self.session
+                    .send(Method::GET, "/api/v1/session", "", Bytes::new(), TIMEOUT)?;
+            let body = self.session.check_status(response)?;
+            Ok(serde_json::from_slice(&self.session.read_to_end(body)?)?)
+        };
+        describe().is_ok_and(|session| session["authentication"] == false)
+    }
+
     pub fn call<T: DeserializeOwned>(
         &mut self,
         operation: &str,

@@ -1,5 +1,6 @@
 //! `migrate plan`: shows what a run would copy.
 
+use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
@@ -10,9 +11,10 @@ use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
+use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
-use super::v2::V2Source;
+use super::v2::{V2Source, script_note};
 use super::{MigrationArgs, arguments};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
@@ -22,6 +24,9 @@ const SAMPLE_BYTES: u64 = 256 << 20;
 pub struct PlanCommand {
     #[command(flatten)]
     pub migration: MigrationArgs,
+    /// Write the dashboards of InfluxDB 2.x for Grafana, and its Telegraf configurations, to this directory
+    #[arg(long, value_name = "DIRECTORY")]
+    pub save_extras: Option<PathBuf>,
 }
 
 impl PlanCommand {
@@ -60,6 +65,12 @@ impl PlanCommand {
                 },
             ),
         };
+        if let Some(directory) = &self.save_extras {
+            let v2 = source
+                .v2()
+                .ok_or("--save-extras applies only to InfluxDB 2.x")?;
+            notes.extend(v2.save_extras(directory, &selection)?);
+        }
         text.push_str(&format!(
             "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
         ));
@@ -121,7 +132,7 @@ fn summarize_v2(
     let tasks = &source.installation.tasks;
     notes.extend(tasks.iter().map(|task| {
         let state = if task.is_active { "active" } else { "inactive" };
-        format!("task {:?} ({state})", task.name)
+        script_note(task, now_ns()).unwrap_or_else(|| format!("task {:?} ({state})", task.name))
     }));
     notes.extend(description.notes);
     let counts = [

@@ -67,6 +67,7 @@ impl RunCommand {
         if self.options.dry_run {
             return PlanCommand {
                 migration: args.clone(),
+                save_extras: None,
             }
             .show();
         }
@@ -305,6 +306,7 @@ impl VerifyCommand {
         if self.options.dry_run {
             return PlanCommand {
                 migration: args.clone(),
+                save_extras: None,
             }
             .show();
         }

@@ -48,6 +48,9 @@ pub struct ReadOptions {
     /// InfluxDB's WAL directory, if it is not next to the data directory (default: from influxdb.conf)
     #[arg(long)]
     wal_dir: Option<PathBuf>,
+    /// The directory of InfluxDB 2.x with `data` and `wal`, if it is not beside influxd.bolt
+    #[arg(long)]
+    engine_path: Option<PathBuf>,
     /// InfluxDB's configuration file, to find its directories
     #[arg(long)]
     from_config: Option<PathBuf>,
@@ -108,6 +111,7 @@ impl ReadOptions {
         let given = self.clone();
         Self {
             wal_dir: given.wal_dir.or(earlier.wal_dir),
+            engine_path: given.engine_path.or(earlier.engine_path),
             from_config: given.from_config.or(earlier.from_config),
             scratch: given.scratch.or(earlier.scratch),
             missing_shards_are_empty: given.missing_shards_are_empty
@@ -127,6 +131,7 @@ impl SourceOptions {
         let reading = &self.reading;
         let paths = [
             ("wal-dir", &reading.wal_dir),
+            ("engine-path", &reading.engine_path),
             ("from-config", &reading.from_config),
             ("scratch", &reading.scratch),
         ];
@@ -167,9 +172,13 @@ impl SourceOptions {
     /// When the location has no InfluxDB data.
     pub fn open(&self) -> Result<MigrationSource, CommandError> {
         if let Some(connection) = self.connection() {
-            if self.reading.wal_dir.is_some() || self.reading.from_config.is_some() {
+            let reading = &self.reading;
+            if reading.wal_dir.is_some()
+                || reading.engine_path.is_some()
+                || reading.from_config.is_some()
+            {
                 return Err(
-                    "--wal-dir and --from-config apply to a data directory, but --from is a URL"
+                    "--wal-dir, --engine-path and --from-config apply to a data directory, but --from is a URL"
                         .into(),
                 );
             }
@@ -188,6 +197,7 @@ impl SourceOptions {
         }
         let options = influxdb_files::FindOptions {
             wal_dir: self.reading.wal_dir.clone(),
+            engine_dir: self.reading.engine_path.clone(),
             config: self.reading.from_config.clone(),
             scratch_dir: self.reading.scratch.clone(),
         };
@@ -289,7 +299,7 @@ impl MigrationSource {
 
     /// Returns true if a running InfluxDB was found to be using the source's directories.
     pub fn is_in_use(&self) -> bool {
-        matches!(self, Self::Files(files) if files.dataset.running_server.is_some())
+        matches!(self, Self::Files(files) if files.dataset.running_server.is_some() || files.dataset.is_locked)
     }
 
     /// Identifiers by which the node recognises the server in a later run.

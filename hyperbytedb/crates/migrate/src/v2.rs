@@ -1,9 +1,10 @@
-//! Describes an InfluxDB 2.x for the node. Does no I/O.
+//! Describes an InfluxDB 2.x for the node.
 //!
 //! Each bucket first gets the database and the policy that its name stands for (`places`), and is then copied and compared
 //! like a policy of 1.x. The organizations become one, in which nobody may gain a right (`rights`). Tasks come last
-//! (`tasks`).
+//! (`tasks`). Dashboards and Telegraf configurations are handed over as files (`extras`).
 
+mod extras;
 mod places;
 mod rights;
 mod tasks;
@@ -19,6 +20,7 @@ use storage::{BucketLabel, Mapping, OrganizationProfile, ResourceId};
 use self::places::natural_place;
 pub use self::places::{Places, place_buckets};
 use self::rights::Accounts;
+pub use self::tasks::script_note;
 use super::selection::MigrationSelection;
 
 /// An InfluxDB 2.x whose buckets have their places.

@@ -33,7 +33,7 @@ use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::{Engine, StorageError};
 
 use crate::statements::QueryService;
-use processes::ScriptRunner;
+use processes::{ScriptMode, ScriptRunner};
 pub use scripts::SCRIPTS_VARIABLE;
 use v2::V2Setup;
 use variables::Credentials;
@@ -117,6 +117,8 @@ enum SetupStep {
     },
     /// A `*.sh` file.
     ShellScript(PathBuf),
+    /// A script that runs as a program of its own, as in the image of InfluxDB 2.x.
+    Program(PathBuf),
     /// An `*.iql` file with commands of the `influx` program, such as `USE` and `INSERT`. `input` is its text in the
     /// form that the program expects on standard input.
     InfluxScript { path: PathBuf, input: String },
@@ -142,7 +144,9 @@ impl SetupStep {
     fn script(&self) -> Option<&Path> {
         match self {
             Self::Statements { .. } => None,
-            Self::ShellScript(path) | Self::InfluxScript { path, .. } => Some(path),
+            Self::ShellScript(path) | Self::Program(path) | Self::InfluxScript { path, .. } => {
+                Some(path)
+            }
         }
     }
 }
@@ -188,7 +192,7 @@ impl FirstStart {
         for (origin, text) in sources {
             steps.push(SetupStep::parse(origin, &text)?);
         }
-        steps.extend(scripts::read_configured()?);
+        steps.extend(scripts::read_configured(v2_setup.is_some())?);
         match steps.iter().find_map(SetupStep::script) {
             Some(path) if in_cluster => Err(FirstStartError::ScriptInCluster(path.into())),
             _ => Ok(Self {
@@ -246,7 +250,8 @@ impl FirstStart {
                 SetupStep::Statements { origin, statements } => {
                     run_statements(service, origin, statements).await?;
                 }
-                SetupStep::ShellScript(path) => runner.source(path).await?,
+                SetupStep::ShellScript(path) => runner.run(path, ScriptMode::Source).await?,
+                SetupStep::Program(path) => runner.run(path, ScriptMode::Execute).await?,
                 SetupStep::InfluxScript { path, input } => runner.run_influx(path, input).await?,
             }
         }

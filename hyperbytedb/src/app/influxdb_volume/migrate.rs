@@ -4,9 +4,9 @@
 //! init scripts, so the result holds InfluxDB's state and nothing else, except for an admin if a 2.x has none. The
 //! directory gets its final name last, so a node never starts with half of the data.
 
-use std::fs::{self, File, Permissions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, lchown};
+use std::os::unix::fs::lchown;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
@@ -16,10 +16,12 @@ use client::connection::{Connection, ConnectionError};
 use client::output::{EXIT_DATA_MISMATCH, EXIT_PARTIAL, fail, print};
 use client::rows::query_rows;
 use config::Config;
+use config::influxdb2::FOLLOWS_FILE_MARKER;
 use rustix::process::{Pid, Signal, kill_process};
 use services::bootstrap::SCRIPTS_VARIABLE;
 
 use super::node_variables;
+use super::passage::allow_passage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The start of the log message with the node's address.
@@ -39,9 +41,12 @@ pub struct MigrateVolumeCommand {
     /// InfluxDB's WAL directory
     #[arg(long, required_unless_present = "bolt_path")]
     wal_dir: Option<PathBuf>,
-    /// For InfluxDB 2.x, instead of the three directories: its influxd.bolt, which has `engine` beside it
+    /// For InfluxDB 2.x, instead of the three directories: its influxd.bolt
     #[arg(long, conflicts_with_all = ["meta_dir", "data_dir", "wal_dir"])]
     bolt_path: Option<PathBuf>,
+    /// For InfluxDB 2.x: its directory with `data` and `wal` (default: `engine` beside influxd.bolt)
+    #[arg(long, requires = "bolt_path")]
+    engine_path: Option<PathBuf>,
     /// Selects or renames a database or bucket, as in `migrate finish`; may be repeated
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
@@ -128,6 +133,8 @@ impl MigrateVolumeCommand {
         let status = self.copy_and_finish(&source, &url, &staging)?;
         if self.bolt_path.is_some() {
             ensure_admin(&url)?;
+            let marker = staging.join("meta").join(FOLLOWS_FILE_MARKER);
+            fs::write(&marker, "").map_err(io_error(&marker))?;
         }
         node.stop()?;
 
@@ -135,7 +142,7 @@ impl MigrateVolumeCommand {
         let parent = target.parent().unwrap_or(&target);
         if let Some(owner) = self.owner {
             change_owner(&staging, owner).map_err(io_error(&staging))?;
-            allow_passage(parent, owner).map_err(io_error(parent))?;
+            allow_passage(parent, owner.0).map_err(io_error(parent))?;
         }
         fs::rename(&staging, &target)
             .and_then(|()| File::open(parent)?.sync_all())
@@ -182,6 +189,11 @@ impl MigrateVolumeCommand {
         arguments.extend(self.force.then_some("--force"));
         let status = own_program().and_then(|mut command| {
             command.args(["migrate", "finish"]).args(arguments);
+            if let Some(engine) = &self.engine_path {
+                command
+                    .arg("--engine-path")
+                    .arg(std::path::absolute(engine)?);
+            }
             command.args(self.databases.iter().map(|name| format!("--db={name}")));
             command.current_dir(staging).status()
         });
@@ -230,27 +242,6 @@ fn change_owner(path: &Path, (user, group): (u32, u32)) -> io::Result<()> {
         }
     }
     lchown(path, Some(user), Some(group))
-}
-
-/// Lets the owner of the result reach it. The image of InfluxDB 2.x makes its volume private, but also each file in it.
-fn allow_passage(directory: &Path, (user, group): (u32, u32)) -> io::Result<()> {
-    let metadata = fs::metadata(directory)?;
-    let search_bit = if metadata.gid() == group {
-        0o010
-    } else {
-        0o001
-    };
-    if [0, metadata.uid()].contains(&user) || metadata.mode() & search_bit != 0 {
-        return Ok(());
-    }
-    print(&format!(
-        "user {user} may now pass through {}, which was private\n",
-        directory.display()
-    ));
-    fs::set_permissions(
-        directory,
-        Permissions::from_mode(metadata.mode() | search_bit),
-    )
 }
 
 /// A node in a child process, which is killed on drop.

@@ -32,6 +32,8 @@ pub enum HttpError {
     BodyTooLarge,
     #[error("Request Entity Too Large: this route takes at most {0} bytes")]
     BodyTooLargeForRoute(usize),
+    #[error("Request Entity Too Large: send smaller requests, or raise {0}")]
+    BodyOverSetting(&'static str),
     #[error("{0}")]
     Body(String),
     #[error("missing required parameter \"q\"")]
@@ -157,9 +159,9 @@ impl HttpError {
     #[must_use]
     pub fn status(&self) -> StatusCode {
         match self {
-            HttpError::BodyTooLarge | HttpError::BodyTooLargeForRoute(_) => {
-                StatusCode::PAYLOAD_TOO_LARGE
-            }
+            HttpError::BodyTooLarge
+            | HttpError::BodyTooLargeForRoute(_)
+            | HttpError::BodyOverSetting(_) => StatusCode::PAYLOAD_TOO_LARGE,
             HttpError::Body(_)
             | HttpError::MissingQuery
             | HttpError::Parse(_)
@@ -265,6 +267,7 @@ impl HttpError {
             HttpError::OutcomeUnknown(_) => "timeout",
             HttpError::BodyTooLarge
             | HttpError::BodyTooLargeForRoute(_)
+            | HttpError::BodyOverSetting(_)
             | HttpError::Receive(ReceiveError::TooLarge) => "body_too_large",
             HttpError::Receive(ReceiveError::Timeout) => "body_too_slow",
             HttpError::Receive(ReceiveError::MemoryLimit) => "body_memory",

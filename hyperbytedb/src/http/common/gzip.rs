@@ -53,7 +53,9 @@ pub fn inflate(
             })
         })?;
         if decompressed.len() > limit {
-            return Err(HttpError::BodyTooLarge);
+            return Err(HttpError::BodyOverSetting(
+                "server.max_decompressed_body_size_bytes",
+            ));
         }
         if let Some(reservation) = &mut reservation {
             reservation.grow(decompressed.len())?;
@@ -88,7 +90,7 @@ mod tests {
         assert_eq!(inflate(&compressed, 100_000, None).unwrap().len(), 100_000);
         assert!(matches!(
             inflate(&compressed, 99_999, None),
-            Err(HttpError::BodyTooLarge)
+            Err(HttpError::BodyOverSetting(_))
         ));
         assert!(matches!(
             inflate(&Bytes::from("cpu v=1"), 10, None),

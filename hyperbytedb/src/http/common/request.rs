@@ -107,7 +107,7 @@ impl HttpRequest {
         }
         self.max_decompressed_bytes = max_bytes;
         self.decompressed_body().await.map_err(|error| match error {
-            HttpError::BodyTooLarge => HttpError::BodyTooLargeForRoute(max_bytes),
+            HttpError::BodyOverSetting(_) => HttpError::BodyTooLargeForRoute(max_bytes),
             other => other,
         })
     }

@@ -19,14 +19,20 @@ use crate::http::v1::remote_write;
 use crate::http::v2::errors::V2ErrorForm;
 
 /// Wraps services in [`HandleError`].
-#[derive(Debug, Clone, Copy)]
-pub struct HandleErrorLayer;
+#[derive(Debug, Clone, Copy, Default)]
+pub struct HandleErrorLayer {
+    /// Whether the node takes the place of an InfluxDB 2.x.
+    pub replaces_v2: bool,
+}
 
 impl<S> Layer<S> for HandleErrorLayer {
     type Service = HandleError<S>;
 
     fn layer(&self, inner: S) -> HandleError<S> {
-        HandleError { inner }
+        HandleError {
+            inner,
+            replaces_v2: self.replaces_v2,
+        }
     }
 }
 
@@ -34,6 +40,7 @@ impl<S> Layer<S> for HandleErrorLayer {
 #[derive(Debug, Clone)]
 pub struct HandleError<S> {
     inner: S,
+    replaces_v2: bool,
 }
 
 /// Returns true if the client requested indented JSON.
@@ -67,6 +74,7 @@ where
             origin: headers.get(ORIGIN).cloned(),
             expects_counts: remote_write::expects_counts(&request),
             v2_form: V2ErrorForm::of(&request),
+            replaces_v2: self.replaces_v2,
         };
         FinishFuture::new(self.inner.call(request), context)
     }
@@ -84,14 +92,23 @@ pub struct ErrorContext {
     /// True for remote write 2.0, whose responses say how much was written even if a layer has rejected the request.
     expects_counts: bool,
     v2_form: Option<V2ErrorForm>,
+    replaces_v2: bool,
 }
 
 impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext {
     type Output = Result<HttpResponse, Infallible>;
 
     fn finish(self, result: Result<HttpResponse, E>) -> Self::Output {
-        let mut response = result
-            .unwrap_or_else(|error| self.to_response(&HttpError::from_layer_error(error.into())));
+        let mut response =
+            result.unwrap_or_else(|error| match HttpError::from_layer_error(error.into()) {
+                // InfluxDB 2.x has no such limit, so its users must learn of it. Those of 1.x get the text that they know.
+                HttpError::Receive(ReceiveError::TooLarge)
+                    if self.replaces_v2 || self.v2_form.is_some() =>
+                {
+                    self.to_response(&HttpError::BodyOverSetting("server.max_body_size_bytes"))
+                }
+                error => self.to_response(&error),
+            });
         iceberg_catalog::rewrite_error(&self.uri, &mut response);
         if let Some(form) = self.v2_form {
             form.rewrite(self.uri.path(), &mut response);
@@ -151,7 +168,7 @@ mod tests {
         let inner = tower::service_fn(move |_request: Request<()>| {
             std::future::ready(Err::<HttpResponse, BoxError>(error.take().unwrap()))
         });
-        let mut service = HandleErrorLayer.layer(inner);
+        let mut service = HandleErrorLayer::default().layer(inner);
         service.call(Request::new(())).await.unwrap()
     }
 

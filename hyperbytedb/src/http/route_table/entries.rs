@@ -404,9 +404,10 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Public,
-        description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB.",
+        description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB 1.x, or 200 \
+        [in place of 2.x](from-influxdb-2.md#containers).",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,
-        ..Route::new("/", "GET", RouteAction::Root)
+        ..Route::new("/", "GET, HEAD", RouteAction::Root)
     },
     Route {
         access: RouteAccess::Public,

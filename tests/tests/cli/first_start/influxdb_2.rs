@@ -1,8 +1,11 @@
 //! A node with the variables, the volume and the health check of a Compose file for InfluxDB 2.x.
 
-use std::fs;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
-use process_tests::{Node, tools};
+use process_tests::{Node, Sandbox, tools};
 use serde_json::{Value, json};
 
 use super::influxdb_files::{quoted_lines, refusal, run_quoted_command};
@@ -146,4 +149,199 @@ fn volume_without_a_server_owner_gets_a_new_admin_and_promotes_nobody() {
     );
     assert_eq!(node.client().get("/api/v2/setup").json()["allowed"], false);
     assert_eq!(write_status(&node, "sensors", "berts"), 204);
+}
+
+#[test]
+fn paths_in_the_configuration_file_lead_to_the_files_of_influxdb_2() {
+    let files = V2Files::new();
+    let (bolt, engine) = (
+        files.path().join("influxd.bolt"),
+        files.move_engine("some where"),
+    );
+    let mut sandbox = sandbox_with_env(&["INFLUXD_CONFIG_PATH=."]);
+    let text = format!(
+        "bolt-path: {}\nengine-path: {}\n",
+        bolt.display(),
+        engine.display()
+    );
+    fs::write(sandbox.path().join("config.yml"), text).unwrap();
+    let message = refusal(&sandbox).replace("migrate-volume", &format!("migrate-volume {RENAME}"));
+    tools::run(&mut run_quoted_command(&sandbox, &message));
+    let variables = quoted_lines(&message, "HYPERBYTEDB__").into_iter();
+    sandbox.launcher.extend(variables.map(str::to_string));
+    let node = sandbox.start();
+    let reply = node
+        .client()
+        .get("/query?db=theirs&u=any&p=operator&q=SELECT+v+FROM+m");
+    assert_eq!(
+        reply.json()["results"][0]["series"][0]["values"][0][1],
+        0xb4
+    );
+}
+
+#[test]
+fn address_in_the_configuration_file_is_followed_unless_the_node_had_data_before() {
+    for had_data in [false, true] {
+        let mut sandbox = Sandbox::new();
+        if had_data {
+            sandbox.start().stop();
+        }
+        sandbox.launcher = ["env", "INFLUXD_CONFIG_PATH=influxd.json"]
+            .map(String::from)
+            .into();
+        fs::write(
+            sandbox.path().join("influxd.json"),
+            r#"{"http-bind-address": ":9999"}"#,
+        )
+        .unwrap();
+        // The sandbox's own port overrides the address, and `config show` does not read that.
+        sandbox.start().stop();
+        let mut show = sandbox.command(&["config", "show", "--changed"]);
+        show.env(
+            "HYPERBYTEDB__STORAGE__META_DIR",
+            sandbox.path().join("meta"),
+        );
+        assert_eq!(tools::run(&mut show).contains("port = 9999"), !had_data);
+        assert_eq!(sandbox.log().contains("keeps its port"), had_data);
+    }
+}
+
+#[test]
+fn flags_take_effect_or_repeat_a_default_and_tls_is_never_ignored() {
+    let files = V2Files::new();
+    let bolt = format!("--bolt-path={}/influxd.bolt", files.path().display());
+    let sandbox = sandbox_with_env(&["HYPERBYTEDB__SERVER__PORT=0"]);
+    let defaults = [
+        "--log-level",
+        "info",
+        "--http-idle-timeout=3m0s",
+        "--no-tasks=false",
+        &bolt,
+    ];
+    for first in ["run", "--reporting-disabled", "influxd"] {
+        let mut command = sandbox.command(&[&[first], &defaults[..]].concat());
+        assert_failure(&mut command, 1, "will not start empty beside them");
+    }
+    assert_failure(
+        &mut sandbox.command(&["run", &bolt, "--store=memory"]),
+        2,
+        "-store is not supported",
+    );
+    assert_failure(
+        &mut sandbox.command(&["run", &bolt, "--tls-key", "k"]),
+        2,
+        "asks for TLS",
+    );
+    fs::write(sandbox.path().join("config.toml"), "TLS-Cert = 'c'").unwrap();
+    let mut command = sandbox.command(&["run", &bolt]);
+    assert_failure(
+        command.env("INFLUXD_CONFIG_PATH", "."),
+        2,
+        "TLS-Cert in ./config.toml asks for TLS",
+    );
+}
+
+#[test]
+fn node_in_place_of_influxdb_2_passes_its_health_checks_and_has_its_limits() {
+    let token = ["DOCKER_INFLUXDB_INIT_ADMIN_TOKEN=t"];
+    let sandbox = sandbox_with_env(&[&SETUP[..], &token].concat()).with(
+        "server",
+        "max_body_size_bytes",
+        "3000000",
+    );
+    let node = sandbox.start();
+    assert_eq!(node.client().get("/").status, 200);
+    assert_eq!(Sandbox::new().start().client().get("/").status, 404);
+    let (_, port) = node.url().rsplit_once(':').unwrap();
+    let mut ping = sandbox.command(&["influx", "ping"]);
+    assert_eq!(
+        tools::run(ping.env("INFLUXD_HTTP_BIND_ADDRESS", format!(":{port}"))).trim(),
+        "OK"
+    );
+
+    let write = |lines: String| {
+        node.client()
+            .send("POST", "/write?db=first&u=any&p=t", &[], lines)
+            .unwrap()
+    };
+    assert_eq!(
+        write(
+            (0..100_001)
+                .map(|id| format!("m,id={id} v=1 1\n"))
+                .collect()
+        )
+        .status,
+        204
+    );
+    let refusal = write("#".repeat(3_000_001));
+    assert!(
+        refusal.status == 413 && refusal.text().contains("server.max_body_size_bytes"),
+        "{}",
+        refusal.text()
+    );
+    let mut show = sandbox.command(&["config", "show"]);
+    let limit = tools::run(show.env("INFLUXDB_DATA_MAX_VALUES_PER_TAG", "7"));
+    assert!(
+        limit.contains("max_tag_values_per_measurement = 7"),
+        "{limit}"
+    );
+}
+
+#[test]
+fn executable_init_script_runs_as_a_program_of_its_own() {
+    let further = ["HYPERBYTEDB_INIT_DIR=scripts", "HYPERBYTEDB_INIT_PORT=0"];
+    let sandbox = sandbox_with_env(&[&SETUP[..], &further].concat());
+    let path = |name: &str| sandbox.path().join("scripts").join(name);
+    fs::create_dir(path("")).unwrap();
+    let add = |name: &str, text: &str| {
+        fs::write(path(name), text).unwrap();
+        fs::set_permissions(path(name), Permissions::from_mode(0o755)).unwrap();
+    };
+    add("a.sh", "export SOURCED=yes");
+    add(
+        "b.bash",
+        "#!/bin/sh\nfalse\necho $SOURCED >\"$(dirname \"$0\")/../mark\"",
+    );
+    add("c.sh", "#!/bin/sh\nexit 3");
+    let exit = sandbox.run_until_exit();
+    assert!(
+        !exit.status.success() && exit.output.contains("c.sh failed"),
+        "{}",
+        exit.output
+    );
+    assert_eq!(
+        fs::read_to_string(sandbox.path().join("mark")).unwrap(),
+        "yes\n"
+    );
+}
+
+#[test]
+fn only_the_nodes_user_gains_access_to_the_volume_as_root() {
+    process_tests::privileges::require_root();
+    let (files, sandbox) = (V2Files::new(), Sandbox::new());
+    let path = |name: &str| files.path().join(name).display().to_string();
+    fs::write(path("influxd.sqlite"), "token").unwrap();
+    for (name, mode) in [("influxd.sqlite", 0o644), ("", 0o700)] {
+        fs::set_permissions(path(name), Permissions::from_mode(mode)).unwrap();
+    }
+    let (bolt, into) = (path("influxd.bolt"), path("migrated"));
+    tools::run(&mut sandbox.command(&[
+        "migrate-volume",
+        "--bolt-path",
+        &bolt,
+        "--into",
+        &into,
+        "--owner=1500:0",
+        RENAME,
+    ]));
+    let can_read = |user, group, name| {
+        let status = Command::new("test")
+            .args(["-r", &path(name)])
+            .uid(user)
+            .gid(group)
+            .status();
+        status.unwrap().success()
+    };
+    assert!(can_read(1500, 0, "migrated/meta/CURRENT"));
+    assert!(!can_read(4242, 0, "influxd.sqlite") && !can_read(4242, 4242, "influxd.sqlite"));
 }

@@ -2,7 +2,8 @@
 //! kept, and the test writes the Bolt file around them.
 
 use std::fs;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use process_tests::client::url_encode;
 use process_tests::{InfluxDb, Sandbox};
@@ -142,8 +143,19 @@ impl V2Files {
         self.put_record("tasksv1", number, task);
     }
 
+    /// Moves `data` and `wal` to another directory, and returns its path.
+    pub(crate) fn move_engine(&self, name: &str) -> PathBuf {
+        let engine = self.path().join(name);
+        fs::create_dir_all(&engine).unwrap();
+        for name in ["data", "wal"] {
+            fs::rename(self.path().join("engine").join(name), engine.join(name)).unwrap();
+        }
+        fs::remove_dir(self.path().join("engine")).unwrap();
+        engine
+    }
+
     fn put(&mut self, table: &str, key: &str, value: &[u8]) {
-        let rows = self.tables.get_mut(table).unwrap();
+        let rows = self.tables.entry(table.into()).or_default();
         rows.insert(key.into(), value.into());
     }
 
@@ -351,4 +363,131 @@ fn token_for_the_only_organization_covers_new_buckets_unless_the_node_has_other_
         assert_eq!(write("sensors"), 204);
         assert_eq!(write("other") == 204, !has_other_data);
     }
+}
+
+#[test]
+fn task_that_cannot_run_is_named_and_arrives_inactive() {
+    let (mut files, target) = (V2Files::new(), start_target());
+    files.add_task(0xf1, "fine", HOME, ADA);
+    let faults = [
+        ("noSuchFunction()", "noSuchFunction"),
+        ("import \"slack\"", "import"),
+    ];
+    for (number, (code, _)) in (0xf2..).zip(faults) {
+        let flux = format!("option task = {{name: \"t{number}\", every: 1h}}\n{code}");
+        let task =
+            json!({"name": format!("t{number}"), "flux": flux, "every": "1h", "ownerID": id(ADA)});
+        files.put_record("tasksv1", number, task);
+    }
+    files.save();
+    for step in ["plan", "finish"] {
+        let output = migrate(&target, step, path_str(files.path()), &[RENAME]);
+        output.assert(0, "cannot run here");
+        let notes: Vec<&str> = output
+            .text
+            .lines()
+            .filter(|line| line.contains("cannot run"))
+            .collect();
+        assert_eq!(notes.len(), 2, "{notes:?}");
+        for ((note, (_, cause)), number) in notes.iter().zip(faults).zip(0xf2..) {
+            assert!(
+                note.contains(&format!("t{number}")) && note.contains(cause),
+                "{note}"
+            );
+        }
+        assert!(!output.text.contains("authentication is off"));
+    }
+    let (_, active) = api(&target, "GET", "tasks?status=active", "operator", "");
+    assert_eq!(active.matches("\"latestCompleted\"").count(), 1, "{active}");
+    let path = format!("tasks/{}", id(0xf2));
+    assert_eq!(
+        api(
+            &target,
+            "PATCH",
+            &path,
+            "operator",
+            r#"{"status":"active"}"#
+        )
+        .0,
+        400
+    );
+}
+
+#[test]
+fn finish_notices_the_lock_of_a_running_server_and_an_open_node() {
+    let (files, target) = (V2Files::new(), TargetNode::start_in(Sandbox::new()));
+    // The layout of InfluxDB's Helm chart.
+    files.move_engine("");
+    let step = |step, options: &[&str]| {
+        target.migrate_with(step, path_str(files.path()), &[&[RENAME], options].concat())
+    };
+    let bolt = fs::File::open(files.path().join("influxd.bolt")).unwrap();
+    bolt.lock().unwrap();
+    step("plan", &[]).assert(0, "locked by a running InfluxDB");
+    step("finish", &[]).assert(1, "belongs to a running server");
+    step("finish", &["--force"]).assert(0, "set auth.enabled = true");
+}
+
+#[test]
+fn plan_saves_dashboards_and_telegraf_configurations_and_counts_streams() {
+    let (mut files, target) = (V2Files::new(), start_target());
+    let script = r#"from(bucket: v.bucket) |> range(start: v.timeRangeStart)"#;
+    for (number, organization) in [(0x11, HOME), (0x12, NEXT_DOOR)] {
+        let cells = json!([{"id": id(1), "x": 0, "y": 0, "w": 6, "h": 4}]);
+        files.put_record(
+            "dashboardsv2",
+            number,
+            json!({"name": "../a b", "orgID": id(organization), "cells": cells}),
+        );
+        let view =
+            json!({"name": "c", "properties": {"type": "xy", "queries": [{"text": script}]}});
+        files.put(
+            "dashboardcellviewsv1",
+            &(id(number) + &id(1)),
+            view.to_string().as_bytes(),
+        );
+        let arguments = json!({"type": "constant", "values": ["sensors"]});
+        files.put_record(
+            "variablesv1",
+            number,
+            json!({"name": "bucket", "orgID": id(organization), "arguments": arguments}),
+        );
+    }
+    files.put_record(
+        "telegrafv1",
+        0x13,
+        json!({"name": "shed", "config": "token = \"é\"\n"}),
+    );
+    files.put("replicationsv2", &id(HOME), &3_u64.to_be_bytes());
+    files.put("replicationsv2", &id(NEXT_DOOR), &0_u64.to_be_bytes());
+    files.save();
+    let saved = TempDir::new().unwrap();
+    let options = [RENAME, "--save-extras", path_str(saved.path())];
+    let plan = migrate(&target, "plan", path_str(files.path()), &options);
+    plan.assert(0, "3 replication streams");
+    assert_eq!(
+        plan.text.matches("uses the old name of the bucket").count(),
+        1,
+        "{}",
+        plan.text
+    );
+    let dashboard = fs::read(
+        saved
+            .path()
+            .join(format!("dashboards/a-b-{}.json", id(0x11))),
+    );
+    let dashboard: Value = serde_json::from_slice(&dashboard.unwrap()).unwrap();
+    assert_eq!(
+        dashboard["panels"][0]["targets"][0]["query"],
+        script.replace("v.bucket", "\"${bucket}\"")
+    );
+    assert_eq!(
+        dashboard["templating"]["list"][1]["current"]["value"],
+        "sensors"
+    );
+    let config = saved
+        .path()
+        .join(format!("telegraf/shed-{}.conf", id(0x13)));
+    assert_eq!(fs::read_to_string(&config).unwrap(), "token = \"é\"\n");
+    assert_eq!(fs::metadata(&config).unwrap().mode() & 0o777, 0o600);
 }

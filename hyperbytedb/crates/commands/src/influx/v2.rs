@@ -10,6 +10,7 @@ use hyper::Method;
 
 use super::{LOGIN_ADVICE, connection_from_flags};
 use crate::go_flags::{FlagError, FlagKind, GoFlags, environment_variable};
+use crate::health::local_endpoint;
 
 const OTHER_COMMANDS: &str = "apply auth backup bucket bucket-schema completion config dashboards delete export org \
     query remote replication restore scripts secret server-config setup stacks task telegrafs template user v1 version write";
@@ -51,11 +52,21 @@ fn ping_target(outer: &GoFlags, arguments: &[OsString]) -> Result<Connection, Fl
     let host = flags.get("host").map(str::to_string);
     let host =
         host.or_else(|| environment_variable("INFLUX_HOST").filter(|_| !outer.is_set("host")));
-    let Some(host) = host else {
+    // InfluxDB's image writes the server's address into the configuration of its `influx`.
+    let configured = || {
+        let is_given = ["host", "port", "socket", "ssl", "path-prefix"]
+            .iter()
+            .any(|flag| outer.is_set(flag));
+        let config = config::load(None).ok().filter(|_| !is_given)?;
+        Some(local_endpoint(&config))
+    };
+    let Some((host, certificate)) = host.map(|host| (host, None)).or_else(configured) else {
         return connection_from_flags(outer);
     };
     let is_unverified = flags.is_set("skip-verify");
-    let trusted = environment_variable("SSL_CERT_FILE").filter(|_| !is_unverified);
+    let trusted = environment_variable("SSL_CERT_FILE")
+        .or(certificate)
+        .filter(|_| !is_unverified);
     let connection = Connection::from_url(&host, trusted)
         .map_err(|_| FlagError::InvalidValue("host", "a URL"))?;
     Ok(connection

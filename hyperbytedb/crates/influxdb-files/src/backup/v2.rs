@@ -130,6 +130,7 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
         unread: contents.unread,
         taken_at: Some(taken_at),
         running_server: None,
+        is_locked: false,
         warnings: contents.warnings,
         installation: Some(installation),
         incomplete_policies,

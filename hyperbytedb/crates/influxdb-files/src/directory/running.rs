@@ -1,4 +1,4 @@
-//! Finds a running InfluxDB by its open files. InfluxDB takes no lock, but keeps its TSM files, WAL segments and
+//! Finds a running InfluxDB by its open files. InfluxDB 1.x takes no lock, but keeps its TSM files, WAL segments and
 //! series files open. This only works on Linux, and only if we run as the server's user or as root.
 
 use std::collections::HashMap;

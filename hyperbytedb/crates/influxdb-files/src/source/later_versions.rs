@@ -32,7 +32,12 @@ pub(super) fn find_v2(path: &Path, options: &FindOptions) -> Result<Option<Influ
     } else {
         root.join(BOLT_NAME)
     };
-    let data = root.join("engine/data");
+    let engine = match &options.engine_dir {
+        Some(engine) => engine.clone(),
+        None if metadata(&bolt)?.is_some() && is_engine_itself(root) => root.into(),
+        None => root.join("engine"),
+    };
+    let data = engine.join("data");
     match (metadata(&bolt)?, metadata(&data)?) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(Error::IncompleteV2 { path: bolt }),
@@ -44,10 +49,17 @@ pub(super) fn find_v2(path: &Path, options: &FindOptions) -> Result<Option<Influ
         }),
         _ => {
             let wal = options.wal_dir.clone();
-            let wal = wal.unwrap_or_else(|| root.join("engine/wal"));
+            let wal = wal.unwrap_or_else(|| engine.join("wal"));
             Ok(Some(InfluxSource::V2Directories { bolt, data, wal }))
         }
     }
+}
+
+/// InfluxDB's Helm chart keeps `data` and `wal` beside the Bolt file. Beside a `meta.db`, they are those of 1.x.
+fn is_engine_itself(root: &Path) -> bool {
+    root.join("data").is_dir()
+        && !root.join("engine").exists()
+        && !root.join("meta/meta.db").exists()
 }
 
 fn is_v3(names: &[String]) -> bool {

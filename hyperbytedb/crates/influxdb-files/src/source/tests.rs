@@ -50,6 +50,7 @@ fn directories_come_from_the_config_unless_the_wal_option_is_given() {
         config: Some(directory.path("other.conf")),
         wal_dir: Some(directory.path("moved")),
         scratch_dir: None,
+        engine_dir: None,
     };
     let source = InfluxSource::find(&directory.path("lib"), &options).unwrap();
     assert_eq!(
@@ -98,6 +99,7 @@ fn directory_options_are_rejected_when_the_source_is_a_backup() {
             wal_dir,
             config,
             scratch_dir: None,
+            engine_dir: None,
         };
         let error = InfluxSource::find(&directory.path(""), &options).unwrap_err();
         assert!(matches!(error, Error::UnusedOption { .. }), "{error}");

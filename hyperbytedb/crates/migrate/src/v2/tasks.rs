@@ -12,7 +12,7 @@ use super::rights::Accounts;
 
 impl V2Source<'_> {
     /// The tasks to create on a node with this status, and notes on those that are postponed or made inactive.
-    pub fn tasks(self, status: &MigrationStatus) -> (Vec<SourceTask>, Vec<String>) {
+    pub fn tasks(self, status: &MigrationStatus, now_ns: i64) -> (Vec<SourceTask>, Vec<String>) {
         let mut on_node = BTreeMap::new();
         for (name, database) in &status.databases {
             let policies = database.policies.iter();
@@ -53,10 +53,25 @@ impl V2Source<'_> {
                     task.name, bucket.name
                 )
             }));
-            tasks.push(describe_task(task, moved.is_none(), &accounts));
+            let fault = script_note(task, now_ns);
+            tasks.push(describe_task(
+                task,
+                moved.is_none() && fault.is_none(),
+                &accounts,
+            ));
+            notes.extend(fault);
         }
         (tasks, notes)
     }
+}
+
+/// Says why a task cannot run on the node, if the API would refuse its script.
+pub fn script_note(task: &Task, now_ns: i64) -> Option<String> {
+    let cause = task_script::check(&task.flux, now_ns).err()?;
+    Some(format!(
+        "task {:?} cannot run here and arrives inactive: {cause}. Change its script, and activate it",
+        task.name
+    ))
 }
 
 fn describe_task(task: &Task, may_run: bool, accounts: &Accounts<'_>) -> SourceTask {

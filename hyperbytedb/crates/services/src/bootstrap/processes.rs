@@ -2,7 +2,8 @@
 //!
 //! InfluxDB's image sources all `*.sh` files in one shell, so they need not be executable, and each sees the variables
 //! and functions of the earlier ones. To do the same with statements in between, one `bash` waits for paths on a
-//! socket, and answers with a byte when it has sourced a file.
+//! socket, and answers with a byte when it has sourced a file. The image of 2.x executes them instead, which the same
+//! shell does on request.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -37,8 +38,10 @@ influxd() {
     esac
 }
 export -f influx influxd
-while IFS= read -r -d '' f; do
-    if [[ $(head -c 3 "$f") == $'\xef\xbb\xbf' ]]; then
+while IFS= read -r -d '' init_mode && IFS= read -r -d '' f; do
+    if [[ $init_mode == execute ]]; then
+        "$f" </dev/null
+    elif [[ $(head -c 3 "$f") == $'\xef\xbb\xbf' ]]; then
         . <(tail -c +4 "$f") </dev/null
     else
         . "$f" </dev/null
@@ -46,6 +49,13 @@ while IFS= read -r -d '' f; do
     printf . >&0
 done
 "#;
+
+/// How the shell runs a script.
+#[derive(Clone, Copy)]
+pub(super) enum ScriptMode {
+    Source,
+    Execute,
+}
 
 /// A running shell. If it is dropped before it has finished, it is killed with everything that it started.
 struct Shell {
@@ -75,11 +85,15 @@ impl Shell {
     }
 
     /// Returns true if the script has succeeded and the shell waits for the next one, and false if the shell has ended.
-    async fn source(&mut self, path: &Path) -> bool {
+    async fn run(&mut self, path: &Path, mode: ScriptMode) -> bool {
         let Self {
             process, control, ..
         } = self;
-        let request = [path.as_os_str().as_encoded_bytes(), b"\0"].concat();
+        let mode: &[u8] = match mode {
+            ScriptMode::Source => b"source\0",
+            ScriptMode::Execute => b"execute\0",
+        };
+        let request = [mode, path.as_os_str().as_encoded_bytes(), b"\0"].concat();
         let answer = async {
             control.write_all(&request).await?;
             control.read_u8().await
@@ -134,8 +148,8 @@ impl<'a> ScriptRunner<'a> {
         command
     }
 
-    /// Sources a shell script.
-    pub async fn source(&mut self, path: &Path) -> Result<()> {
+    /// Runs a script in the shell that all of them share.
+    pub async fn run(&mut self, path: &Path, mode: ScriptMode) -> Result<()> {
         tracing::info!("first start: running {}", path.display());
         let mut shell = match self.shell.take() {
             Some(shell) => shell,
@@ -144,7 +158,7 @@ impl<'a> ScriptRunner<'a> {
                 FirstStartError::NoShell { path, error }
             })?,
         };
-        if shell.source(path).await {
+        if shell.run(path, mode).await {
             self.shell = Some(shell);
             return Ok(());
         }

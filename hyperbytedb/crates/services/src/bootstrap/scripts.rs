@@ -1,10 +1,11 @@
 //! Finds the init scripts and decides how each one runs.
 
 use std::fs::{self, File};
-use std::io::ErrorKind;
+use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use influxql::parse_query;
+use rustix::fs::{Access, access};
 
 use super::{FirstStartError, Result, SetupStep};
 
@@ -16,18 +17,18 @@ pub const SCRIPTS_VARIABLE: &str = "HYPERBYTEDB_INIT_DIR";
 const INFLUX_COMMANDS: [&str; 4] = ["use", "insert", "precision", "consistency"];
 
 /// Reads the scripts in the directory that the environment names. Only the default directory may be missing.
-pub(super) fn read_configured() -> Result<Vec<SetupStep>> {
+pub(super) fn read_configured(is_v2: bool) -> Result<Vec<SetupStep>> {
     match std::env::var_os(SCRIPTS_VARIABLE).filter(|path| !path.is_empty()) {
-        Some(path) => read_directory(Path::new(&path)),
+        Some(path) => read_directory(Path::new(&path), is_v2),
         None => match fs::metadata(DEFAULT_DIRECTORY) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            _ => read_directory(Path::new(DEFAULT_DIRECTORY)),
+            _ => read_directory(Path::new(DEFAULT_DIRECTORY), is_v2),
         },
     }
 }
 
 /// Reads the scripts in the order of their names.
-fn read_directory(directory: &Path) -> Result<Vec<SetupStep>> {
+fn read_directory(directory: &Path, is_v2: bool) -> Result<Vec<SetupStep>> {
     // Scripts run in another working directory.
     let paths: std::io::Result<Vec<PathBuf>> = std::path::absolute(directory)
         .and_then(fs::read_dir)
@@ -44,6 +45,7 @@ fn read_directory(directory: &Path) -> Result<Vec<SetupStep>> {
     for path in paths {
         let unreadable = FirstStartError::unreadable("init script", &path);
         match path.extension().and_then(|extension| extension.to_str()) {
+            _ if is_v2 && is_program(&path) => steps.push(SetupStep::Program(path.clone())),
             Some("sh") => {
                 File::open(&path).map_err(unreadable)?;
                 steps.push(SetupStep::ShellScript(path));
@@ -60,6 +62,17 @@ fn read_directory(directory: &Path) -> Result<Vec<SetupStep>> {
         }
     }
     Ok(steps)
+}
+
+/// The image of InfluxDB 2.x executes the files whose names end with `sh`, such as `*.bash`.
+fn is_program(path: &Path) -> bool {
+    let mut start = [0; 2];
+    path.as_os_str().as_encoded_bytes().ends_with(b"sh")
+        && access(path, Access::EXEC_OK).is_ok()
+        && File::open(path)
+            .and_then(|mut file| file.read_exact(&mut start))
+            .is_ok()
+        && start == *b"#!"
 }
 
 /// InfluxDB's image gives the file to `influx`, which runs each line on its own. Statements there need no semicolons.
