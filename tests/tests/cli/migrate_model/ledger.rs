@@ -94,13 +94,13 @@ impl Ledger {
                 database.policies.insert(name.to_string(), settings);
             }
             PolicyChange::SetDuration(hours) => {
-                if let Some(Some(policy)) = database.policies.get_mut(name) {
+                if let Some(policy) = database.policies.entry(name.to_string()).or_default() {
                     policy.duration = *hours;
                 }
             }
             PolicyChange::MakeDefault => {
-                let exists = matches!(database.policies.get(name), Some(Some(_)));
-                database.default_policy = exists.then(|| name.to_string());
+                let settings = database.policies.entry(name.to_string()).or_default();
+                database.default_policy = settings.map(|_| name.to_string());
             }
             PolicyChange::Drop => {
                 database.policies.remove(name);

@@ -97,7 +97,8 @@ pub fn run(seed: u64) {
     let contents: Vec<WriteRequest> = (0..FAULT_KINDS.len())
         .map(|index| round.populate(old, &format!("fault{index}")))
         .collect();
-    round.populate(old, INTACT_DATABASE);
+    let intact = round.populate(old, INTACT_DATABASE);
+    write_outer_shards(old, &intact.points[0]);
     let backups = tempfile::tempdir().unwrap();
     let [before, after] = ["before", "after"].map(|name| backups.path().join(name));
     influxdb.back_up(&before, None);
@@ -294,6 +295,21 @@ impl FaultRound {
         let is_named = mentions_shard(&outcome.text, &shard.to_string());
         self.check_outcome(&format!("removed shard {shard}"), &outcome, 3, is_named);
     }
+}
+
+/// Adds a shard before and a shard after all those that can get a fault. If the earliest or the latest shard of a backup
+/// is empty, `-start` or `-end` may have left out its points, and `verify` rightly calls the whole backup incomplete.
+fn write_outer_shards(old: Session, template: &Point) {
+    let points = [MONDAY - WEEK, MONDAY + 2 * SHARDS as i64 * WEEK].map(|time| Point {
+        time,
+        ..template.clone()
+    });
+    old.query("", "CREATE DATABASE outer_shards");
+    old.apply(&Change::Write(WriteRequest {
+        database: "outer_shards".to_string(),
+        policy: AUTOGEN.to_string(),
+        points: points.to_vec(),
+    }));
 }
 
 /// Builds a delete request. Depending on `extent`, it covers the point, the point's series within its shard, or the
