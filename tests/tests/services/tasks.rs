@@ -314,11 +314,11 @@ fn run_is_listed_and_can_be_killed_but_takes_no_query_slot() {
     let lines = (0..20_000).map(|time| format!("m v=1 {time}\n"));
     client.write("d", &lines.collect::<String>());
     let read = r#"from(bucket: "d") |> range(start: 0, stop: 1)"#;
-    let inner = format!(
-        r#"{read} |> map(fn: (s) => ({{s with _value: s._value + r._value}})) |> findColumn(fn: (key) => true, column: "_value")"#
-    );
     let endless = format!(
-        "option task = {{name: \"endless\", {RARELY}}}\n{read} |> map(fn: (r) => ({{r with n: length(arr: {inner})}}))"
+        r#"option task = {{name: "endless", {RARELY}}}
+        shift = (by) => {read} |> map(fn: (r) => ({{r with _value: r._value + by}}))
+            |> findColumn(fn: (key) => true, column: "_value")
+        {read} |> map(fn: (r) => ({{r with n: length(arr: shift(by: r._value))}}))"#
     );
     let path = api.create(&endless);
     api.expect(201, "POST", &format!("{path}/runs"), &json!({}));
