@@ -189,12 +189,21 @@ const ID_PLACEHOLDER: &str = "{id}";
 /// The prefix of all routes of InfluxDB 2.x.
 pub const V2_BASE_PATH: &str = "/api/v2/";
 
+/// The part of a path of InfluxDB 2.x that follows its prefix; `None` for other paths.
+#[must_use]
+pub fn v2_path(path: &str) -> Option<&str> {
+    let private = path
+        .strip_prefix("/private/")
+        .filter(|rest| rest.starts_with("legacy/"));
+    path.strip_prefix(V2_BASE_PATH).or(private)
+}
+
 /// InfluxDB 2.x ignores a final slash, whereas 1.x does not.
 #[must_use]
 pub fn without_final_slash(path: &str) -> &str {
     let shorter = path.strip_suffix('/');
     shorter
-        .filter(|path| path.starts_with(V2_BASE_PATH))
+        .filter(|path| v2_path(path).is_some())
         .unwrap_or(path)
 }
 

@@ -430,7 +430,7 @@ fn routes_hide_database_existence_from_unauthorized_user() {
     let node = sandbox.start();
     node.client()
         .run("CREATE USER root WITH PASSWORD 'x' WITH ALL PRIVILEGES");
-    let setup = "q=CREATE+DATABASE+secret;CREATE+DATABASE+mine;CREATE+USER+guest+WITH+PASSWORD+'x';\
+    let setup = "q=CREATE+DATABASE+withheld;CREATE+DATABASE+mine;CREATE+USER+guest+WITH+PASSWORD+'x';\
                  GRANT+ALL+ON+mine+TO+guest";
     let response = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
     assert!(!response.contains("error"), "{response}");
@@ -463,7 +463,7 @@ fn routes_hide_database_existence_from_unauthorized_user() {
         requests.extend(["mine", "NAME"].map(|db| ("POST", format!("/query?db={db}&q={text}"))));
     }
     for (method, target) in requests {
-        let [existing, missing] = ["secret", "absent"].map(|name| {
+        let [existing, missing] = ["withheld", "absent"].map(|name| {
             let target = format!("{}&u=guest&p=x", target.replace("NAME", name));
             let body = format!(r#"{{"name": "{name}/autogen"}}"#);
             let reply = node.client().send(method, &target, &[], body);

@@ -8,6 +8,7 @@ mod mappings;
 mod requests;
 mod rights;
 mod sessions;
+mod users;
 
 use process_tests::client::url_encode;
 use process_tests::{Client, Node, Reply, Sandbox};

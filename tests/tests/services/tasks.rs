@@ -380,3 +380,22 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
             .then_some(())
     });
 }
+
+#[test]
+fn run_can_be_retried_and_canceled_while_it_waits() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    node.client().run("CREATE DATABASE d");
+    let path = api.create(&script(RARELY));
+    let first = api.run(&path, &json!({"scheduledFor": "2001-09-09T01:46:40Z"}));
+    let first_path = text(&first["links"]["self"]);
+    api.expect(422, "DELETE", &first_path, &Value::Null);
+    // The scheduler may be quicker than the client.
+    wait::until("a run is canceled", TIMEOUT, || {
+        let retry = api.expect(200, "POST", &format!("{first_path}/retry"), &Value::Null);
+        assert!(retry["id"] != first["id"] && retry["scheduledFor"] == first["scheduledFor"]);
+        let reply = api.send("DELETE", &text(&retry["links"]["self"]), &Value::Null);
+        (reply.json()["status"] == "canceled").then_some(())
+    });
+}

@@ -17,13 +17,13 @@ use crate::{
 };
 
 /// The maximum number of permissions of a token. Each request with the token resolves them.
-const MAX_PERMISSIONS: usize = 2000;
+pub(crate) const MAX_PERMISSIONS: usize = 2000;
 
 /// The members that a `PATCH` can change.
 #[derive(Deserialize)]
-struct TokenUpdate {
-    status: Option<String>,
-    description: Option<String>,
+pub(crate) struct TokenUpdate {
+    pub status: Option<String>,
+    pub description: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -39,7 +39,7 @@ struct NewToken {
 }
 
 /// Returns whether a token is to be active, if the member `status` says so.
-fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiError> {
+pub(crate) fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiError> {
     match non_empty(status) {
         None => Ok(None),
         Some("active") => Ok(Some(true)),
@@ -135,9 +135,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
 pub(crate) fn get(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     node.read(request, |schema, identity| {
         let token = find(id, Action::Read, identity, schema)?;
         Ok(ApiResponse::ok(token_json(token, schema, identity)))
@@ -145,7 +144,6 @@ pub(crate) fn get(
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    request.require(Action::Write, ResourceType::Authorizations, None)?;
     let body: NewToken = request.json()?;
     check_length("description", body.description.as_ref())?;
     let is_active = parse_status(body.status.as_ref())?.unwrap_or(true);
@@ -193,10 +191,7 @@ fn choose_user<'a>(
         non_empty(body.user_id.as_ref()),
         non_empty(body.user.as_ref()),
     ) {
-        (Some(id), _) => {
-            let id = parse_id(id)?;
-            schema.users.iter().find(|user| user.id() == id)
-        }
+        (Some(id), _) => schema.user_by_id(parse_id(id)?),
         (None, Some(name)) => schema.user(name).ok(),
         (None, None) => Some(requester.clone()?),
     };
@@ -220,9 +215,9 @@ fn choose_user<'a>(
 pub(crate) fn update(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let (id, body): (_, TokenUpdate) = (parse_id(id)?, request.json()?);
+    let body: TokenUpdate = request.json()?;
     check_length("description", body.description.as_ref())?;
     let is_active = parse_status(body.status.as_ref())?;
     node.read(request, |schema, identity| {
@@ -252,9 +247,8 @@ pub(crate) fn update(
 pub(crate) fn delete(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     node.read(request, |schema, identity| {
         find(id, Action::Write, identity, schema).map(drop)
     })?;

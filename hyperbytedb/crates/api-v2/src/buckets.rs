@@ -14,8 +14,7 @@ use crate::mappings::check_name_can_be_freed;
 use crate::organization::check_parameters;
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
-    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization,
-    format_time, parse_id,
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization, format_time,
 };
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
@@ -151,7 +150,6 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    request.require(Action::Write, ResourceType::Buckets, None)?;
     let body = BucketBody::parse(request)?;
     let mut bucket = new_bucket(body.name.as_deref().unwrap_or_default(), body.options()?)?;
     node.engine.with_schema(|schema| {
@@ -193,9 +191,8 @@ pub(crate) fn require_points(
 pub(crate) fn get(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     node.read(request, |schema, identity| {
         let bucket = find(id, schema)?;
         require_points(identity, Action::Read, &bucket)?;
@@ -213,13 +210,11 @@ struct UpdatePlan {
 pub(crate) fn update(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     let (body, now_ns) = (BucketBody::parse(request)?, node.engine.now_ns());
     let plan = node.engine.with_schema(|schema| {
         let bucket = find(id, schema)?;
-        request.require(Action::Write, ResourceType::Buckets, Some(id))?;
         let plan = plan_update(&bucket, &body, schema, now_ns)?;
         if plan.new_database.is_some() {
             check_name_can_be_freed(&bucket.database.name, None, &request.identity, schema)?;
@@ -337,12 +332,10 @@ fn check_rename<'a>(
 pub(crate) fn delete(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     let (pin, change) = node.engine.with_schema(|schema| {
         let Bucket { database, policy } = find(id, schema)?;
-        request.require(Action::Write, ResourceType::Buckets, Some(id))?;
         // An empty database would keep the name from being taken by a rename.
         let change = if database.policies.len() == 1 && database.continuous_queries.is_empty() {
             check_name_can_be_freed(&database.name, Some(id), &request.identity, schema)?;

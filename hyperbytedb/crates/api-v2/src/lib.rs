@@ -1,16 +1,19 @@
 //! The management routes of InfluxDB 2.x, below `/api/v2/`. The HTTP layers have authenticated a request before it gets
-//! here; each handler checks the rights itself.
+//! here, and `routes` checks the right that its route needs.
 
 mod authorizations;
 mod buckets;
 mod error;
 pub mod json;
+mod logins;
 mod mappings;
 mod organization;
 mod page;
 mod permissions;
 mod request;
+mod routes;
 mod tasks;
+mod users;
 
 use std::sync::Arc;
 
@@ -47,32 +50,7 @@ impl Management {
                 .engine
                 .with_schema(|schema| request.identity.refreshed(schema));
         }
-        let request = &request;
-        let segments: Vec<&str> = request.path.split('/').collect();
-        match (request.method.as_str(), segments.as_slice()) {
-            ("GET", ["setup"]) => Ok(organization::setup_status(self)),
-            ("POST", ["setup"]) => organization::set_up(self, request),
-            ("GET", ["me"]) => organization::me(self, request),
-            ("GET", ["orgs"]) => organization::list(self, request),
-            ("GET", ["orgs", id]) => organization::get(self, request, id),
-            ("GET", ["buckets"]) => buckets::list(self, request),
-            ("POST", ["buckets"]) => buckets::create(self, request),
-            ("GET", ["buckets", id]) => buckets::get(self, request, id),
-            ("PATCH", ["buckets", id]) => buckets::update(self, request, id),
-            ("DELETE", ["buckets", id]) => buckets::delete(self, request, id),
-            ("GET", ["authorizations"]) => authorizations::list(self, request),
-            ("POST", ["authorizations"]) => authorizations::create(self, request),
-            ("GET", ["authorizations", id]) => authorizations::get(self, request, id),
-            ("PATCH", ["authorizations", id]) => authorizations::update(self, request, id),
-            ("DELETE", ["authorizations", id]) => authorizations::delete(self, request, id),
-            ("GET", ["dbrps"]) => mappings::list(self, request),
-            ("POST", ["dbrps"]) => mappings::create(self, request),
-            ("GET", ["dbrps", id]) => mappings::get(self, request, id),
-            ("PATCH", ["dbrps", id]) => mappings::update(self, request, id),
-            ("DELETE", ["dbrps", id]) => mappings::delete(self, request, id),
-            (_, ["tasks", rest @ ..]) => tasks::handle(&self.tasks, request, rest),
-            _ => Err(ApiError::new(ErrorCode::NotFound, "path not found")),
-        }
+        routes::serve(self, &request)
     }
 
     /// Runs `read` on the schema with the rights that the sender has in it.

@@ -112,9 +112,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
 pub(crate) fn get(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     node.read(request, |schema, identity| {
         let entry = find(id, schema)?;
         require_points(identity, Action::Read, &entry.bucket)?;
@@ -123,7 +122,6 @@ pub(crate) fn get(
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    request.require(Action::Write, ResourceType::Dbrp, None)?;
     let body: MappingBody = request.json()?;
     let mut mapping = Mapping {
         id: generate_id(),
@@ -150,7 +148,7 @@ fn becomes_default(name: &str, schema: &Schema) -> bool {
 pub(crate) fn update(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     let mut mapping = find_changeable(node, request, id)?;
     let body: MappingBody = request.json()?;
@@ -166,7 +164,7 @@ pub(crate) fn update(
 pub(crate) fn delete(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     let mapping = find_changeable(node, request, id)?;
     node.apply(OrganizationChange::DropMapping(mapping.id))?;
@@ -180,9 +178,11 @@ fn valid_name(member: &str, name: Option<&String>) -> Result<String, ApiError> {
         .ok_or_else(|| ApiError::invalid(format!("{member} is missing or is not a valid name")))
 }
 
-fn find_changeable(node: &Management, request: &ApiRequest, id: &str) -> Result<Mapping, ApiError> {
-    let id = parse_id(id)?;
-    request.require(Action::Write, ResourceType::Dbrp, Some(id))?;
+fn find_changeable(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<Mapping, ApiError> {
     let now_ns = node.engine.now_ns();
     node.read(request, |schema, identity| {
         let entry = find(id, schema)?;

@@ -1,4 +1,4 @@
-//! `setup`, `orgs` and `me`.
+//! `setup`, `orgs`, `me` and `resources`.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -11,7 +11,7 @@ use storage::{
 use crate::authorizations::token_json;
 use crate::buckets::{RetentionRule, bucket_json};
 use crate::request::{check_length, non_empty, unauthorized};
-use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, parse_id};
+use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page};
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -150,18 +150,34 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
 pub(crate) fn get(
     node: &Management,
     request: &ApiRequest,
-    id: &str,
+    id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let id = parse_id(id)?;
     node.read(request, |schema, identity| {
-        if id != schema.organization.id() {
-            return Err(ApiError::new(ErrorCode::NotFound, "organization not found"));
-        }
-        if !may_read(identity, ResourceType::Orgs, id) {
-            return Err(unauthorized(Action::Read, ResourceType::Orgs, Some(id)));
-        }
+        check_id(id, schema)?;
+        require_readable(identity, id)?;
         Ok(ApiResponse::ok(organization_json(&schema.organization)))
     })
+}
+
+pub(crate) fn check_id(id: ResourceId, schema: &Schema) -> Result<(), ApiError> {
+    if id == schema.organization.id() {
+        return Ok(());
+    }
+    Err(ApiError::new(ErrorCode::NotFound, "organization not found"))
+}
+
+pub(crate) fn require_readable(identity: &Identity, id: ResourceId) -> Result<(), ApiError> {
+    if may_read(identity, ResourceType::Orgs, id) {
+        return Ok(());
+    }
+    Err(unauthorized(Action::Read, ResourceType::Orgs, Some(id)))
+}
+
+pub(crate) fn resource_types() -> ApiResponse {
+    let types = ResourceType::EFFECTIVE
+        .into_iter()
+        .chain(ResourceType::INEFFECTIVE);
+    ApiResponse::ok(json!(types.collect::<Vec<_>>()))
 }
 
 pub(crate) fn me(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
@@ -193,7 +209,7 @@ pub(crate) fn requesting_user<'a>(
         .ok_or_else(|| ApiError::new(ErrorCode::NotFound, "user not found: create an admin first"))
 }
 
-fn user_json(user: &User) -> Value {
+pub(crate) fn user_json(user: &User) -> Value {
     json!({
         "links": { "self": format!("/api/v2/users/{}", user.id()) },
         "id": user.id(),

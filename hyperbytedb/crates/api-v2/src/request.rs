@@ -27,7 +27,7 @@ pub fn max_body_bytes(path: &str) -> usize {
 /// A request whose sender is authenticated.
 pub struct ApiRequest {
     pub method: Method,
-    /// The part of the path after `/api/v2/`, not yet percent-decoded.
+    /// The part of the path after `/api/v2/` or `/private/`, not yet percent-decoded.
     pub path: String,
     /// The parameters in the URL.
     pub parameters: Vec<(String, String)>,

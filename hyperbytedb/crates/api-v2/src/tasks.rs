@@ -2,7 +2,6 @@
 
 mod json;
 
-use hyper::Method;
 use scheduler::{TaskError, TaskPatch, TaskService};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -12,7 +11,7 @@ use task_script::OptionPatch;
 
 use self::json::{Run, owner_id, runs, task_json};
 use crate::request::check_length;
-use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Page, parse_id};
+use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Page};
 
 type Result<T> = std::result::Result<T, ApiError>;
 
@@ -39,63 +38,72 @@ struct RunBody {
     scheduled_for: Option<String>,
 }
 
-/// Answers a request whose path has these segments after `tasks`.
-pub(crate) fn handle(
-    service: &TaskService,
-    request: &ApiRequest,
-    segments: &[&str],
-) -> Result<ApiResponse> {
-    let Some((id, rest)) = segments.split_first() else {
-        return match request.method {
-            Method::POST => create(service, request),
-            _ => list(service, request),
-        };
-    };
-    let id = parse_id(id)?;
-    let action = if request.method == Method::GET {
-        Action::Read
-    } else {
-        Action::Write
-    };
-    request.require(action, ResourceType::Tasks, Some(id))?;
-    let task = service.get(id.0)?;
-    let body = match (request.method.as_str(), rest) {
-        ("GET", []) => task_json(&service.engine, &task),
-        ("PATCH", []) => {
-            let patch = TaskPatch {
-                takes_over: request.json::<EmptyBody>().is_ok(),
-                ..request.json::<TaskBody>()?.into_patch()?
-            };
-            task_json(
-                &service.engine,
-                &service.update(&request.identity, task, patch)?,
-            )
-        }
-        ("DELETE", []) => {
-            service.delete(task.id)?;
-            return Ok(ApiResponse::no_content());
-        }
-        ("POST", ["runs"]) => return request_run(service, request, &task),
-        ("GET", ["runs"]) => list_runs(request, &task)?,
-        ("GET", ["runs", run]) => find_run(&task, run)?.to_json(),
-        ("GET", ["runs", run, "logs"]) => json!({"events": find_run(&task, run)?.log()}),
-        ("GET", ["logs"]) => {
-            let events: Vec<Value> = runs(&task).iter().rev().flat_map(Run::log).collect();
-            json!({"events": events})
-        }
-        (_, [] | ["runs" | "logs"] | ["runs", _] | ["runs", _, "logs"]) => {
-            return Err(ApiError::new(
-                ErrorCode::MethodNotAllowed,
-                "method not allowed",
-            ));
-        }
-        _ => return Err(ApiError::new(ErrorCode::NotFound, "path not found")),
-    };
-    Ok(ApiResponse::ok(body))
+pub(crate) fn get(service: &TaskService, id: ResourceId) -> Result<ApiResponse> {
+    Ok(ApiResponse::ok(task_json(
+        &service.engine,
+        &service.get(id.0)?,
+    )))
 }
 
-fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
-    request.require(Action::Write, ResourceType::Tasks, None)?;
+pub(crate) fn update(
+    service: &TaskService,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = service.get(id.0)?;
+    let patch = TaskPatch {
+        takes_over: request.json::<EmptyBody>().is_ok(),
+        ..request.json::<TaskBody>()?.into_patch()?
+    };
+    let task = service.update(&request.identity, task, patch)?;
+    Ok(ApiResponse::ok(task_json(&service.engine, &task)))
+}
+
+pub(crate) fn delete(service: &TaskService, id: ResourceId) -> Result<ApiResponse> {
+    service.delete(service.get(id.0)?.id)?;
+    Ok(ApiResponse::no_content())
+}
+
+pub(crate) fn logs(
+    service: &TaskService,
+    id: ResourceId,
+    run: Option<ResourceId>,
+) -> Result<ApiResponse> {
+    let task = service.get(id.0)?;
+    let events: Vec<Value> = match run {
+        Some(run) => find_run(&task, run)?.log(),
+        None => runs(&task).iter().rev().flat_map(Run::log).collect(),
+    };
+    Ok(ApiResponse::ok(json!({"events": events})))
+}
+
+/// `ids` are those of the task and the run, here and below.
+pub(crate) fn get_run(service: &TaskService, ids: &[ResourceId]) -> Result<ApiResponse> {
+    let task = service.get(ids[0].0)?;
+    Ok(ApiResponse::ok(find_run(&task, ids[1])?.to_json()))
+}
+
+pub(crate) fn retry_run(
+    service: &TaskService,
+    request: &ApiRequest,
+    ids: &[ResourceId],
+) -> Result<ApiResponse> {
+    let task = service.get(ids[0].0)?;
+    let time_ns = find_run(&task, ids[1])?.scheduled_for_ns;
+    let run = service.request_run(&request.identity, &task, Some(time_ns))?;
+    Ok(ApiResponse::ok(Run::requested(&task, &run).to_json()))
+}
+
+pub(crate) fn cancel_run(service: &TaskService, ids: &[ResourceId]) -> Result<ApiResponse> {
+    let task = service.get(ids[0].0)?;
+    find_run(&task, ids[1])?;
+    let run = task.requested.iter().find(|run| run.id == ids[1].0);
+    let run = run.ok_or_else(|| ApiError::new(ErrorCode::Conflict, "the run has already ended"))?;
+    service.cancel_run(task.id, run)?;
+    get_run(service, ids)
+}
+
+pub(crate) fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
     let patch = TaskPatch {
         // Some clients repeat the option's values beside the script, and InfluxDB ignores them.
         option: OptionPatch::default(),
@@ -105,7 +113,7 @@ fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
     Ok(ApiResponse::created(task_json(&service.engine, &task)))
 }
 
-fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
+pub(crate) fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
     let name = request.parameter("name");
     let is_active = request.parameter("status").map(parse_status).transpose()?;
     let user = request.id_parameter("user")?;
@@ -137,7 +145,12 @@ fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
     ))
 }
 
-fn request_run(service: &TaskService, request: &ApiRequest, task: &Task) -> Result<ApiResponse> {
+pub(crate) fn request_run(
+    service: &TaskService,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = &service.get(id.0)?;
     let body: RunBody = if request.body.is_empty() {
         RunBody::default()
     } else {
@@ -148,7 +161,12 @@ fn request_run(service: &TaskService, request: &ApiRequest, task: &Task) -> Resu
     Ok(ApiResponse::created(Run::requested(task, &run).to_json()))
 }
 
-fn list_runs(request: &ApiRequest, task: &Task) -> Result<Value> {
+pub(crate) fn list_runs(
+    service: &TaskService,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = &service.get(id.0)?;
     let time = |name| parse_time(name, request.parameter(name));
     let (after_ns, before_ns) = (time("afterTime")?, time("beforeTime")?);
     let mut runs = runs(task);
@@ -169,11 +187,11 @@ fn list_runs(request: &ApiRequest, task: &Task) -> Result<Value> {
     }
     let path = json::task_path(task.id);
     let runs: Vec<Value> = runs.iter().map(Run::to_json).collect();
-    Ok(json!({"links": {"self": format!("{path}/runs"), "task": path}, "runs": runs}))
+    let links = json!({"self": format!("{path}/runs"), "task": path});
+    Ok(ApiResponse::ok(json!({"links": links, "runs": runs})))
 }
 
-fn find_run<'a>(task: &'a Task, id: &str) -> Result<Run<'a>> {
-    let id = parse_id(id)?;
+fn find_run(task: &Task, id: ResourceId) -> Result<Run<'_>> {
     let run = runs(task).into_iter().find(|run| run.id == id);
     run.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "run not found"))
 }

@@ -173,6 +173,11 @@ impl PasswordChecker {
         entry.is_some_and(|entry| !std::mem::replace(&mut entry.rehash_started, true))
     }
 
+    /// Returns true if a check of this password has succeeded before, so that repeating it costs nothing.
+    pub(crate) fn is_known(&self, user: &str, password: &str, hash: &str) -> bool {
+        self.is_cached(user, hash, &self.mac(user, password))
+    }
+
     /// The number of users with a cached check.
     #[must_use]
     pub fn cached_count(&self) -> usize {

@@ -105,7 +105,7 @@ impl Authenticator {
         match credentials {
             // Boxed, because this future is part of every request, even if authentication is off.
             Credentials::Password { user, password } => {
-                let (_, user) = Box::pin(self.log_in(&user, &password)).await?;
+                let (_, user) = Box::pin(self.log_in_user_or_login(&user, &password)).await?;
                 Ok(Identity::User(Arc::new(user)))
             }
             Credentials::Bearer(token) => self.log_in_with_jwt(&token),
@@ -181,6 +181,31 @@ impl Authenticator {
         Ok(Identity::User(Arc::new(user?)))
     }
 
+    /// A login for 1.x clients may have the name of a user. The password tells which of them is meant.
+    async fn log_in_user_or_login(
+        &self,
+        name: &str,
+        password: &str,
+    ) -> Result<(String, AuthenticatedUser), AuthError> {
+        let namesake = self.engine.with_schema(|schema| {
+            let user = schema
+                .user_of_login(name)
+                .filter(|user| user.name != name)?;
+            Some((user.name.clone(), user.hash.clone()))
+        });
+        let Some((stored_name, hash)) = namesake else {
+            return self.log_in(name, password).await;
+        };
+        // Otherwise each request of the login would pay for a failed check.
+        if self.passwords.is_known(&stored_name, password, &hash) {
+            return self.log_in(&stored_name, password).await;
+        }
+        match self.log_in(name, password).await {
+            Err(AuthError::Failed) => self.log_in(&stored_name, password).await,
+            outcome => outcome,
+        }
+    }
+
     /// Returns the hash that the password matched, and the user.
     async fn log_in(
         &self,
@@ -251,7 +276,10 @@ impl Authenticator {
             .renew(key, Instant::now())
             .and_then(|session| {
                 self.engine.with_schema(|schema| {
-                    let user = schema.user(&session.user).ok();
+                    let user = schema
+                        .user(&session.user)
+                        .ok()
+                        .filter(|user| schema.may_log_in(user));
                     let user = user.filter(|user| self.sessions.belongs_to(&session, user))?;
                     Some(AuthenticatedUser::for_user(user, Login::Session, schema))
                 })
@@ -271,7 +299,10 @@ impl Authenticator {
 
     fn find_user(&self, name: &str) -> Option<(String, AuthenticatedUser)> {
         self.engine.with_schema(|schema| {
-            let user = schema.user(name).ok()?;
+            let user = schema
+                .user(name)
+                .ok()
+                .filter(|user| schema.may_log_in(user))?;
             let authenticated = AuthenticatedUser::for_user(user, Login::Password, schema);
             Some((user.hash.clone(), authenticated))
         })

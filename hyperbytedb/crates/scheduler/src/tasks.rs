@@ -9,4 +9,4 @@ mod runner;
 mod service;
 
 pub use job::TaskJob;
-pub use service::{TaskError, TaskPatch, TaskService};
+pub use service::{CANCELED, TaskError, TaskPatch, TaskService};

@@ -72,7 +72,7 @@ pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,
     DeclaredType, LastRun, MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName,
-    Tombstone, User,
+    Tombstone, User, V1Login,
 };
 pub use catalog::snapshot::SchemaSnapshot;
 pub use catalog::task::{

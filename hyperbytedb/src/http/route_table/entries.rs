@@ -163,8 +163,37 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/orgs", "GET, OPTIONS")
     },
     Route {
-        description: "Returns the organization.",
-        ..Route::management("/api/v2/orgs/{id}", "GET, OPTIONS")
+        description: "Returns the organization. On `ID/members` and `ID/owners`, `GET` lists the users with that \
+        [role](tokens.md#users-and-logins), and `POST` gives it to the user `id`. `DELETE` on `ID/members/USER` or \
+        `ID/owners/USER` takes it away.",
+        ..Route::management("/api/v2/orgs/{id}", "GET, POST, DELETE, OPTIONS")
+    },
+    Route {
+        description: "`GET` lists the [users](tokens.md#users-and-logins); `name` and `id` select one. `POST` creates \
+        the user `name`, without a password and without rights.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/users""#,
+        ..Route::management("/api/v2/users", "GET, POST, OPTIONS")
+    },
+    Route {
+        description: "`GET` returns a user, and `DELETE` drops it. `POST` on `ID/password` sets its `password`.",
+        ..Route::management("/api/v2/users/{id}", "GET, POST, DELETE, OPTIONS")
+    },
+    Route {
+        description: "Lists the types of resources that a permission can name.",
+        ..Route::management("/api/v2/resources", "GET, OPTIONS")
+    },
+    Route {
+        description: "`GET` lists the [logins for 1.x clients](tokens.md#users-and-logins); `token` selects one by its \
+        name. `POST` creates one like a token, with its name in `token`.",
+        ..Route::management("/private/legacy/authorizations", "GET, POST, OPTIONS")
+    },
+    Route {
+        description: "`GET` returns a login, `PATCH` changes its `status` or `description`, and `DELETE` drops it. \
+        `POST` on `ID/password` sets its `password`.",
+        ..Route::management(
+            "/private/legacy/authorizations/{id}",
+            "GET, POST, PATCH, DELETE, OPTIONS",
+        )
     },
     Route {
         description: "Returns the user who sent the request, or to whom its token belongs.",

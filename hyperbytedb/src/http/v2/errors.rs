@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::http::common::client::ClientKind;
 use crate::http::common::error::ERROR_MESSAGE_HEADER;
 use crate::http::common::response::HttpResponse;
-use crate::http::route_table::{self, RouteAction, V2_BASE_PATH};
+use crate::http::route_table::{self, RouteAction};
 
 const ERROR_CODE_HEADER: &str = "x-platform-error-code";
 
@@ -22,13 +22,9 @@ pub struct V2ErrorForm {
 impl V2ErrorForm {
     /// Returns `None` for other paths.
     pub fn of<B>(request: &Request<B>) -> Option<Self> {
-        request
-            .uri()
-            .path()
-            .starts_with(V2_BASE_PATH)
-            .then(|| Self {
-                unidentified_client: ClientKind::unidentified(request.headers()),
-            })
+        route_table::v2_path(request.uri().path()).map(|_| Self {
+            unidentified_client: ClientKind::unidentified(request.headers()),
+        })
     }
 
     /// The routes that InfluxDB 1.x has too keep its form unless the client has a token or lacks credentials, and always

@@ -9,7 +9,7 @@ use hyper::header::{HeaderValue, SET_COOKIE};
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, json, no_content};
-use crate::http::route_table::{V2_BASE_PATH, without_final_slash};
+use crate::http::route_table::{v2_path, without_final_slash};
 
 /// Serves a management route.
 ///
@@ -19,7 +19,7 @@ pub async fn handle(
     management: &Management,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
-    let path = without_final_slash(request.uri.path()).strip_prefix(V2_BASE_PATH);
+    let path = v2_path(without_final_slash(request.uri.path()));
     let path = path.unwrap_or_default().to_string();
     let body = request.body_within(max_body_bytes(&path)).await?;
     let parameters = request.parameters.iter();

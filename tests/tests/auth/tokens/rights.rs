@@ -301,7 +301,7 @@ fn protected_routes() -> Vec<(String, String, bool)> {
 }
 
 /// A token with all that the organization has, which is what provisioning scripts ask for.
-fn all_access(operator: &Caller) -> Caller {
+pub(super) fn all_access(operator: &Caller) -> Caller {
     let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
     let user = text(&operator.get("me")["id"]);
     let mut permissions = Vec::new();
@@ -378,4 +378,58 @@ fn only_an_operator_token_is_an_admin_and_a_dead_token_opens_no_route() {
     );
     assert_eq!(operator.client.get(&as_password).status, 403);
     assert_eq!(all_access.get("me")["name"], Value::from("root"));
+}
+
+#[test]
+fn each_change_needs_the_permission_of_its_route() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
+    let routes = [
+        (
+            "users",
+            "POST users, DELETE users/ID, POST users/ID/password",
+        ),
+        (
+            "orgs",
+            "POST orgs/ORG/members, DELETE orgs/ORG/members/ID, POST orgs/ORG/owners, DELETE orgs/ORG/owners/ID",
+        ),
+        (
+            "buckets",
+            "POST buckets, PATCH buckets/ID, DELETE buckets/ID",
+        ),
+        ("dbrp", "POST dbrps, PATCH dbrps/ID, DELETE dbrps/ID"),
+        (
+            "tasks",
+            "POST tasks, PATCH tasks/ID, DELETE tasks/ID, POST tasks/ID/runs, DELETE tasks/ID/runs/ID, POST tasks/ID/runs/ID/retry",
+        ),
+        (
+            "authorizations",
+            "POST authorizations, PATCH authorizations/ID, DELETE authorizations/ID, POST LOGINS, PATCH LOGINS/ID, \
+             DELETE LOGINS/ID, POST LOGINS/ID/password",
+        ),
+    ];
+    for (needed, requests) in routes {
+        let others = routes
+            .iter()
+            .flat_map(|(kind, _)| [("read", *kind), ("write", *kind)]);
+        let others = others.filter(|right| *right != ("write", needed));
+        let others: Vec<Value> = others
+            .map(|(action, kind)| super::on_all(action, kind))
+            .collect();
+        let (lacking, _) = operator.create_token(&others);
+        for request in requests.split(", ") {
+            let (method, path) = request.split_once(' ').unwrap();
+            let path = format!("/api/v2/{path}")
+                .replace("/api/v2/LOGINS", "/private/legacy/authorizations")
+                .replace("ID", "00000000000000aa")
+                .replace("ORG", &organization);
+            let statuses =
+                [&lacking, &operator].map(|caller| caller.send(method, &path, b"{}").status);
+            assert!(
+                matches!(statuses, [401, 400 | 404]),
+                "{request}: {statuses:?}"
+            );
+        }
+    }
 }

@@ -141,7 +141,11 @@ impl Run<'_> {
 }
 
 fn outcome(error: Option<&str>) -> &'static str {
-    if error.is_some() { "failed" } else { "success" }
+    match error {
+        None => "success",
+        Some(scheduler::CANCELED) => "canceled",
+        Some(_) => "failed",
+    }
 }
 
 fn without_nulls(mut object: Value) -> Value {

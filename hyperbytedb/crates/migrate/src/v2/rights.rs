@@ -7,10 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use influxdb_files::v2::{self, Authorization, Id, Installation};
 use migration_protocol::SourceUser;
-use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Token};
+use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Token, User};
 
-/// The hash of a user who has no password but may own tokens and tasks. No password matches it.
-const NO_PASSWORD: &str = "!";
 /// The kind of resource that stands for the whole server.
 const INSTANCE: &str = "instance";
 const BOTH: [Action; 2] = [Action::Read, Action::Write];
@@ -123,7 +121,7 @@ impl<'a> Accounts<'a> {
             let roles = roles.filter(|role| role.user == user.id && !is_admin);
             users.push(SourceUser {
                 name: name.clone(),
-                hash: Some(hash.map_or(NO_PASSWORD, String::as_str).to_string()),
+                hash: Some(hash.map_or(User::NO_PASSWORD, String::as_str).to_string()),
                 is_admin,
                 id: Some(ResourceId(user.id.0)),
                 permissions: roles.flat_map(|role| self.translate_role(role)).collect(),
@@ -195,18 +193,12 @@ impl<'a> Accounts<'a> {
         tokens.collect()
     }
 
-    /// An owner may read and write everything in an organization, and a member may read it. Of the roles on other
-    /// resources, InfluxDB honours only the membership of a bucket.
+    /// Of the roles on other resources than organizations, InfluxDB honours only the membership of a bucket.
     fn translate_role(&self, role: &v2::Role) -> Vec<Permission> {
         match (role.kind.as_str(), role.is_owner()) {
-            ("orgs", is_owner) => {
-                let actions = &BOTH[..=usize::from(is_owner)];
-                let pairs = ResourceType::EFFECTIVE.into_iter();
-                pairs
-                    .flat_map(|kind| actions.iter().map(move |action| (*action, kind)))
-                    .flat_map(|pair| self.in_organization(pair, role.resource))
-                    .collect()
-            }
+            ("orgs", is_owner) => Permission::of_role(is_owner)
+                .flat_map(|it| self.in_organization((it.action, it.resource), role.resource))
+                .collect(),
             ("buckets", false) => vec![one((Action::Read, ResourceType::Buckets), role.resource)],
             _ => Vec::new(),
         }

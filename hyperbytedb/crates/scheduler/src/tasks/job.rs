@@ -13,7 +13,7 @@ use storage::{
 use task_script::{RunTimes, ScriptBuckets};
 
 use super::runner::{self, PlannedRun, RunCause, RunResult};
-use super::service::apply;
+use super::service::{CANCELED, apply};
 use crate::job::{Attempts, Job, JobContext, Pending, Round, Verdict};
 use crate::late_points::{self, Arrivals};
 use crate::order::TableUsage;
@@ -219,7 +219,11 @@ impl Job for TaskJob {
         let stored = engine.with_schema(|schema| {
             let task = schema.organization.tasks.get(&self.id)?;
             self.requested = task.requested.first().cloned();
-            let has_failed = task.finished.last().is_some_and(|run| run.error.is_some());
+            let has_failed = task
+                .finished
+                .last()
+                .and_then(|run| run.error.as_deref())
+                .is_some_and(|error| error != CANCELED);
             let changed = (revision != Some(task.revision)).then(|| task.clone());
             Some((
                 task.latest_completed_ns,

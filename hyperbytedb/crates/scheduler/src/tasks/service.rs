@@ -7,10 +7,13 @@ use flux::Access;
 use replication::{ReplicationError, SchemaChanger};
 use services::statements::{FluxError, QueryService};
 use storage::{
-    Action, Engine, RequestedRun, ResourceType, SchemaChange, Task, TaskChange, TaskDefinition,
-    TaskOwner, TaskSchedule,
+    Action, Engine, FinishedRun, RequestedRun, ResourceType, SchemaChange, Task, TaskChange,
+    TaskDefinition, TaskOwner, TaskSchedule,
 };
 use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError};
+
+/// The error of a run that a client has canceled.
+pub const CANCELED: &str = "the run was canceled";
 
 /// Why a request about a task is refused.
 #[derive(Debug, thiserror::Error)]
@@ -146,6 +149,28 @@ impl TaskService {
         )?;
         self.apply(task.id, TaskChange::RequestRun(run.clone()))?;
         Ok(run)
+    }
+
+    /// Ends a requested run that is waiting. If it has already begun, it goes on, and its outcome replaces this one.
+    ///
+    /// # Errors
+    /// When the cluster cannot agree on the change now.
+    pub fn cancel_run(&self, task_id: u64, run: &RequestedRun) -> Result<(), TaskError> {
+        let now_ns = self.engine.now_ns();
+        let run = FinishedRun {
+            id: run.id,
+            scheduled_for_ns: run.scheduled_for_ns,
+            requested_ns: Some(run.requested_ns),
+            started_ns: now_ns,
+            finished_ns: now_ns,
+            skipped: 0,
+            error: Some(CANCELED.to_string()),
+        };
+        let change = TaskChange::FinishRuns {
+            runs: vec![run],
+            completed_ns: None,
+        };
+        Ok(self.apply(task_id, change)?)
     }
 
     fn apply(&self, id: u64, change: TaskChange) -> Result<(), ReplicationError> {

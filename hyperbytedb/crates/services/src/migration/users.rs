@@ -152,6 +152,7 @@ fn sync_permissions(source: &SourceUser, user: &User, plan: &mut SchemaPlan) {
             user: user.name.clone(),
             id: source.id,
             permissions: source.permissions.clone(),
+            login: None,
         };
         plan.changes.push(SchemaChange::Organization(change));
     }

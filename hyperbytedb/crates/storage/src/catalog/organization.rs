@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::bucket::{BucketLabel, NewBucket};
 use super::permission::{Permission, ResourceId};
+use super::record::V1Login;
 use super::task::Task;
 use super::transaction::{encode, with_number};
 use super::{
@@ -116,11 +117,13 @@ pub enum OrganizationChange {
     /// are.
     PutMapping(Mapping),
     DropMapping(ResourceId),
-    /// Replaces a user's id and the permissions that it has in addition to its privileges.
+    /// Replaces a user's id, the permissions that it has in addition to its privileges, and what makes it a login.
     SetUserPermissions {
         user: String,
         id: Option<ResourceId>,
         permissions: Vec<Permission>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        login: Option<Box<V1Login>>,
     },
 }
 

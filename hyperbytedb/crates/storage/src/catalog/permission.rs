@@ -96,6 +96,26 @@ impl ResourceType {
         Self::Tasks,
         Self::Users,
     ];
+    /// The types on which a permission has none.
+    pub const INEFFECTIVE: [Self; 17] = [
+        Self::Annotations,
+        Self::Checks,
+        Self::Dashboards,
+        Self::Documents,
+        Self::Instance,
+        Self::Labels,
+        Self::Notebooks,
+        Self::NotificationEndpoints,
+        Self::NotificationRules,
+        Self::Remotes,
+        Self::Replications,
+        Self::Scrapers,
+        Self::Secrets,
+        Self::Sources,
+        Self::Telegrafs,
+        Self::Variables,
+        Self::Views,
+    ];
 }
 
 /// The resources of its type that a permission applies to.
@@ -126,6 +146,15 @@ impl Permission {
                 resource,
                 scope: PermissionScope::All,
             })
+        })
+    }
+
+    /// The permissions of a role in the organization. An owner may read and write all in it, and a member may read it.
+    pub fn of_role(is_owner: bool) -> impl Iterator<Item = Self> {
+        let granted = Self::operator().filter(move |all| is_owner || all.action == Action::Read);
+        granted.map(|all| Self {
+            scope: PermissionScope::Organization,
+            ..all
         })
     }
 

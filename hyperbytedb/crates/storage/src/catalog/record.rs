@@ -306,9 +306,28 @@ pub struct User {
     /// What the user may do in addition to its privileges, as migrated from InfluxDB 2.x.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub permissions: Vec<Permission>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<Box<V1Login>>,
+}
+
+/// What makes a user one of InfluxDB 2.x's logins for 1.x clients. Earlier versions ignore it and see an ordinary user,
+/// which therefore has no permissions while the login is inactive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct V1Login {
+    /// The name that clients send. The user has another one if this was taken.
+    pub name: String,
+    /// The id of a user. The login stops working when that user is dropped.
+    pub owner: ResourceId,
+    pub description: String,
+    pub is_active: bool,
+    /// The user's permissions while the login is active.
+    pub permissions: Vec<Permission>,
 }
 
 impl User {
+    /// The hash of a user who has no password but may own tokens and tasks. No password matches it.
+    pub const NO_PASSWORD: &str = "!";
+
     /// A user without privileges on databases.
     pub(crate) fn new(name: &str, hash: &str, admin: bool, created: Version) -> Self {
         Self {
@@ -319,6 +338,7 @@ impl User {
             created,
             given_id: None,
             permissions: Vec::new(),
+            login: None,
         }
     }
 

@@ -189,9 +189,11 @@ fn plan(schema: &Schema, change: &OrganizationChange, version: Version) -> Resul
             user,
             id,
             permissions,
+            login,
         } => vec![Edit::User(User {
             given_id: *id,
             permissions: permissions.clone(),
+            login: login.clone(),
             ..schema.user(user)?.clone()
         })],
     })

@@ -247,6 +247,25 @@ impl Schema {
             .ok_or(StorageError::UserNotFound)
     }
 
+    #[must_use]
+    pub fn user_by_id(&self, id: crate::ResourceId) -> Option<&User> {
+        self.users.iter().find(|user| user.id() == id)
+    }
+
+    /// The user that stands for the login for 1.x clients with this name.
+    #[must_use]
+    pub fn user_of_login(&self, name: &str) -> Option<&User> {
+        let mut users = self.users.iter();
+        users.find(|user| user.login.as_ref().is_some_and(|login| login.name == name))
+    }
+
+    /// Returns false for a login for 1.x clients that is inactive or has lost its owner.
+    #[must_use]
+    pub fn may_log_in(&self, user: &User) -> bool {
+        let login = user.login.as_ref();
+        login.is_none_or(|login| login.is_active && self.user_by_id(login.owner).is_some())
+    }
+
     /// # Errors
     /// When no migration is open.
     pub fn open_migration(&self) -> Result<&Migration> {

@@ -1,0 +1,253 @@
+//! `/private/legacy/authorizations`: the logins for 1.x clients. Each is a user with permissions on single buckets. As for
+//! tokens, each action needs a permission for the login and one for its owner.
+
+use auth::Identity;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{
+    Action, OrganizationChange, OrganizationError, Permission, PermissionScope, ResourceId,
+    ResourceType, Schema, StorageError, User, V1Login,
+};
+
+use crate::authorizations::{MAX_PERMISSIONS, TokenUpdate, parse_status};
+use crate::organization::{check_parameters, requesting_user};
+use crate::permissions::{PermissionBody, permission_json};
+use crate::request::{check_length, non_empty, unauthorized};
+use crate::users::{self, require_rights_of};
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
+    parse_id,
+};
+
+type Result<T> = std::result::Result<T, ApiError>;
+
+const PATH: &str = "/private/legacy/authorizations";
+/// Appended to the name of a login's user while another user has that name.
+const NAME_SUFFIX: &str = "@1";
+
+#[derive(Deserialize)]
+struct NewLogin {
+    /// The name.
+    token: Option<String>,
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    #[serde(rename = "userID")]
+    user_id: Option<String>,
+    permissions: Option<Vec<PermissionBody>>,
+    status: Option<String>,
+    description: Option<String>,
+}
+
+fn login_json((user, login): (&User, &V1Login), schema: &Schema, reader: &Identity) -> Value {
+    let permissions = login.permissions.iter();
+    let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
+    json!({
+        "id": user.id(),
+        "token": login.name,
+        "status": if schema.may_log_in(user) { "active" } else { "inactive" },
+        "description": login.description,
+        "orgID": schema.organization.id(),
+        "org": schema.organization.name(),
+        "userID": login.owner,
+        "user": schema.user_by_id(login.owner).map_or("", |owner| &owner.name),
+        "permissions": permissions.collect::<Vec<_>>(),
+        "links": { "self": format!("{PATH}/{}", user.id()) },
+        "createdAt": format_time(user.created.time_ns()),
+    })
+}
+
+fn require_owner(identity: &Identity, action: Action, owner: ResourceId) -> Result<()> {
+    if identity.can_manage(action, ResourceType::Users, Some(owner)) {
+        return Ok(());
+    }
+    Err(unauthorized(action, ResourceType::Users, Some(owner)))
+}
+
+fn find<'a>(
+    id: ResourceId,
+    action: Action,
+    identity: &Identity,
+    schema: &'a Schema,
+) -> Result<(&'a User, &'a V1Login)> {
+    let found = schema
+        .user_by_id(id)
+        .and_then(|user| Some((user, user.login.as_deref()?)));
+    let (user, login) = found.ok_or(OrganizationError::TokenNotFound)?;
+    require_owner(identity, action, login.owner)?;
+    if action == Action::Write {
+        require_rights_of(user, identity)?;
+    }
+    Ok((user, login))
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    let (id, owner_id) = (
+        request.id_parameter("authID")?,
+        request.id_parameter("userID")?,
+    );
+    let (name, owner) = (request.parameter("token"), request.parameter("user"));
+    node.read(request, |schema, identity| {
+        check_parameters(request, schema)?;
+        let logins = schema
+            .users
+            .iter()
+            .filter_map(|user| Some((user, user.login.as_deref()?)));
+        let mut logins: Vec<(&User, &V1Login)> = logins.collect();
+        logins.retain(|(user, login)| {
+            id.is_none_or(|id| id == user.id())
+                && name.is_none_or(|name| name == login.name)
+                && owner_id.is_none_or(|id| id == login.owner)
+                && owner.is_none_or(|name| schema.user(name).is_ok_and(|it| it.id() == login.owner))
+                && identity.can_manage(Action::Read, ResourceType::Authorizations, Some(user.id()))
+                && require_owner(identity, Action::Read, login.owner).is_ok()
+        });
+        if logins.is_empty() && (id.is_some() || name.is_some()) {
+            return Err(OrganizationError::TokenNotFound.into());
+        }
+        logins.sort_by_key(|(user, _)| user.created);
+        let logins = logins
+            .into_iter()
+            .map(|login| login_json(login, schema, identity));
+        let logins: Vec<Value> = logins.collect();
+        Ok(ApiResponse::ok(
+            json!({ "links": { "self": PATH }, "authorizations": logins }),
+        ))
+    })
+}
+
+pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<ApiResponse> {
+    node.read(request, |schema, identity| {
+        let login = find(id, Action::Read, identity, schema)?;
+        Ok(ApiResponse::ok(login_json(login, schema, identity)))
+    })
+}
+
+/// Answers a change, which needs no right to read.
+fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<Value> {
+    node.read(request, |schema, identity| {
+        Ok(login_json(
+            find(id, Action::Write, identity, schema)?,
+            schema,
+            identity,
+        ))
+    })
+}
+
+impl NewLogin {
+    fn resolve(&self, creator: &Identity, schema: &Schema) -> Result<V1Login> {
+        // A login keeps its rights whatever becomes of its creator's, just like any user that an admin creates.
+        let requester = requesting_user(creator, schema)?;
+        if !requester.admin {
+            let message = "only an admin, or an admin's token, may create a login for 1.x clients";
+            return Err(ApiError::new(ErrorCode::Unauthorized, message));
+        }
+        check_organization(&schema.organization, non_empty(self.org_id.as_ref()))?;
+        check_length("description", self.description.as_ref())?;
+        let owner = non_empty(self.user_id.as_ref()).map_or(Ok(requester.id()), parse_id)?;
+        require_owner(creator, Action::Write, owner)?;
+        schema.user_by_id(owner).ok_or(StorageError::UserNotFound)?;
+        let permissions = self.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
+        let permissions = permissions.map(|permission| permission.grant(creator, schema));
+        let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
+        let is_for_one_bucket = |it: &Permission| {
+            it.resource == ResourceType::Buckets && matches!(it.scope, PermissionScope::One(_))
+        };
+        if !(1..=MAX_PERMISSIONS).contains(&permissions.len())
+            || !permissions.iter().all(is_for_one_bucket)
+        {
+            let message = format!(
+                "a login needs permissions, at most {MAX_PERMISSIONS}, each for one bucket"
+            );
+            return Err(ApiError::invalid(message));
+        }
+        let name = users::valid_name("token", self.token.as_ref())?;
+        if schema.user_of_login(name).is_some() {
+            let message = format!("authorization with username {name:?} already exists");
+            return Err(ApiError::new(ErrorCode::Conflict, message));
+        }
+        Ok(V1Login {
+            name: name.to_string(),
+            owner,
+            description: self.description.clone().unwrap_or_default(),
+            is_active: parse_status(self.status.as_ref())?.unwrap_or(true),
+            permissions,
+        })
+    }
+}
+
+fn store(node: &Management, user: &User, login: V1Login) -> Result<()> {
+    node.apply(OrganizationChange::SetUserPermissions {
+        user: user.name.clone(),
+        id: user.given_id,
+        permissions: if login.is_active {
+            login.permissions.clone()
+        } else {
+            Vec::new()
+        },
+        login: Some(Box::new(login)),
+    })
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    let body: NewLogin = request.json()?;
+    let (name, login) = node.read(request, |schema, identity| {
+        let login = body.resolve(identity, schema)?;
+        let mut name = login.name.clone();
+        while schema.user(&name).is_ok() {
+            name.push_str(NAME_SUFFIX);
+        }
+        Ok::<_, ApiError>((name, login))
+    })?;
+    let user = users::add(node, &name)?;
+    store(node, &user, login).inspect_err(|_| {
+        // If this fails too, what remains has neither a password nor a right.
+        let _ignored = users::remove(node, name);
+    })?;
+    Ok(ApiResponse::created(current_json(
+        node,
+        request,
+        user.id(),
+    )?))
+}
+
+fn find_changeable(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<(User, V1Login)> {
+    node.read(request, |schema, identity| {
+        let (user, login) = find(id, Action::Write, identity, schema)?;
+        Ok((user.clone(), login.clone()))
+    })
+}
+
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let (user, mut login) = find_changeable(node, request, id)?;
+    let body: TokenUpdate = request.json()?;
+    check_length("description", body.description.as_ref())?;
+    login.is_active = parse_status(body.status.as_ref())?.unwrap_or(login.is_active);
+    login.description = body.description.unwrap_or(login.description);
+    store(node, &user, login)?;
+    Ok(ApiResponse::ok(current_json(node, request, id)?))
+}
+
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    users::remove(node, find_changeable(node, request, id)?.0.name)?;
+    Ok(ApiResponse::no_content())
+}
+
+pub(crate) fn set_password(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    users::store_password(node, request, find_changeable(node, request, id)?.0.name)
+}

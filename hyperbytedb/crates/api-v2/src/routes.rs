@@ -1,0 +1,142 @@
+//! The routes, each with the right that it needs.
+//!
+//! Handlers add only the checks that depend on stored objects: an answer has only what the sender may read, and nobody
+//! passes on a right that they lack.
+
+use storage::{Action, ResourceId, ResourceType};
+
+use self::Need::{Create, Nothing, Read, Write};
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
+    mappings, organization, parse_id, tasks, users,
+};
+
+/// What the sender must be allowed to do.
+#[derive(Clone, Copy)]
+enum Need {
+    /// The route changes nothing, and its answer leaves out what the sender may not read.
+    Nothing,
+    /// Read the resource with the first id in the path.
+    Read(ResourceType),
+    /// Change the resource with the first id in the path.
+    Write(ResourceType),
+    Create(ResourceType),
+}
+
+/// Gets the ids in the path.
+type Handler = fn(&Management, &ApiRequest, &[ResourceId]) -> Result<ApiResponse, ApiError>;
+
+/// The method, and the path with `*` for each id.
+#[rustfmt::skip]
+const ROUTES: &[(&str, &str, Need, Handler)] = {
+    use ResourceType::{Authorizations, Buckets, Dbrp, Orgs, Tasks, Users};
+    &[
+        ("GET", "setup", Nothing, |node, _, _| Ok(organization::setup_status(node))),
+        // The one change that needs no right. It is refused once there is an admin.
+        ("POST", "setup", Nothing, |node, request, _| organization::set_up(node, request)),
+        ("GET", "me", Nothing, |node, request, _| organization::me(node, request)),
+        ("GET", "resources", Nothing, |_, _, _| Ok(organization::resource_types())),
+        ("GET", "orgs", Nothing, |node, request, _| organization::list(node, request)),
+        ("GET", "orgs/*", Nothing, |node, request, ids| organization::get(node, request, ids[0])),
+        ("GET", "orgs/*/members", Nothing, |node, request, ids| users::list_role(node, request, ids[0], false)),
+        ("POST", "orgs/*/members", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], false)),
+        ("DELETE", "orgs/*/members/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids, false)),
+        ("GET", "orgs/*/owners", Nothing, |node, request, ids| users::list_role(node, request, ids[0], true)),
+        ("POST", "orgs/*/owners", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], true)),
+        ("DELETE", "orgs/*/owners/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids, true)),
+        ("GET", "users", Nothing, |node, request, _| users::list(node, request)),
+        ("POST", "users", Create(Users), |node, request, _| users::create(node, request)),
+        ("GET", "users/*", Nothing, |node, request, ids| users::get(node, request, ids[0])),
+        ("DELETE", "users/*", Write(Users), |node, request, ids| users::delete(node, request, ids[0])),
+        ("POST", "users/*/password", Write(Users), |node, request, ids| users::set_password(node, request, ids[0])),
+        ("GET", "buckets", Nothing, |node, request, _| buckets::list(node, request)),
+        ("POST", "buckets", Create(Buckets), |node, request, _| buckets::create(node, request)),
+        ("GET", "buckets/*", Nothing, |node, request, ids| buckets::get(node, request, ids[0])),
+        ("PATCH", "buckets/*", Write(Buckets), |node, request, ids| buckets::update(node, request, ids[0])),
+        ("DELETE", "buckets/*", Write(Buckets), |node, request, ids| buckets::delete(node, request, ids[0])),
+        ("GET", "authorizations", Nothing, |node, request, _| authorizations::list(node, request)),
+        ("POST", "authorizations", Create(Authorizations), |node, request, _| authorizations::create(node, request)),
+        ("GET", "authorizations/*", Read(Authorizations), |node, request, ids| authorizations::get(node, request, ids[0])),
+        ("PATCH", "authorizations/*", Write(Authorizations), |node, request, ids| authorizations::update(node, request, ids[0])),
+        ("DELETE", "authorizations/*", Write(Authorizations), |node, request, ids| authorizations::delete(node, request, ids[0])),
+        ("GET", "legacy/authorizations", Nothing, |node, request, _| logins::list(node, request)),
+        ("POST", "legacy/authorizations", Create(Authorizations), |node, request, _| logins::create(node, request)),
+        ("GET", "legacy/authorizations/*", Read(Authorizations), |node, request, ids| logins::get(node, request, ids[0])),
+        ("PATCH", "legacy/authorizations/*", Write(Authorizations), |node, request, ids| logins::update(node, request, ids[0])),
+        ("DELETE", "legacy/authorizations/*", Write(Authorizations), |node, request, ids| logins::delete(node, request, ids[0])),
+        ("POST", "legacy/authorizations/*/password", Write(Authorizations), |node, request, ids| logins::set_password(node, request, ids[0])),
+        ("GET", "dbrps", Nothing, |node, request, _| mappings::list(node, request)),
+        ("POST", "dbrps", Create(Dbrp), |node, request, _| mappings::create(node, request)),
+        ("GET", "dbrps/*", Nothing, |node, request, ids| mappings::get(node, request, ids[0])),
+        ("PATCH", "dbrps/*", Write(Dbrp), |node, request, ids| mappings::update(node, request, ids[0])),
+        ("DELETE", "dbrps/*", Write(Dbrp), |node, request, ids| mappings::delete(node, request, ids[0])),
+        ("GET", "tasks", Nothing, |node, request, _| tasks::list(&node.tasks, request)),
+        ("POST", "tasks", Create(Tasks), |node, request, _| tasks::create(&node.tasks, request)),
+        ("GET", "tasks/*", Read(Tasks), |node, _, ids| tasks::get(&node.tasks, ids[0])),
+        ("PATCH", "tasks/*", Write(Tasks), |node, request, ids| tasks::update(&node.tasks, request, ids[0])),
+        ("DELETE", "tasks/*", Write(Tasks), |node, _, ids| tasks::delete(&node.tasks, ids[0])),
+        ("GET", "tasks/*/logs", Read(Tasks), |node, _, ids| tasks::logs(&node.tasks, ids[0], None)),
+        ("GET", "tasks/*/runs", Read(Tasks), |node, request, ids| tasks::list_runs(&node.tasks, request, ids[0])),
+        ("POST", "tasks/*/runs", Write(Tasks), |node, request, ids| tasks::request_run(&node.tasks, request, ids[0])),
+        ("GET", "tasks/*/runs/*", Read(Tasks), |node, _, ids| tasks::get_run(&node.tasks, ids)),
+        ("DELETE", "tasks/*/runs/*", Write(Tasks), |node, _, ids| tasks::cancel_run(&node.tasks, ids)),
+        ("GET", "tasks/*/runs/*/logs", Read(Tasks), |node, _, ids| tasks::logs(&node.tasks, ids[0], Some(ids[1]))),
+        ("POST", "tasks/*/runs/*/retry", Write(Tasks), |node, request, ids| tasks::retry_run(&node.tasks, request, ids)),
+    ]
+};
+
+/// The segments that stand for ids, if a path matches a pattern.
+fn match_path<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
+    let (mut segments, mut ids) = (path.split('/'), Vec::new());
+    for expected in pattern.split('/') {
+        match segments.next()? {
+            id if expected == "*" => ids.push(id),
+            segment if segment == expected => {}
+            _ => return None,
+        }
+    }
+    segments.next().is_none().then_some(ids)
+}
+
+pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let mut error = ApiError::new(ErrorCode::NotFound, "path not found");
+    for &(method, pattern, need, handler) in ROUTES {
+        let Some(ids) = match_path(pattern, &request.path) else {
+            continue;
+        };
+        if request.method != method {
+            error = ApiError::new(ErrorCode::MethodNotAllowed, "method not allowed");
+            continue;
+        }
+        let ids: Vec<ResourceId> = ids.into_iter().map(parse_id).collect::<Result<_, _>>()?;
+        match need {
+            Nothing => {}
+            Read(resource) => request.require(Action::Read, resource, Some(ids[0]))?,
+            Write(resource) => request.require(Action::Write, resource, Some(ids[0]))?,
+            Create(resource) => request.require(Action::Write, resource, None)?,
+        }
+        return handler(node, request, &ids);
+    }
+    Err(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_change_but_the_setup_needs_the_right_to_write() {
+        for &(method, pattern, need, _) in ROUTES {
+            let needs_write = matches!(need, Write(_) | Create(_));
+            assert_eq!(
+                needs_write,
+                method != "GET" && pattern != "setup",
+                "{method} {pattern}"
+            );
+            assert!(
+                pattern.contains('*') || matches!(need, Nothing | Create(_)),
+                "{pattern}"
+            );
+        }
+    }
+}

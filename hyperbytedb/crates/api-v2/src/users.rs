@@ -1,0 +1,310 @@
+//! `users`, and the members and owners of the organization. These are the users of InfluxQL, and a role is a set of
+//! permissions.
+
+use auth::Identity;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{
+    Action, OrganizationChange, Permission, PermissionScope, Privilege, ResourceId, ResourceType,
+    Schema, SchemaChange, StorageError, User,
+};
+
+use crate::organization::{check_id, require_readable, user_json};
+use crate::permissions::check_grantor;
+use crate::request::{check_length, non_empty, unauthorized};
+use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, parse_id};
+
+type Result<T> = std::result::Result<T, ApiError>;
+
+/// The limits of InfluxDB.
+const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=72;
+
+#[derive(Deserialize)]
+struct UserBody {
+    id: Option<String>,
+    name: Option<String>,
+    status: Option<String>,
+    password: Option<String>,
+}
+
+/// The users without the logins for 1.x clients, oldest first.
+fn people(schema: &Schema) -> Vec<&User> {
+    let mut users: Vec<&User> = schema
+        .users
+        .iter()
+        .filter(|user| user.login.is_none())
+        .collect();
+    users.sort_by_key(|user| user.created);
+    users
+}
+
+fn find(id: ResourceId, schema: &Schema) -> Result<&User> {
+    let user = schema.user_by_id(id).filter(|user| user.login.is_none());
+    Ok(user.ok_or(StorageError::UserNotFound)?)
+}
+
+fn is_visible(user: &User, identity: &Identity) -> bool {
+    identity.can_manage(Action::Read, ResourceType::Users, Some(user.id()))
+        || identity.token_id().is_none() && identity.name() == Some(&user.name)
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
+    let name = request.parameter("name");
+    node.read(request, |schema, identity| {
+        let mut users = people(schema);
+        users.retain(|user| {
+            is_visible(user, identity)
+                && id.is_none_or(|id| id == user.id())
+                && name.is_none_or(|name| name == user.name)
+        });
+        if users.is_empty() && (id.is_some() || name.is_some()) {
+            return Err(StorageError::UserNotFound.into());
+        }
+        // Pages follow the ids, but clients take the first user for the one of the set-up.
+        let (mut users, links) = page.select(users, |user| user.id());
+        users.sort_by_key(|user| user.created);
+        let users: Vec<Value> = users.into_iter().map(user_json).collect();
+        Ok(ApiResponse::ok(json!({ "links": links, "users": users })))
+    })
+}
+
+pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<ApiResponse> {
+    node.read(request, |schema, identity| match find(id, schema)? {
+        user if is_visible(user, identity) => Ok(ApiResponse::ok(user_json(user))),
+        _ => Err(unauthorized(Action::Read, ResourceType::Users, Some(id))),
+    })
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    // Users belong to no organization, so a permission for one is not enough.
+    let all_users = Permission {
+        action: Action::Write,
+        resource: ResourceType::Users,
+        scope: PermissionScope::All,
+    };
+    if !request.identity.has_permission(&all_users) {
+        return Err(unauthorized(Action::Write, ResourceType::Users, None));
+    }
+    let body: UserBody = request.json()?;
+    let name = valid_name("name", body.name.as_ref())?;
+    if non_empty(body.status.as_ref()).is_some_and(|status| status != "active") {
+        return Err(ApiError::invalid("a user is always active"));
+    }
+    if node.engine.with_schema(|schema| schema.user(name).is_ok()) {
+        let message = format!("user with name {name} already exists");
+        return Err(ApiError::new(ErrorCode::Conflict, message));
+    }
+    Ok(ApiResponse::created(user_json(&add(node, name)?)))
+}
+
+pub(crate) fn valid_name<'a>(member: &str, name: Option<&'a String>) -> Result<&'a str> {
+    check_length(member, name)?;
+    let name = non_empty(name).filter(|name| !name.contains(char::is_control));
+    name.ok_or_else(|| ApiError::invalid(format!("{member} is missing or is not a valid name")))
+}
+
+/// Creates a user without a password and without rights.
+pub(crate) fn add(node: &Management, name: &str) -> Result<User> {
+    node.changes.apply(&SchemaChange::CreateUser {
+        name: name.to_string(),
+        hash: User::NO_PASSWORD.to_string(),
+        admin: false,
+    })?;
+    Ok(node
+        .engine
+        .with_schema(|schema| schema.user(name).cloned())?)
+}
+
+/// Whoever sets a user's password gets all its rights, and whoever drops it can put another user in its place.
+pub(crate) fn require_rights_of(user: &User, identity: &Identity) -> Result<()> {
+    let has_privileges = user
+        .privileges
+        .iter()
+        .all(|(database, privilege)| match privilege {
+            Privilege::None => true,
+            Privilege::Read => identity.can_read(database),
+            Privilege::Write => identity.can_write(database),
+            Privilege::All => identity.can_read(database) && identity.can_write(database),
+        });
+    if !has_privileges || user.admin && !identity.is_admin() {
+        let message = format!("that needs every right that the user {:?} has", user.name);
+        return Err(ApiError::new(ErrorCode::Forbidden, message));
+    }
+    let dormant = user.login.iter().flat_map(|login| &login.permissions);
+    let mut permissions = user.permissions.iter().chain(dormant);
+    permissions.try_for_each(|permission| check_grantor(identity, permission))
+}
+
+fn find_changeable(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<String> {
+    node.read(request, |schema, identity| {
+        let user = find(id, schema)?;
+        require_rights_of(user, identity)?;
+        Ok(user.name.clone())
+    })
+}
+
+/// Drops a user with its tokens and its logins for 1.x clients.
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let name = find_changeable(node, request, id)?;
+    let logins: Vec<String> = node.engine.with_schema(|schema| {
+        schema.check_not_last_admin(&name)?;
+        let owned = schema.users.iter().filter(|user| {
+            let login = user.login.as_ref();
+            login.is_some_and(|login| login.owner == id)
+        });
+        Ok::<_, StorageError>(owned.map(|user| user.name.clone()).collect())
+    })?;
+    std::iter::once(name)
+        .chain(logins)
+        .try_for_each(|name| remove(node, name))?;
+    Ok(ApiResponse::no_content())
+}
+
+/// The last admin stays, since anybody could otherwise create the next one.
+pub(crate) fn remove(node: &Management, name: String) -> Result<()> {
+    let keeps_admin = true;
+    Ok(node
+        .changes
+        .apply(&SchemaChange::DropUser { name, keeps_admin })?)
+}
+
+pub(crate) fn set_password(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    store_password(node, request, find_changeable(node, request, id)?)
+}
+
+/// Gives a user the password in the body of a request.
+pub(crate) fn store_password(
+    node: &Management,
+    request: &ApiRequest,
+    name: String,
+) -> Result<ApiResponse> {
+    let password = request.json::<UserBody>()?.password.unwrap_or_default();
+    if !PASSWORD_BYTES.contains(&password.len()) {
+        return Err(ApiError::invalid(
+            "passwords must be between 8 and 72 characters long",
+        ));
+    }
+    let hash = auth::hash_password(&password).map_err(|error| {
+        ApiError::new(
+            ErrorCode::Internal,
+            format!("cannot hash the password: {error}"),
+        )
+    })?;
+    node.changes.apply(&SchemaChange::SetPassword {
+        name,
+        hash,
+        expected_hash: None,
+    })?;
+    Ok(ApiResponse::no_content())
+}
+
+/// Returns true if a user has a role and no higher one. An admin counts as an owner.
+fn has_role(user: &User, is_owner: bool) -> bool {
+    let has_rights = |is_owner| {
+        user.admin
+            || Permission::of_role(is_owner).all(|wanted| {
+                user.permissions
+                    .iter()
+                    .any(|granted| granted.covers(&wanted))
+            })
+    };
+    has_rights(is_owner) && (is_owner || !has_rights(true))
+}
+
+fn member_json(user: &User, is_owner: bool) -> Value {
+    let mut json = user_json(user);
+    json["role"] = if is_owner { "owner" } else { "member" }.into();
+    json
+}
+
+pub(crate) fn list_role(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+    is_owner: bool,
+) -> Result<ApiResponse> {
+    node.read(request, |schema, identity| {
+        check_id(id, schema)?;
+        require_readable(identity, id)?;
+        let mut users = people(schema);
+        users.retain(|user| has_role(user, is_owner) && is_visible(user, identity));
+        let users: Vec<Value> = users
+            .into_iter()
+            .map(|user| member_json(user, is_owner))
+            .collect();
+        let links = json!({ "self": format!("/api/v2/{}", request.path) });
+        Ok(ApiResponse::ok(json!({ "links": links, "users": users })))
+    })
+}
+
+/// Finds the user whose role is to change. `ids` are those of the organization and the user.
+fn find_member(
+    node: &Management,
+    request: &ApiRequest,
+    ids: &[ResourceId],
+    is_owner: bool,
+) -> Result<User> {
+    node.read(request, |schema, identity| {
+        check_id(ids[0], schema)?;
+        Permission::of_role(is_owner)
+            .try_for_each(|permission| check_grantor(identity, &permission))?;
+        find(ids[1], schema).cloned()
+    })
+}
+
+fn store_permissions(node: &Management, user: User) -> Result<()> {
+    node.apply(OrganizationChange::SetUserPermissions {
+        user: user.name,
+        id: user.given_id,
+        permissions: user.permissions,
+        login: None,
+    })
+}
+
+pub(crate) fn add_role(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+    is_owner: bool,
+) -> Result<ApiResponse> {
+    let user_id = parse_id(&request.json::<UserBody>()?.id.unwrap_or_default())?;
+    let mut user = find_member(node, request, &[id, user_id], is_owner)?;
+    let json = member_json(&user, is_owner);
+    let missing = Permission::of_role(is_owner).filter(|it| !user.permissions.contains(it));
+    let missing: Vec<Permission> = missing.collect();
+    user.permissions.extend(missing);
+    store_permissions(node, user)?;
+    Ok(ApiResponse::created(json))
+}
+
+pub(crate) fn remove_role(
+    node: &Management,
+    request: &ApiRequest,
+    ids: &[ResourceId],
+    is_owner: bool,
+) -> Result<ApiResponse> {
+    let mut user = find_member(node, request, ids, is_owner)?;
+    if !has_role(&user, is_owner) {
+        return Err(ApiError::new(
+            ErrorCode::NotFound,
+            "the user does not have this role",
+        ));
+    }
+    if user.admin {
+        let message = "an admin owns everything: use REVOKE ALL PRIVILEGES";
+        return Err(ApiError::new(ErrorCode::Conflict, message));
+    }
+    user.permissions
+        .retain(|granted| !Permission::of_role(is_owner).any(|it| it == *granted));
+    store_permissions(node, user)?;
+    Ok(ApiResponse::no_content())
+}

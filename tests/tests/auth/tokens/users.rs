@@ -1,0 +1,191 @@
+//! Users, their roles, and logins for 1.x clients.
+
+use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::{Cluster, wait};
+use serde_json::{Value, json};
+
+use super::rights::all_access;
+use super::{Caller, on_all, on_bucket, secured, set_up, succeeded, text};
+
+const LOGINS: &str = "/private/legacy/authorizations";
+
+/// Whether a name and a password let a 1.x client read and write the bucket `first`.
+fn rights(operator: &Caller, login: &str) -> [bool; 2] {
+    let caller = operator.with(login);
+    let write = caller.send("POST", "/write?db=first", b"m v=1");
+    [caller.query("first", "SELECT v FROM m"), write].map(|reply| succeeded(&reply))
+}
+
+#[track_caller]
+fn call_logins(caller: &Caller, status: u16, (method, path): (&str, &str), body: &Value) -> Value {
+    let reply = caller.send(
+        method,
+        &format!("{LOGINS}{path}"),
+        body.to_string().as_bytes(),
+    );
+    assert_eq!(reply.status, status, "{method} {path}: {}", reply.text());
+    serde_json::from_slice(&reply.body).unwrap_or_default()
+}
+
+/// Returns the login's path below [`LOGINS`].
+fn create_login(caller: &Caller, body: &Value, password: &str) -> String {
+    let path = format!(
+        "/{}",
+        text(&call_logins(caller, 201, ("POST", ""), body)["id"])
+    );
+    call_logins(
+        caller,
+        204,
+        ("POST", &format!("{path}/password")),
+        &json!({ "password": password }),
+    );
+    path
+}
+
+fn create_user(operator: &Caller, name: &str) -> String {
+    let id = text(&operator.expect(201, ("POST", "users"), &json!({ "name": name }))["id"]);
+    operator.expect(
+        204,
+        ("POST", &format!("users/{id}/password")),
+        &json!({ "password": "long-enough" }),
+    );
+    id
+}
+
+#[test]
+fn roles_give_and_take_rights_and_nobody_gains_one() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let organization = format!("orgs/{}", text(&operator.get("orgs")["orgs"][0]["id"]));
+    let (root, otto) = (
+        text(&operator.get("me")["id"]),
+        create_user(&operator, "otto"),
+    );
+    operator.expect(422, ("POST", "users"), &json!({ "name": "otto" }));
+    assert_eq!(operator.get("users?name=")["users"][1]["id"], otto.as_str());
+    operator.expect(404, ("GET", "users?name=nobody"), &Value::Null);
+    for (role, expected) in [("members", [true, false]), ("owners", [true, true])] {
+        assert_eq!(rights(&operator, "otto:long-enough"), [false, false]);
+        let path = format!("{organization}/{role}");
+        operator.expect(201, ("POST", &path), &json!({ "id": otto }));
+        assert!(operator.get(&path).to_string().contains("otto"));
+        assert_eq!(rights(&operator, "otto:long-enough"), expected, "{role}");
+
+        let (manager, _) =
+            operator.create_token(&[on_all("write", "users"), on_all("write", "orgs")]);
+        manager.expect(403, ("POST", &path), &json!({ "id": otto }));
+        for user in [&root, &otto] {
+            let password = json!({ "password": "taken-over" });
+            manager.expect(403, ("POST", &format!("users/{user}/password")), &password);
+            manager.expect(403, ("DELETE", &format!("users/{user}")), &Value::Null);
+        }
+        operator.delete(&format!("{path}/{otto}"));
+    }
+    let all_access = all_access(&operator);
+    all_access.expect(401, ("POST", "users"), &json!({ "name": "eve" }));
+    all_access.expect(
+        403,
+        ("POST", &format!("users/{root}/password")),
+        &json!({ "password": "taken-over" }),
+    );
+    operator.expect(422, ("DELETE", &format!("users/{root}")), &Value::Null);
+    operator.delete(&format!("users/{otto}"));
+    assert_eq!(operator.get("users")["users"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn login_stays_apart_from_its_namesake_and_follows_its_status_and_its_owner() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    let bucket = text(&operator.get("buckets")["buckets"][0]["id"]);
+    let body = json!({ "token": "root", "permissions": [on_bucket("read", &bucket)] });
+    let path = create_login(&all_access(&operator), &body, "only-looks");
+    call_logins(&operator, 422, ("POST", ""), &body);
+    let broad = json!({ "token": "all", "permissions": [on_all("read", "buckets")] });
+    call_logins(&operator, 400, ("POST", ""), &broad);
+    for _ in 0..2 {
+        assert_eq!(rights(&operator, "root:only-looks"), [true, false]);
+        assert_eq!(rights(&operator, "root:password"), [true, true]);
+    }
+    assert_eq!(operator.get("users")["users"].as_array().unwrap().len(), 1);
+
+    let (manager, _) =
+        operator.create_token(&[on_all("write", "users"), on_all("write", "authorizations")]);
+    call_logins(
+        &manager,
+        403,
+        ("POST", &format!("{path}/password")),
+        &json!({ "password": "taken-over" }),
+    );
+    call_logins(
+        &operator,
+        200,
+        ("PATCH", &path),
+        &json!({ "status": "inactive" }),
+    );
+    call_logins(
+        &manager,
+        403,
+        ("PATCH", &path),
+        &json!({ "status": "active" }),
+    );
+    drop(node);
+    let node = sandbox.start();
+    let operator = Caller::new(node.client(), super::OPERATOR);
+    assert_eq!(
+        operator
+            .with("root:only-looks")
+            .query("first", "SHOW DATABASES")
+            .status,
+        401
+    );
+    call_logins(
+        &operator,
+        200,
+        ("PATCH", &path),
+        &json!({ "status": "active" }),
+    );
+    assert_eq!(rights(&operator, "root:only-looks"), [true, false]);
+
+    let otto = create_user(&operator, "otto");
+    let body =
+        json!({ "token": "scale", "userID": otto, "permissions": [on_bucket("write", &bucket)] });
+    create_login(&operator, &body, "weighs-sacks");
+    assert_eq!(rights(&operator, "scale:weighs-sacks"), [false, true]);
+    operator.run("", "DROP USER otto");
+    assert_eq!(rights(&operator, "scale:weighs-sacks"), [false, false]);
+}
+
+#[test]
+fn login_and_its_status_reach_every_node() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("auth", "enabled", "true");
+    cluster.set("cluster", "secret", "\"what-both-nodes-share\"");
+    cluster.nodes[0].start();
+    cluster.nodes[1].start();
+    let operators = [0, 1].map(|index| Caller::new(cluster.client(index), super::OPERATOR));
+    wait::until("both nodes are set up", RECOVERY_TIMEOUT, || {
+        operators[0].api("POST", "setup", &super::setup_body());
+        let mut statuses = operators.iter().map(|it| it.write("first", "m v=1").status);
+        statuses.all(|status| status == 204).then_some(())
+    });
+    let bucket = text(&operators[0].get("buckets")["buckets"][0]["id"]);
+    for (index, name) in ["root", "scale"].into_iter().enumerate() {
+        let (here, there) = (&operators[index], &operators[1 - index]);
+        let body = json!({ "token": name, "permissions": [on_bucket("write", &bucket)] });
+        let (path, login) = (
+            create_login(here, &body, "weighs-sacks"),
+            format!("{name}:weighs-sacks"),
+        );
+        wait::until("the login works", RECOVERY_TIMEOUT, || {
+            rights(there, &login)[1].then_some(())
+        });
+        call_logins(
+            here,
+            200,
+            ("PATCH", &path),
+            &json!({ "status": "inactive" }),
+        );
+        assert_eq!(rights(there, &login), [false, false]);
+    }
+}
