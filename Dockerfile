@@ -88,7 +88,7 @@ RUN /slim/usr/bin/hyperbytedb version \
     && install -d -m 1777 /slim/tmp \
     && install -d /slim/run /slim/var/lib/dpkg/status.d \
     && install -d -o 1500 -g 1500 /slim/var/lib/hyperbytedb /slim/var/lib/hyperbytedb-replicator \
-        /slim/var/lib/hyperbytedb-tls /slim/run/hyperbytedb /slim/var/lib/influxdb2 \
+        /slim/var/lib/hyperbytedb-tls /slim/run/hyperbytedb /slim/var/lib/influxdb2 /slim/etc/influxdb2 \
     && ln -s hyperbytedb /slim/var/lib/influxdb \
     && for package in ca-certificates libc6 libgcc-s1 libstdc++6; do \
         dpkg-query --status $package >/slim/var/lib/dpkg/status.d/$package || exit; \
@@ -107,6 +107,7 @@ LABEL org.opencontainers.image.title="HyperbyteDB" \
 ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
     HYPERBYTEDB__CLUSTER__REPLICATOR_DIR=/var/lib/hyperbytedb-replicator \
     HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    INFLUX_CONFIGS_PATH=/etc/influxdb2/influx-configs \
     INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
     INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \
@@ -133,11 +134,12 @@ RUN for name in hyperbytedb influx influxd; do ln -s /usr/lib/hyperbytedb/hyperb
     && hyperbytedb version \
     && chmod 755 /entrypoint.sh /init-influxdb.sh \
     && install -D -m 644 /dev/null /etc/influxdb/influxdb.conf \
-    && install -d -o 1500 -g 1500 /backup /backups /var/log/influxdb
+    && install -d -o 1500 -g 1500 /backup /backups /var/log/influxdb /etc/influxdb2
 USER 1500:1500
 # InfluxDB's names of these directories: who has set them for its image moves ours with them, and our own
 # names win over both.
 ENV HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    INFLUX_CONFIGS_PATH=/etc/influxdb2/influx-configs \
     INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
     INFLUXDB_DATA_WAL_DIR=/var/lib/hyperbytedb/wal \

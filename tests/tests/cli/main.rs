@@ -11,6 +11,7 @@ mod first_start;
 mod flux;
 mod import;
 mod influx;
+mod influx_2;
 mod influxd;
 mod inspect;
 mod login;

@@ -14,7 +14,7 @@ use http_body_util::{BodyExt, Full};
 use http_client::HttpClientError;
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, SET_COOKIE};
 use hyper::{Method, Request, Response};
 use observability::secrets::redact_url;
 use percent_encoding::percent_decode_str;
@@ -72,6 +72,9 @@ value_parser = parse_database_url
     /// Headers of every request
     #[arg(skip)]
     headers: Vec<(&'static str, &'static str)>,
+    /// A header that takes the place of the user and the password
+    #[arg(skip)]
+    credential_header: Option<(&'static str, String)>,
     #[arg(skip)]
     server: ServerKind,
     #[arg(skip)]
@@ -316,6 +319,7 @@ impl Connection {
             ca: certificate.map(PathBuf::from),
             configured_certificate: None,
             headers: Vec::new(),
+            credential_header: None,
             server: ServerKind::Node,
             accepts_any_certificate: false,
         })
@@ -366,6 +370,41 @@ impl Connection {
     pub fn with_login(mut self, user: String, password: String) -> Self {
         self.password_file = None;
         self.with_credentials(Some(user), Some(password))
+    }
+
+    /// Replaces the credentials with a token of InfluxDB 2.x.
+    #[must_use]
+    pub fn with_token(mut self, token: &str) -> Self {
+        self.credential_header = Some(("authorization", format!("Token {token}")));
+        self
+    }
+
+    /// A connection that gets the answers of InfluxDB 2.x below `/api/v2/`, where a password gets those of 1.x. It may
+    /// have no rights on other routes.
+    ///
+    /// # Errors
+    /// When the node does not respond, or rejects the credentials.
+    pub fn to_v2_client(&self, time_limit: Duration) -> Result<Self, ConnectionError> {
+        let state = self.request_json(Method::GET, "/api/v1/session", None, time_limit)?;
+        if state["authentication"] == false {
+            return Ok(self.clone().with_token("none"));
+        }
+        let mut session = self.session()?;
+        let response = session.send_with_headers(
+            Method::POST,
+            "/api/v2/signin",
+            &[],
+            Bytes::new(),
+            time_limit,
+        )?;
+        // A token that serves as the password opens no session, and needs none.
+        let cookie = response.headers().get(SET_COOKIE);
+        let cookie = cookie.and_then(|cookie| cookie.to_str().ok()?.split(';').next());
+        let header = cookie.map(|cookie| ("cookie", cookie.to_string()));
+        Ok(Self {
+            credential_header: header.or_else(|| self.credential_header.clone()),
+            ..self.clone()
+        })
     }
 
     /// Replaces the advice on `--user` in the error for denied access.
@@ -544,7 +583,9 @@ impl Connection {
         for (name, value) in headers {
             request = request.header(name, value);
         }
-        if let Some((user, password)) = self.credentials() {
+        if let Some((name, value)) = &self.credential_header {
+            request = request.header(*name, value);
+        } else if let Some((user, password)) = self.credentials() {
             let credentials = BASE64_STANDARD.encode(format!("{user}:{password}"));
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
         }

@@ -21,6 +21,19 @@ pub(crate) struct FluxClient<'a> {
     pub format: FluxFormat,
 }
 
+/// Asks for CSV with all annotations.
+pub(crate) fn query_request(script: &str, is_cancellable: bool) -> StreamingRequest<'static> {
+    let body =
+        json!({ "query": script, "dialect": { "annotations": ["group", "datatype", "default"] } });
+    StreamingRequest {
+        path: "/api/v2/query",
+        content_type: "application/json",
+        body: body.to_string(),
+        time_limit: QUERY_TIMEOUT,
+        is_cancellable,
+    }
+}
+
 impl FluxClient<'_> {
     /// Runs `script`. Without one, reads it from standard input, or opens a prompt if that is a terminal.
     pub(crate) fn run(&self, script: Option<&str>) -> Result<(), CommandError> {
@@ -60,14 +73,7 @@ impl FluxClient<'_> {
     }
 
     fn execute(&self, script: &str, is_cancellable: bool) -> Result<(), CommandError> {
-        let body = json!({ "query": script, "dialect": { "annotations": ["datatype", "group", "default"] } });
-        let request = StreamingRequest {
-            path: "/api/v2/query",
-            content_type: "application/json",
-            body: body.to_string(),
-            time_limit: QUERY_TIMEOUT,
-            is_cancellable,
-        };
+        let request = query_request(script, is_cancellable);
         let (mut reader, mut printer) = (PageReader::default(), Printer::new(self.format));
         let mut print = |page: &Page| write_stdout(&printer.format(page));
         let transfer = self

@@ -15,7 +15,7 @@ use client::output::{EXIT_MISCONFIGURED, print, warn};
 pub(crate) enum FlagKind {
     Switch,
     Value,
-    /// Another name of the given flag, which takes a value.
+    /// Another name of the given flag.
     Alias(&'static str),
     /// A flag of InfluxDB that cannot take effect, with the reason or the alternative.
     Unsupported(&'static str),
@@ -58,7 +58,8 @@ impl FlagError {
 
 #[derive(Debug, Default)]
 pub(crate) struct GoFlags {
-    values: BTreeMap<&'static str, String>,
+    /// The values of each flag, in their order.
+    values: BTreeMap<&'static str, Vec<String>>,
     /// The arguments after the flags.
     pub(crate) operands: Vec<String>,
 }
@@ -68,10 +69,32 @@ impl GoFlags {
         known: &[(&'static str, FlagKind)],
         arguments: &[OsString],
     ) -> Result<Self, FlagError> {
+        Self::parse_arguments(known, arguments, false)
+    }
+
+    /// Like [`GoFlags::parse`], but flags may also follow operands, as for the `influx` of 2.x.
+    pub(crate) fn parse_mixed(
+        known: &[(&'static str, FlagKind)],
+        arguments: &[OsString],
+    ) -> Result<Self, FlagError> {
+        Self::parse_arguments(known, arguments, true)
+    }
+
+    fn parse_arguments(
+        known: &[(&'static str, FlagKind)],
+        arguments: &[OsString],
+        is_mixed: bool,
+    ) -> Result<Self, FlagError> {
+        let find = |name: &str| known.iter().find(|(known, _)| *known == name).copied();
+        let is_flag = |text: &str| text.starts_with('-') && text != "-";
         let arguments: Option<Vec<&str>> = arguments.iter().map(|text| text.to_str()).collect();
         let mut arguments = arguments.ok_or(FlagError::NotUtf8)?.into_iter().peekable();
         let mut flags = Self::default();
-        while let Some(argument) = arguments.next_if(|text| text.starts_with('-') && *text != "-") {
+        while let Some(argument) = arguments.next_if(|text| is_mixed || is_flag(text)) {
+            if !is_flag(argument) {
+                flags.operands.push(argument.to_string());
+                continue;
+            }
             let text = argument.strip_prefix("--").unwrap_or(&argument[1..]);
             if text.is_empty() {
                 break;
@@ -80,9 +103,9 @@ impl GoFlags {
                 Some((name, value)) => (name, Some(value)),
                 None => (text, None),
             };
-            let (name, kind) = match known.iter().find(|(known, _)| *known == name) {
-                Some(&(_, FlagKind::Alias(name))) => (name, FlagKind::Value),
-                Some(&flag) => flag,
+            let (name, kind) = match find(name) {
+                Some((_, FlagKind::Alias(name))) => find(name).unwrap_or((name, FlagKind::Value)),
+                Some(flag) => flag,
                 None if matches!(name, "h" | "help") => return Err(FlagError::Help),
                 None => return Err(FlagError::Unknown(name.to_string())),
             };
@@ -91,7 +114,7 @@ impl GoFlags {
                     return Err(FlagError::Unsupported(name, reason));
                 }
                 (FlagKind::Switch, None | Some("1" | "t" | "T" | "true" | "TRUE" | "True")) => {
-                    flags.values.insert(name, "true".to_string());
+                    flags.values.insert(name, vec!["true".to_string()]);
                 }
                 (FlagKind::Switch, Some("0" | "f" | "F" | "false" | "FALSE" | "False")) => {
                     flags.values.remove(name);
@@ -102,18 +125,27 @@ impl GoFlags {
                 (FlagKind::Value | FlagKind::Alias(_), _) => {
                     let value = value.or_else(|| arguments.next());
                     let value = value.ok_or(FlagError::MissingValue(name))?;
-                    flags.values.insert(name, value.to_string());
+                    flags
+                        .values
+                        .entry(name)
+                        .or_default()
+                        .push(value.to_string());
                 }
             }
         }
-        flags.operands = arguments.map(str::to_string).collect();
+        flags.operands.extend(arguments.map(str::to_string));
         Ok(flags)
     }
 
     /// The value of a flag. InfluxDB treats an empty value like an absent flag.
     pub(crate) fn get(&self, name: &str) -> Option<&str> {
-        let value = self.values.get(name).map(String::as_str);
+        let value = self.all(name).last().map(String::as_str);
         value.filter(|value| !value.is_empty())
+    }
+
+    /// The values of a flag that may be repeated.
+    pub(crate) fn all(&self, name: &str) -> &[String] {
+        self.values.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn is_set(&self, name: &str) -> bool {
@@ -122,7 +154,7 @@ impl GoFlags {
 
     /// Returns true if a flag was given with an empty value.
     pub(crate) fn is_blank(&self, name: &str) -> bool {
-        self.values.get(name).is_some_and(String::is_empty)
+        self.all(name).last().is_some_and(String::is_empty)
     }
 
     /// Parses the value of a flag. `expected` describes the valid values.

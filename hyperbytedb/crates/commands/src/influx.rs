@@ -1,4 +1,4 @@
-//! `influx`: the command line of InfluxDB 1.x's client.
+//! `influx`: the command line of InfluxDB 1.x's client, and in `v2` that of 2.x.
 
 mod v2;
 
@@ -75,7 +75,7 @@ const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
   -compressed                 the file is compressed with gzip
   -pps NUMBER                 import at most this many points per second
   -version                    print the version
-  ping [--host URL]           check that the node responds, as the client of InfluxDB 2.x does
+  help                        list the commands of the client of InfluxDB 2.x, such as ping and bucket
 ";
 
 const LOGIN_ADVICE: &str =
@@ -93,7 +93,11 @@ struct InfluxCommand {
 #[must_use]
 pub fn run(arguments: &[OsString], version: &str) -> ExitCode {
     let flags = GoFlags::parse(&FLAGS, arguments);
-    if let Some(status) = flags.as_ref().ok().and_then(v2::run) {
+    if let Some(status) = flags
+        .as_ref()
+        .ok()
+        .and_then(|flags| v2::run(flags, version))
+    {
         return status;
     }
     let command = match flags.and_then(InfluxCommand::parse) {
@@ -178,20 +182,26 @@ impl InfluxCommand {
             consistency: self.settings.consistency.map(|level| level.0),
             lines_per_second: self.lines_per_second,
         });
-        let mut shell = Shell::connect(connection, self.settings).map_err(connect_error)?;
+        let shell = Shell::connect(connection, self.settings).map_err(connect_error)?;
         if let Some(import) = import {
             return Ok(import::run(&import.into()));
         }
-        if let Some(script) = flags.get("execute") {
-            let lines = script.split('\n').filter(|line| !line.trim().is_empty());
-            shell.run_script(lines.map(ShellCommand::parse))?;
-        } else if io::stdin().is_terminal() {
-            run_prompt(shell)?;
-        } else {
-            shell.run_script(split_script(&io::read_to_string(io::stdin())?))?;
-        }
+        run_shell(shell, flags.get("execute"))?;
         Ok(ExitCode::SUCCESS)
     }
+}
+
+/// Runs the lines of `script`. Without one, reads standard input, or opens a prompt if that is a terminal.
+fn run_shell(mut shell: Shell, script: Option<&str>) -> Result<(), CommandError> {
+    if let Some(script) = script {
+        let lines = script.split('\n').filter(|line| !line.trim().is_empty());
+        shell.run_script(lines.map(ShellCommand::parse))?;
+    } else if io::stdin().is_terminal() {
+        run_prompt(shell)?;
+    } else {
+        shell.run_script(split_script(&io::read_to_string(io::stdin())?))?;
+    }
+    Ok(())
 }
 
 /// Scripts that wait for a server look for the words of InfluxDB's client.

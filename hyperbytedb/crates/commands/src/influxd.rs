@@ -18,8 +18,10 @@ use config::influxdb2::{self, Effect};
 use config::{Config, ConfigError};
 use daemon::private_files::set_private_umask;
 
-use self::restore::RestoreRequest;
-use self::target::{ConfigFiles, NodeTarget};
+pub(crate) use self::influxdb_backup::copy_once;
+pub(crate) use self::restore::{RestoreRequest, find_own_backups};
+use self::target::ConfigFiles;
+pub(crate) use self::target::NodeTarget;
 use crate::backup::{BackupCommand, BackupLayout, create_backup};
 use crate::go_flags::{FlagError, FlagKind, GoFlags};
 use crate::store::FileStore;

@@ -21,7 +21,9 @@ use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, verify_copy};
-use storage::{DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, StorageError};
+use storage::{
+    Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, StorageError,
+};
 use storage_settings::{MirrorSettings, mirror_settings};
 use tempfile::TempDir;
 
@@ -263,21 +265,17 @@ pub(crate) fn write_database(
     let Some(source_database) = stored.manifest.databases.first().cloned() else {
         return Err(format!("the backup has no database {database}").into());
     };
-    // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
-    let scratch = match store {
-        FileStore::Directory(root) => TempDir::new_in(root).or_else(|_| TempDir::new())?,
-        FileStore::Bucket(_) => TempDir::new()?,
-    };
-    let engine_config = EngineConfig::in_directory(scratch.path());
-    fs::create_dir_all(&engine_config.data_dir)?;
-    fetch_files(store, &stored, &engine_config.data_dir)?;
-    backup::restore(&engine_config, &stored.manifest)?;
-    let engine = Engine::open(engine_config)?;
+    let (_scratch, engine) = open_backup(store, &stored)?;
     let mut session = connection.session()?;
     for statement in create_statements(&source_database) {
         import::execute(&mut session, &statement)?;
     }
-    let rejected_count = copy::copy_points(&engine, name, connection)?;
+    if let Err(error) = label_buckets(&source_database, connection) {
+        warn(&format!(
+            "not restored: the names and descriptions of the buckets: {error}"
+        ));
+    }
+    let rejected_count = copy::copy_points(&engine, name, None, connection)?;
     for query in &source_database.continuous_queries {
         match new_name {
             None => import::execute(&mut session, &query.text)?,
@@ -300,16 +298,97 @@ pub(crate) fn write_database(
     for grant in grants {
         warn(&format!("not restored: {grant}"));
     }
-    match rejected_count {
+    check_rejected(rejected_count)
+}
+
+/// Writes the points of one policy of a backup to a policy that the node has. Both come after their databases.
+pub(crate) fn write_policy(
+    store: &FileStore,
+    mut stored: StoredBackup,
+    source: (&str, &str),
+    target: (&str, &str),
+    connection: &Connection,
+) -> Result<(), CommandError> {
+    retain_database(&mut stored.manifest, source.0, target.0);
+    stored
+        .manifest
+        .tables
+        .retain(|table| table.name.policy == source.1);
+    let (_scratch, engine) = open_backup(store, &stored)?;
+    check_rejected(copy::copy_points(
+        &engine,
+        target.0,
+        Some(target.1),
+        connection,
+    )?)
+}
+
+/// Opens a backup as an engine in a temporary directory.
+fn open_backup(
+    store: &FileStore,
+    stored: &StoredBackup,
+) -> Result<(TempDir, Engine), CommandError> {
+    // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
+    let scratch = match store {
+        FileStore::Directory(root) => TempDir::new_in(root).or_else(|_| TempDir::new())?,
+        FileStore::Bucket(_) => TempDir::new()?,
+    };
+    let engine_config = EngineConfig::in_directory(scratch.path());
+    fs::create_dir_all(&engine_config.data_dir)?;
+    fetch_files(store, stored, &engine_config.data_dir)?;
+    backup::restore(&engine_config, &stored.manifest)?;
+    Ok((scratch, Engine::open(engine_config)?))
+}
+
+fn check_rejected(count: u64) -> Result<(), CommandError> {
+    match count {
         0 => Ok(()),
-        rejected_count => {
-            let message = format!(
-                "{} could not be written",
-                format_count(rejected_count, "point")
-            );
-            Err(PartialFailure(message).into())
-        }
+        count => Err(PartialFailure(format!(
+            "{} could not be written",
+            format_count(count, "point")
+        ))
+        .into()),
     }
+}
+
+/// Gives a policy the name and the description that it had as a bucket. `api` must get the answers of InfluxDB 2.x.
+pub(crate) fn label_bucket(
+    api: &Connection,
+    (database, policy): (&str, &str),
+    has_plain_name: bool,
+    description: &str,
+) -> Result<(), CommandError> {
+    let time_limit = import::STATEMENT_TIMEOUT;
+    let name = format!("{database}/{policy}");
+    let path = format!(
+        "/api/v2/buckets?name={}",
+        utf8_percent_encode(&name, NON_ALPHANUMERIC)
+    );
+    let list = api.request_json(Method::GET, &path, None, time_limit)?;
+    let id = list["buckets"][0]["id"]
+        .as_str()
+        .ok_or(format!("bucket {name:?} not found"))?;
+    let body = serde_json::json!({ "name": has_plain_name.then_some(database), "description": description });
+    api.request_json(
+        Method::PATCH,
+        &format!("/api/v2/buckets/{id}"),
+        Some(&body),
+        time_limit,
+    )?;
+    Ok(())
+}
+
+fn label_buckets(database: &Database, connection: &Connection) -> Result<(), CommandError> {
+    let mut labelled: Vec<_> = database.buckets().collect();
+    labelled.retain(|bucket| bucket.has_plain_name() || !bucket.description().is_empty());
+    if labelled.is_empty() {
+        return Ok(());
+    }
+    let api = connection.to_v2_client(import::STATEMENT_TIMEOUT)?;
+    labelled.iter().try_for_each(|bucket| {
+        let place = (database.name.as_str(), bucket.policy.name.as_str());
+        label_bucket(&api, place, bucket.has_plain_name(), bucket.description())
+    })
 }
 
 /// Subscriptions are not restored, because a restored copy would forward its writes to the original's destinations.

@@ -2,6 +2,7 @@
 //! file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
 pub mod bootstrap;
+pub mod client_configs;
 pub mod convert;
 mod deserialize;
 mod http;

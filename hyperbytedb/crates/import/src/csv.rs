@@ -16,7 +16,7 @@ use super::progress::FilePosition;
 pub struct CsvArguments {
     /// Read the file as CSV even if it is not recognized as such
     #[arg(long)]
-    csv: bool,
+    pub(super) csv: bool,
     /// Measurement to write to (default: the one named in the file, otherwise the file name)
     #[arg(long)]
     measurement: Option<String>,

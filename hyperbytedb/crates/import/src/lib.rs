@@ -99,6 +99,9 @@ pub struct ImportCommand {
     default_database: Option<String>,
     #[arg(skip)]
     consistency: Option<&'static str>,
+    /// The query string that names a bucket on the route of InfluxDB 2.x, if the points go there
+    #[arg(skip)]
+    bucket_query: Option<String>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -183,6 +186,37 @@ impl From<InfluxImport> for ImportCommand {
     }
 }
 
+/// The options of `influx write`.
+#[derive(Debug)]
+pub struct BucketWrite {
+    pub connection: Connection,
+    pub path: PathBuf,
+    /// The parameters of `/api/v2/write` for the organization and the bucket.
+    pub query: String,
+    /// In the spelling of 1.x.
+    pub precision: &'static str,
+    pub is_csv: bool,
+}
+
+impl BucketWrite {
+    /// Prints nothing, and stops at the first request that the node refuses.
+    ///
+    /// # Errors
+    /// Unless all points are stored.
+    pub fn run(self) -> Result<(), CommandError> {
+        let mut command = ImportCommand {
+            file: Some(self.path),
+            precision: Some(self.precision.to_string()),
+            workers: 2,
+            directives: DirectiveMode::Ignore,
+            bucket_query: Some(self.query),
+            ..ImportCommand::with_connection(self.connection)
+        };
+        command.csv.csv = self.is_csv;
+        command.run()
+    }
+}
+
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     find_encoding(name).ok_or_else(|| {
         "unknown encoding; valid names include utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
@@ -228,6 +262,7 @@ impl ImportCommand {
             directives: DirectiveMode::Apply,
             default_database: None,
             consistency: None,
+            bucket_query: None,
             connection,
             csv: CsvArguments::default(),
         }
@@ -306,7 +341,7 @@ impl ImportCommand {
 
     fn csv_options(&self, input: &InputFile) -> CsvOptions {
         CsvOptions {
-            default_measurement: input.stem(),
+            default_measurement: input.stem().filter(|_| self.bucket_query.is_none()),
             precision: self.precision.clone(),
             ..self.csv.options()
         }
@@ -326,7 +361,7 @@ impl ImportCommand {
                 self.csv.forces_csv() || input.has_csv_extension() && !text.has_points
             }
         };
-        if is_csv && self.directives == DirectiveMode::Ignore {
+        if is_csv && self.directives == DirectiveMode::Ignore && self.bucket_query.is_none() {
             return Err(input.error("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {
@@ -409,7 +444,12 @@ impl ImportCommand {
             progress.remove()?;
         }
         let written = shared.written.into_inner();
-        print(&format!(
+        let report = |text: &str| {
+            if self.bucket_query.is_none() {
+                print(text);
+            }
+        };
+        report(&format!(
             "{} in {:.1} s\n",
             format_count(written, "line"),
             started_at.elapsed().as_secs_f64()
@@ -423,7 +463,7 @@ impl ImportCommand {
             let mut rejections = shared.rejections.into_inner();
             rejections.is_incomplete |= was_incomplete;
             let summary = CsvSummary::new(counts, &rejections);
-            print(&format!("{summary}\n"));
+            report(&format!("{summary}\n"));
             summary.advice().into_iter().for_each(warn);
         }
         Ok(ImportOutcome {

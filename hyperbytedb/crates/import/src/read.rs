@@ -12,7 +12,7 @@ use super::lines::Record;
 use super::ordering::BatchDependencies;
 use super::progress::Checkpoint;
 use super::redirect::{DatabaseRedirect, RedirectError};
-use super::send::{BatchLine, ImportBatch, ImportState};
+use super::send::{BUCKET_PATH, BatchLine, ImportBatch, ImportState};
 use super::statements::execute;
 use super::{DetectedInput, DirectiveMode, ImportCommand};
 
@@ -153,6 +153,12 @@ impl BatchReader<'_> {
         match record {
             Record::Point => {}
             Record::Invalid(reason) => self.shared.reject(&reason, line_number, 1, &text)?,
+            // For InfluxDB 2.x, `# DDL` is a comment like any other.
+            Record::Statement(line) if self.import.bucket_query.is_some() => {
+                self.text.extend_from_slice(format!("{line}\n").as_bytes());
+                self.add_point(line_number, start)?;
+            }
+            Record::Comment(_) if self.import.bucket_query.is_some() => {}
             Record::Statement(statement) if self.import.directives == DirectiveMode::Ignore => {
                 let reason = "this line is a statement; use `hyperbytedb import` to run it";
                 let text = format!("# {statement}\n");
@@ -240,9 +246,11 @@ impl BatchReader<'_> {
         Ok(())
     }
 
-    fn queue_batch(&mut self) -> Result<(), CommandError> {
-        if self.lines.is_empty() {
-            return Ok(());
+    /// The path of the next request.
+    fn write_path(&self) -> Result<String, CommandError> {
+        if let Some(query) = &self.import.bucket_query {
+            let precision = self.import.precision().replace('u', "us");
+            return Ok(format!("{BUCKET_PATH}?{query}&precision={precision}"));
         }
         let database = self.checkpoint.database.as_ref();
         let database = database.or(self.import.default_database.as_ref()).ok_or(
@@ -264,6 +272,14 @@ impl BatchReader<'_> {
         if let Some(level) = self.import.consistency {
             path.push_str(&format!("&consistency={level}"));
         }
+        Ok(path)
+    }
+
+    fn queue_batch(&mut self) -> Result<(), CommandError> {
+        if self.lines.is_empty() {
+            return Ok(());
+        }
+        let path = self.write_path()?;
         self.queued_lines += self.lines.len() as u64;
         self.progress.add(self.text.len() as u64);
         let next_buffer = Vec::with_capacity(self.text.capacity());

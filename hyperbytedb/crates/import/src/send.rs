@@ -14,6 +14,9 @@ use super::progress::Checkpoint;
 use super::rejected::RejectedLines;
 use super::summary::NodeRejections;
 
+/// The route of InfluxDB 2.x. It stores nothing of a request with a broken line, so any refusal ends the import.
+pub const BUCKET_PATH: &str = "/api/v2/write";
+
 /// A batch of points that all go to the same database and retention policy.
 pub struct ImportBatch {
     /// The path of the request.
@@ -160,17 +163,18 @@ impl BatchSender<'_> {
         let body = text.slice(start..last.end);
         let response = (self.post)(path, &body)?;
         let count = lines.len() as u64;
+        let is_v1 = !path.starts_with(BUCKET_PATH);
         let rejected_count = match response.status {
             204 => 0,
             413 => count,
             // In a partial write, the node stores the valid lines of the request.
-            400 if is_partial_write(&response.message) => {
+            400 if is_v1 && is_partial_write(&response.message) => {
                 let reported_count = response
                     .rejected_lines
                     .unwrap_or_else(|| parse_rejected_count(&response.message));
                 reported_count.clamp(1, count)
             }
-            404 => {
+            404 if is_v1 => {
                 let message = response.message;
                 return Err(ConnectionError::Rejected(format!(
                     "{message}; create it with `hyperbytedb query 'CREATE DATABASE …'`"

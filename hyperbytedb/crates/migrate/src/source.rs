@@ -61,7 +61,8 @@ pub struct ReadOptions {
     /// two cases cannot always be distinguished
     #[arg(long)]
     missing_shards_are_empty: bool,
-    /// Choose among several backups as `influxd restore` does
+    /// Choose among several backups as `influxd restore` does, and take only the selected buckets of InfluxDB 2.x, without
+    /// their ids and what else belongs to the organization
     #[arg(long, hide = true)]
     for_restore: bool,
 }
@@ -72,6 +73,7 @@ pub enum MigrationSource {
 }
 
 pub struct FileSource {
+    is_restore: bool,
     dataset: Dataset,
     as_of_ns: Option<i64>,
     missing_shards_are_empty: bool,
@@ -222,6 +224,7 @@ impl SourceOptions {
             as_of_ns,
             missing_shards_are_empty: self.reading.missing_shards_are_empty,
             places: Places::new(),
+            is_restore: self.reading.for_restore,
         })))
     }
 }
@@ -260,6 +263,11 @@ impl MigrationSource {
             _ => return selection.resolve(self.schema(), status),
         };
         files.places = place_buckets(&mut files.dataset, selection, status)?;
+        if files.is_restore {
+            // With their places, the buckets are databases like those of 1.x.
+            files.dataset.installation = None;
+            return selection.resolve(self.schema(), status);
+        }
         let selection = selection.for_buckets().resolve(self.schema(), status)?;
         if let Some(source) = self.v2() {
             source.check_places(&selection, status)?;

@@ -76,14 +76,37 @@ fn init_variables_set_up_once_require_credentials_and_reach_scripts() {
     assert_eq!(tools::run(&mut sandbox.command(&ping)).trim(), "OK");
     let mut by_variable = sandbox.command(&["influx", "ping"]);
     tools::run(by_variable.env("INFLUX_HOST", node.url()));
-    let mut other = sandbox.command(&["influx", "bucket", "list", "--org", "home"]);
+    let mut other = sandbox.command(&["influx", "secret", "list", "--org", "home"]);
     assert_failure(
         &mut other,
         2,
-        "`influx bucket` is a command of InfluxDB 2.x",
+        "`influx secret list` is not among the commands of InfluxDB 2.x",
     );
     by_variable.env("INFLUX_HOST", format!("{}/elsewhere", node.url()));
     assert_eq!(by_variable.output().unwrap().status.code(), Some(1));
+}
+
+#[test]
+fn influx_in_the_container_needs_no_flags_with_or_without_its_configs_file() {
+    let sandbox = sandbox_with_env(&[&SETUP[..], &["INFLUX_CONFIGS_PATH=etc/configs"]].concat());
+    let node = sandbox.start();
+    let address = node.url().trim_start_matches("http://");
+    let list_buckets = |has_variables: bool| {
+        let mut command = sandbox.command(&["influx", "bucket", "list"]);
+        command.env(
+            "HYPERBYTEDB__SERVER__PORT",
+            address.rsplit(':').next().unwrap(),
+        );
+        if !has_variables {
+            command.env_remove("DOCKER_INFLUXDB_INIT_PASSWORD");
+        }
+        assert!(tools::run(&mut command).contains("\tfirst\t"));
+    };
+    list_buckets(false);
+    fs::remove_file(sandbox.path().join("etc/configs")).unwrap();
+    list_buckets(true);
+    let mut remote = sandbox.command(&["influx", "bucket", "list", "--host", node.url()]);
+    assert_failure(&mut remote, 1, "401");
 }
 
 #[test]

@@ -23,7 +23,8 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     let source = match InfluxSource::find(request.directory, &FindOptions::default()) {
         Ok(source @ InfluxSource::Backup { .. }) => source,
         Ok(InfluxSource::V2Backup { .. }) => {
-            let advice = "read it with `hyperbytedb migrate finish --from DIRECTORY`";
+            let advice =
+                "read it with `influx restore`, or `hyperbytedb migrate finish --from DIRECTORY`";
             return Err(format!("{directory} has a backup of InfluxDB 2.x: {advice}").into());
         }
         Ok(_) | Err(influxdb_files::Error::NotInfluxDb { .. }) => {
@@ -35,43 +36,15 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     let databases = select_databases(request, &dataset)?;
     let names: Vec<&str> = databases.iter().map(|database| &*database.name).collect();
     request.check_databases(&names)?;
-    check_no_open_migration(&request.node)?;
-
-    print("restoring a backup of InfluxDB; the table compares the node with the backup\n");
-    let scratch = TempDir::new()?;
-    let state = format!("--state={}", scratch.path().join("report").display());
-    // The node has none of the databases, so `--force` only allows restoring one that was restored and dropped before.
-    let mut arguments = [
-        "run",
-        "--force",
-        "--for-restore",
-        "--no-finish-hint",
-        "--skip=users,cqs,subscriptions",
-        &state,
-    ]
-    .map(str::to_string)
-    .to_vec();
-    arguments.push(format!("--from=backup:{directory}"));
-    arguments.extend(names.iter().map(|name| match request.new_name {
+    let selection = names.iter().map(|name| match request.new_name {
         Some(new_name) => format!("--db={name}:{new_name}"),
         None => format!("--db={name}"),
-    }));
-    if request.missing_shards_are_empty {
-        arguments.push("--missing-shards-are-empty".to_string());
-    }
-    let status = run_migrate(&request.node, arguments)?;
-    if status != ExitCode::SUCCESS && status != ExitCode::from(EXIT_PARTIAL) {
-        run_migrate(&request.node, vec!["cancel".to_string()])?;
+    });
+    let status = copy_once(request, selection)?;
+    let is_finished = status == ExitCode::SUCCESS;
+    if !is_finished && status != ExitCode::from(EXIT_PARTIAL) {
         return Ok(status);
     }
-    // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
-    let is_finished = status == ExitCode::SUCCESS;
-    request.node.connection()?.request_json(
-        Method::POST,
-        "/api/v1/migration/close",
-        Some(&serde_json::to_value(CloseRequest { is_finished })?),
-        import::STATEMENT_TIMEOUT,
-    )?;
     for database in &databases {
         restore_queries(request, database)?;
         for policy in &database.policies {
@@ -93,6 +66,48 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
         return Err(PartialFailure(SUPERSEDED_MESSAGE.into()).into());
     }
     print(&format!("restored {}\n", names.join(", ")));
+    Ok(status)
+}
+
+/// Copies what the options in `selection` select, and returns the status of `hyperbytedb migrate run`.
+pub(crate) fn copy_once(
+    request: &RestoreRequest<'_>,
+    selection: impl Iterator<Item = String>,
+) -> Result<ExitCode, CommandError> {
+    check_no_open_migration(&request.node)?;
+
+    print("restoring a backup of InfluxDB; the table compares the node with the backup\n");
+    let scratch = TempDir::new()?;
+    let state = format!("--state={}", scratch.path().join("report").display());
+    // The node has none of the databases, so `--force` only allows restoring one that was restored and dropped before.
+    let mut arguments = [
+        "run",
+        "--force",
+        "--for-restore",
+        "--no-finish-hint",
+        "--skip=users,cqs,subscriptions",
+        &state,
+    ]
+    .map(str::to_string)
+    .to_vec();
+    arguments.push(format!("--from=backup:{}", request.directory.display()));
+    arguments.extend(selection);
+    if request.missing_shards_are_empty {
+        arguments.push("--missing-shards-are-empty".to_string());
+    }
+    let status = run_migrate(&request.node, arguments)?;
+    if status != ExitCode::SUCCESS && status != ExitCode::from(EXIT_PARTIAL) {
+        run_migrate(&request.node, vec!["cancel".to_string()])?;
+        return Ok(status);
+    }
+    // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
+    let is_finished = status == ExitCode::SUCCESS;
+    request.node.connection()?.request_json(
+        Method::POST,
+        "/api/v1/migration/close",
+        Some(&serde_json::to_value(CloseRequest { is_finished })?),
+        import::STATEMENT_TIMEOUT,
+    )?;
     Ok(status)
 }
 

@@ -22,13 +22,13 @@ const INTERNAL_DATABASE: &str = "_internal";
 /// The names of both formats' manifests begin with the time, as in `20240131T235959`.
 const TIME_PREFIX_BYTES: usize = 15;
 
-pub(super) struct RestoreRequest<'a> {
-    pub(super) node: NodeTarget,
-    pub(super) directory: &'a Path,
-    pub(super) database: Option<&'a str>,
-    pub(super) new_name: Option<&'a str>,
+pub(crate) struct RestoreRequest<'a> {
+    pub(crate) node: NodeTarget,
+    pub(crate) directory: &'a Path,
+    pub(crate) database: Option<&'a str>,
+    pub(crate) new_name: Option<&'a str>,
     /// Applies to InfluxDB's backups, as in `hyperbytedb migrate`.
-    pub(super) missing_shards_are_empty: bool,
+    pub(crate) missing_shards_are_empty: bool,
 }
 
 impl RestoreRequest<'_> {
@@ -40,7 +40,7 @@ impl RestoreRequest<'_> {
     }
 
     /// Fails unless there is something to restore, and the node has none of it.
-    pub(super) fn check_databases(&self, databases: &[&str]) -> Result<(), CommandError> {
+    pub(crate) fn check_databases(&self, databases: &[&str]) -> Result<(), CommandError> {
         if databases.is_empty() {
             let name = self.database.unwrap_or("to restore");
             let directory = self.directory.display();
@@ -57,7 +57,10 @@ impl RestoreRequest<'_> {
     }
 }
 
-pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
+/// Maps each database to restore to the name of its newest backup. Returns `None` if InfluxDB wrote a newer one.
+pub(crate) fn find_own_backups(
+    request: &RestoreRequest<'_>,
+) -> Result<Option<BTreeMap<String, String>>, CommandError> {
     let influxdb_time = newest_influxdb_time(request.directory)?;
     let store = FileStore::Directory(request.directory.into());
     let names = list_backup_names(&store)?;
@@ -67,17 +70,25 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
         .max()
         .and_then(|name| name.get(..TIME_PREFIX_BYTES));
     if names.is_empty() || influxdb_time.as_deref() > time {
-        return influxdb_backup::restore(request);
+        return Ok(None);
     }
-    request.check_databases(&backups.keys().map(String::as_str).collect::<Vec<_>>())?;
     if influxdb_time.is_some() {
         warn("the older backups of InfluxDB in this directory are not restored");
     }
+    Ok(Some(backups))
+}
+
+pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
+    let Some(backups) = find_own_backups(request)? else {
+        return influxdb_backup::restore(request);
+    };
+    request.check_databases(&backups.keys().map(String::as_str).collect::<Vec<_>>())?;
+    let store = FileStore::Directory(request.directory.into());
     let connection = request.node.connection()?;
     let mut partial_failure = None;
     for (database, name) in backups {
         print(&format!("restoring {database} from the backup {name}\n"));
-        let stored = StoredBackup::read(&store, name)?;
+        let stored = StoredBackup::read(&store, &name)?;
         match write_database(&store, stored, &database, request.new_name, &connection) {
             Err(error) if error.is::<PartialFailure>() => {
                 warn(&format!("{database}: {error}"));
@@ -90,17 +101,19 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
 }
 
 /// Maps each database to restore to the name of its newest backup.
-fn select_backups<'a>(
+fn select_backups(
     request: &RestoreRequest<'_>,
     store: &FileStore,
-    names: &'a [String],
-) -> Result<BTreeMap<String, &'a String>, CommandError> {
+    names: &[String],
+) -> Result<BTreeMap<String, String>, CommandError> {
     let mut backups = BTreeMap::new();
     for name in names.iter().rev() {
         let manifest = StoredBackup::read(store, name)?.manifest;
         for database in &manifest.databases {
             if request.includes(&database.name) {
-                backups.entry(database.name.clone()).or_insert(name);
+                backups
+                    .entry(database.name.clone())
+                    .or_insert_with(|| name.clone());
             }
         }
         // A database that a backup of the whole node lacks had been dropped, so it comes back only if it is named.

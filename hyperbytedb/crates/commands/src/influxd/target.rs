@@ -65,11 +65,11 @@ impl ConfigFiles {
     }
 }
 
-pub(super) struct NodeTarget {
-    url: String,
-    certificate: Option<String>,
+pub(crate) struct NodeTarget {
+    pub(crate) url: String,
+    pub(crate) certificate: Option<String>,
     /// The user and the password.
-    login: Option<(String, String)>,
+    pub(crate) login: Option<(String, String)>,
 }
 
 impl NodeTarget {

@@ -13,10 +13,12 @@ use storage::Engine;
 /// The target size of a request body.
 const BODY_BYTES: usize = 1 << 20;
 
-/// Writes all points of a database to the node's database of the same name. Returns the number of rejected points.
+/// Writes all points of a database to the node's database of the same name; with `policy`, all to that policy. Returns
+/// the number of rejected points.
 pub fn copy_points(
     engine: &Engine,
     database: &str,
+    policy: Option<&str>,
     connection: &Connection,
 ) -> Result<u64, CommandError> {
     // A node has accepted these points before, so the limits and type rules for new points must not apply.
@@ -32,7 +34,7 @@ pub fn copy_points(
         reported_measurements: HashSet::new(),
     };
     for table in engine.with_schema(|schema| schema.tables(Some(database))) {
-        sender.set_target(database, &table.name().policy)?;
+        sender.set_target(database, policy.unwrap_or(&table.name().policy))?;
         let mut result = Ok(());
         engine.visit_points(&table, TimeSpan::ALL, &mut |chunk| {
             result = uniform_parts(chunk)

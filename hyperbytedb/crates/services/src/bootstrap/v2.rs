@@ -1,7 +1,9 @@
 //! The set-up that the image of InfluxDB 2.x performs for `DOCKER_INFLUXDB_INIT_MODE=setup`.
 
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use config::client_configs::{self, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
 use replication::{ReplicationError, SchemaChanger};
 use storage::{Engine, NewBucket, PolicyChange};
@@ -18,6 +20,8 @@ pub(super) struct V2Setup {
     organization: String,
     bucket: NewBucket,
     token: Option<String>,
+    /// The configs file of `influx`, and the name of the entry to make in it.
+    client_config: Option<(PathBuf, String)>,
 }
 
 impl V2Setup {
@@ -62,7 +66,27 @@ impl V2Setup {
             organization: required("ORG", plain("ORG"))?,
             bucket: bucket.map_err(|error| invalid("BUCKET", &error.to_string()))?,
             token: secret("ADMIN_TOKEN")?,
+            client_config: get_variable(client_configs::PATH_VARIABLE).map(|path| {
+                let name = plain("CLI_CONFIG_NAME");
+                (
+                    path.into(),
+                    name.unwrap_or_else(|| client_configs::DEFAULT_NAME.into()),
+                )
+            }),
         }))
+    }
+
+    /// Lets `influx` in the container work without flags.
+    fn save_client_config(&self, path: &Path, name: &str, token: &str) -> std::io::Result<()> {
+        let mut configs = ClientConfigs::load(path)?;
+        let config = ClientConfig {
+            token: token.to_string(),
+            org: self.organization.clone(),
+            active: true,
+            ..ClientConfig::default()
+        };
+        configs.put(name, config);
+        configs.save(path)
     }
 
     /// Sets up the server, and returns the variables that init scripts get.
@@ -83,8 +107,13 @@ impl V2Setup {
         let outcome = task.await;
         let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;
         tracing::info!("first start: created the admin, the operator token and the bucket");
+        if let Some((path, name)) = &self.client_config
+            && let Err(error) = self.save_client_config(path, name, &outcome.token)
+        {
+            tracing::warn!(%error, "first start: cannot save the token for `influx` in {}", path.display());
+        }
         if self.token.is_none() {
-            // Only its hash is stored, and there is no configuration of InfluxData's `influx` to write it to.
+            // Only its hash is stored, and the configs file of `influx` is often lost with the container.
             tracing::warn!("{INIT_PREFIX}ADMIN_TOKEN:{}", outcome.token);
         }
         let (organization_id, user_id) = engine.with_schema(|schema| {

@@ -1,0 +1,219 @@
+//! `bucket` and `v1 dbrp`.
+
+use client::output::print;
+use serde_json::{Value, json};
+
+use super::Result;
+use super::call::{Call, checked_id, with_query};
+use super::output::{Layout, cells, text};
+
+pub(super) const BUCKETS: &str = "/api/v2/buckets";
+pub(super) const MAPPINGS: &str = "/api/v2/dbrps";
+
+const BUCKET: Layout = Layout {
+    headers: &[
+        "ID",
+        "Name",
+        "Retention",
+        "Shard group duration",
+        "Organization ID",
+        "Schema Type",
+    ],
+    cells: |item| {
+        let rule = &item["retentionRules"][0];
+        let durations = ["everySeconds", "shardGroupDurationSeconds"]
+            .map(|member| format_seconds(&rule[member]));
+        [
+            cells(item, &["id", "name"]),
+            durations.to_vec(),
+            vec![text(&item["orgID"]), "implicit".into()],
+        ]
+        .concat()
+    },
+    sorts_keys: true,
+};
+const MAPPING: Layout = Layout {
+    headers: &[
+        "ID",
+        "Database",
+        "Bucket ID",
+        "Retention Policy",
+        "Default",
+        "Organization ID",
+    ],
+    cells: |item| {
+        cells(
+            item,
+            &[
+                "id",
+                "database",
+                "bucketID",
+                "retention_policy",
+                "default",
+                "orgID",
+            ],
+        )
+    },
+    sorts_keys: true,
+};
+
+fn format_seconds(seconds: &Value) -> String {
+    match seconds.as_u64().unwrap_or(0) {
+        0 => "infinite".to_string(),
+        seconds => format!("{}h{}m{}s", seconds / 3600, seconds / 60 % 60, seconds % 60),
+    }
+}
+
+/// Parses a duration such as `0`, `1w2d` or `1.5h`.
+pub(super) fn parse_seconds(duration: &str) -> Result<i64> {
+    let invalid = || format!("invalid duration {duration:?}: use a number with w, d, h, m or s");
+    let (mut rest, mut seconds) = (if duration == "0" { "" } else { duration }, 0.0);
+    while !rest.is_empty() {
+        let (number, tail) = rest.split_at(rest.find(char::is_alphabetic).ok_or_else(invalid)?);
+        let (unit, tail) = tail.split_at(
+            tail.find(|next: char| !next.is_alphabetic())
+                .unwrap_or(tail.len()),
+        );
+        let unit = match unit {
+            "w" => 604_800.0,
+            "d" => 86_400.0,
+            "h" => 3600.0,
+            "m" => 60.0,
+            "s" => 1.0,
+            "ms" => 1e-3,
+            "us" => 1e-6,
+            "ns" => 1e-9,
+            _ => return Err(invalid().into()),
+        };
+        let number = number.parse::<f64>().ok().filter(|number| *number >= 0.0);
+        (rest, seconds) = (tail, seconds + unit * number.ok_or_else(invalid)?);
+    }
+    // A short duration must be refused by the node instead of meaning forever.
+    Ok(if seconds > 0.0 {
+        seconds.round().max(1.0) as i64
+    } else {
+        0
+    })
+}
+
+fn bucket_body(call: &Call<'_>) -> Result<Value> {
+    let seconds = |flag| call.flags.get(flag).map(parse_seconds).transpose();
+    Ok(json!({
+        "orgID": call.organization()?,
+        "name": call.flags.get("name"),
+        "description": call.flags.get("description"),
+        "retentionRules": [{
+            "type": "expire",
+            "everySeconds": seconds("retention")?,
+            "shardGroupDurationSeconds": seconds("shard-group-duration")?,
+        }],
+    }))
+}
+
+pub(super) fn create(call: &Call<'_>) -> Result {
+    call.required("name")?;
+    BUCKET.print(call, call.post(BUCKETS, &bucket_body(call)?)?)
+}
+
+/// The buckets with a name and an id, where given. Finding none of those is an error.
+pub(super) fn select(call: &Call<'_>, name: Option<&str>, id: Option<&str>) -> Result<Vec<Value>> {
+    let organization = call.organization()?;
+    let parameters = [("org", organization.as_deref()), ("name", name), ("id", id)];
+    let buckets = call.list(&with_query(BUCKETS, &parameters), "buckets")?;
+    match name.or(id) {
+        Some(wanted) if buckets.is_empty() => Err(format!("bucket {wanted:?} not found").into()),
+        _ => Ok(buckets),
+    }
+}
+
+pub(super) fn list(call: &Call<'_>) -> Result {
+    let buckets = select(call, call.flags.get("name"), call.flags.get("id"))?;
+    BUCKET.print_list(call, call.select(buckets)?)
+}
+
+pub(super) fn update(call: &Call<'_>) -> Result {
+    BUCKET.print(
+        call,
+        call.patch(&call.item_path(BUCKETS)?, &bucket_body(call)?)?,
+    )
+}
+
+pub(super) fn delete(call: &Call<'_>) -> Result {
+    let (name, id) = (call.flags.get("name"), call.flags.get("id"));
+    name.or(id)
+        .ok_or("must specify a bucket with --name or --id")?;
+    let bucket = select(call, name, id)?.swap_remove(0);
+    call.delete(&format!("{BUCKETS}/{}", checked_id(&text(&bucket["id"]))?))?;
+    BUCKET.print_deleted(call, bucket)
+}
+
+pub(super) fn create_mapping(call: &Call<'_>) -> Result {
+    let body = json!({
+        "orgID": call.organization()?,
+        "bucketID": call.setting("bucket-id").ok_or("Required flag \"bucket-id\" not set")?,
+        "database": call.required("db")?,
+        "retention_policy": call.required("rp")?,
+        "default": call.flags.is_set("default"),
+    });
+    MAPPING.print(call, call.post(MAPPINGS, &body)?)
+}
+
+pub(super) fn list_mappings(call: &Call<'_>) -> Result {
+    let (flags, organization) = (&call.flags, call.organization()?);
+    let parameters = [
+        ("org", organization.as_deref()),
+        ("id", flags.get("id")),
+        ("bucketID", flags.get("bucket-id")),
+        ("db", flags.get("db")),
+        ("rp", flags.get("rp")),
+        ("default", flags.get("default")),
+    ];
+    let mappings = call.list(&with_query(MAPPINGS, &parameters), "content")?;
+    if call.is_on("json") {
+        return MAPPING.print_list(call, mappings);
+    }
+    let (implicit, stored): (Vec<Value>, Vec<Value>) =
+        mappings.into_iter().partition(|it| it["virtual"] == true);
+    MAPPING.print_list(call, stored)?;
+    print(&format!(
+        "\nVIRTUAL DBRP MAPPINGS (READ-ONLY)\n{}\n",
+        "-".repeat(34)
+    ));
+    MAPPING.print_list(call, implicit)
+}
+
+pub(super) fn update_mapping(call: &Call<'_>) -> Result {
+    let body = json!({ "retention_policy": call.flags.get("rp"), "default": call.flags.is_set("default").then_some(true) });
+    MAPPING.print(
+        call,
+        call.patch(&call.item_path(MAPPINGS)?, &body)?["content"].take(),
+    )
+}
+
+pub(super) fn delete_mapping(call: &Call<'_>) -> Result {
+    let path = call.item_path(MAPPINGS)?;
+    let mapping = call.get(&path)?["content"].take();
+    call.delete(&path)?;
+    MAPPING.print(call, mapping)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_have_weeks_days_and_fractions() {
+        for (text, seconds) in [
+            ("0", 0),
+            ("0s", 0),
+            ("1w2d", 777_600),
+            ("1.5h", 5400),
+            ("1ns", 1),
+        ] {
+            assert_eq!(parse_seconds(text).unwrap(), seconds, "{text}");
+        }
+        for text in ["30", "d", "-1h", "1y", "1h30"] {
+            assert!(parse_seconds(text).is_err(), "{text}");
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Scripts for the `influx` of InfluxDB 2.x.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+use process_tests::{Node, Sandbox, tools};
+
+use crate::influx::{assert_failure, link};
+
+const SETUP: &str = "influx setup --host $URL -u ida -p long-enough -o mill -b flour -r 2d --force";
+
+/// A script that stops at its first failure.
+fn script(sandbox: &Sandbox, node: &Node, text: &str) -> std::process::Command {
+    let mut command = std::process::Command::new("bash");
+    let path = format!(
+        "{}:{}",
+        sandbox.path().display(),
+        std::env::var("PATH").unwrap()
+    );
+    command.args(["-ec", text]).current_dir(sandbox.path());
+    command.env("PATH", path).env("URL", node.url());
+    command.env("INFLUX_CONFIGS_PATH", sandbox.path().join("configs"));
+    command
+}
+
+/// Starts a node and sets it up, after which commands need no flags.
+fn start(sandbox: &Sandbox) -> Node {
+    link(sandbox, "influx");
+    let node = sandbox.start();
+    let table = tools::run(&mut script(sandbox, &node, SETUP));
+    assert_eq!(
+        table.trim_end(),
+        "User\tOrganization\tBucket\nida\tmill\t\tflour"
+    );
+    node
+}
+
+fn secured() -> Sandbox {
+    Sandbox::new().with("auth", "enabled", "true")
+}
+
+#[test]
+fn provisioning_script_cuts_ids_and_tokens_out_of_tables() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let text = r#"
+        bran=$(influx bucket create -n bran -r 1w --hide-headers | cut -f 1)
+        influx bucket update -i $bran -r 30d --hide-headers | cut -f 2,3
+        writer=$(influx auth create -d 'the scale' --write-bucket $bran --hide-headers | cut -f 3)
+        influx write -t $writer -b bran -p us 'm,sack=a v=1 1900000000000000'
+        printf 'ignored\nm,b,2,1900000001\n' | influx write -t $writer --bucket-id $bran -p s --skipHeader 1 \
+            --header '#datatype measurement,tag,double,dateTime:number' --header m,sack,v,time
+        influx delete -t $writer -b bran --start 2030-01-01T00:00:00Z --stop 2031-01-01T00:00:00Z -p 'sack="a"'
+        influx user create -n otto -p long-enough >/dev/null
+        all=$(influx auth create --all-access -u otto --hide-headers | awk '{print $2}')
+        influx query -t $all --raw 'from(bucket: "bran") |> range(start: 0, stop: 2031-01-01) |> keep(columns: ["_value"])' | grep ^,, | tr -d '\r'
+        influx v1 dbrp create --bucket-id $bran --db silo --rp weeks --default --hide-headers | cut -f 2,4,5
+        influx v1 auth create --username ida --password only-looks --read-bucket $bran --json | grep '"token"'
+        influx -port ${URL##*:} -username ida -password only-looks -database silo -format csv -execute 'SELECT v FROM m'
+        influx v1 auth set-inactive --username ida --json | grep '"status"'
+        task=$(echo 'option task = {name: "sift", every: 1h} from(bucket: "bran") |> range(start: -1h)' | influx task create --hide-headers | cut -f 1)
+        influx task update -i $task --status inactive --hide-headers | cut -f 2,5,6
+        influx config create -n other -u http://localhost:1 -t secret >/dev/null
+        influx config ls --hide-headers | cut -f 1,2
+    "#;
+    let expected = "bran\t720h0m0s\n,,0,2\nsilo\tweeks\ttrue\n\t\"token\": \"ida\",\nname,time,v\nm,1900000001000000000,2\n\
+        \t\"status\": \"inactive\",\nsift\tinactive\t1h\n*\tdefault\n\tother";
+    assert_eq!(
+        tools::run(&mut script(&sandbox, &node, text)).trim_end(),
+        expected
+    );
+    let configs = fs::metadata(sandbox.path().join("configs")).unwrap();
+    assert_eq!(configs.permissions().mode() & 0o777, 0o600);
+    for (text, status, message) in [
+        (SETUP, 1, "has already been set up"),
+        ("influx bucket create -n bran", 1, "already exists"),
+        ("influx bucket list -t wrong", 1, "401"),
+        (
+            "influx auth create --write-bucket ''",
+            1,
+            "16 hexadecimal digits",
+        ),
+        ("influx write -b bran 'm v='", 1, "unable to parse"),
+        ("influx restore --full .", 1, "hyperbytedb restore"),
+        ("influx org create -n other", 2, "one organization"),
+    ] {
+        assert_failure(&mut script(&sandbox, &node, text), status, message);
+    }
+}
+
+#[test]
+fn restored_buckets_keep_their_names_and_descriptions() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let text = r#"
+        influx bucket create -n bran -d 'the husks' >/dev/null
+        influx bucket create -n bran/coarse >/dev/null
+        influx write -b bran 'm v=1 1'
+        influx write -b bran/coarse 'm v=2 2'
+        influx backup nightly >/dev/null
+        influx restore nightly --bucket bran/coarse --new-bucket sifted >/dev/null
+        influx restore nightly --bucket bran --new-bucket flour/old >/dev/null
+        HYPERBYTEDB_PASSWORD=long-enough ./hyperbytedb restore --from nightly --db bran --as again --url $URL --user ida >/dev/null
+        for name in sifted flour/old again; do
+            influx bucket list --json | grep -B 9 "\"name\": \"$name\"" | grep -o '"description.*'
+            influx query --raw "from(bucket: \"$name\") |> range(start: 0) |> keep(columns: [\"_value\"])" | grep ^,, | tr -d '\r'
+        done
+    "#;
+    link(&sandbox, "hyperbytedb");
+    let husks = "\"description\": \"the husks\",\n,,0,1";
+    let expected = format!("\"description\": \"\",\n,,0,2\n{husks}\n{husks}");
+    assert_eq!(
+        tools::run(&mut script(&sandbox, &node, text)).trim_end(),
+        expected
+    );
+    assert_failure(
+        &mut script(&sandbox, &node, "influx restore nightly"),
+        1,
+        "already exists",
+    );
+}
